@@ -118,9 +118,9 @@ size_t grpc_call_waiting_bytes(const struct grpc_call *call)
 
 enum { SMALL_RESPONSE_BYTES = 64 << 10 };
 
-/* Large responses leave some of the principal's share for small ones, and a connection that is
- * behind leaves more of it for the principal's other connections.
- * is_behind: too many answers of this kind, blocks or copies, wait on the connection. */
+/* Large responses must leave part of the principal's share for small ones, and a congested
+ * connection must leave more, for the principal's other connections. is_behind means that too many
+ * responses of this kind (blocks or copies) are queued on the connection. */
 static bool admits_response(const struct grpc_call *call, size_t size, bool is_behind)
 {
     if (size <= SMALL_RESPONSE_BYTES && !is_behind)
@@ -165,7 +165,7 @@ void grpc_call_count_end(struct grpc_call *call, enum grpc_status status)
         options->on_end(options->owner, call, status, took_us);
 }
 
-/* ---- what a handler sends ---- */
+/* ---- responses ---- */
 
 struct conn_usage *grpc_call_usage(struct grpc_call *call)
 {
@@ -183,7 +183,8 @@ bool grpc_call_is_congested(const struct grpc_call *call)
     return http2_is_full(call->stream.session);
 }
 
-_Static_assert((int)GRPC_BLOCK_BYTES_BEFORE == (int)GRPC_PREFIX_BYTES, "room for the prefix");
+_Static_assert((int)GRPC_BLOCK_BYTES_BEFORE == (int)GRPC_PREFIX_BYTES,
+               "a block must have space for the prefix");
 
 bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size)
 {
@@ -199,16 +200,16 @@ bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size)
 
 uint8_t *grpc_call_send(struct grpc_call *call, size_t size)
 {
-    uint8_t *room = admits_response(call, size, grpc_call_is_blocked(call))
-                        ? http2_stream_room(&call->stream, GRPC_PREFIX_BYTES + size)
-                        : NULL;
-    if (!room) {
+    uint8_t *to = admits_response(call, size, grpc_call_is_blocked(call))
+                             ? http2_stream_room(&call->stream, GRPC_PREFIX_BYTES + size)
+                             : NULL;
+    if (!to) {
         call->server->counters.responses_refused++;
         return NULL;
     }
     counters_of(call)->sent++;
-    grpc_prefix_put(room, (uint32_t)size);
-    return room + GRPC_PREFIX_BYTES;
+    grpc_prefix_put(to, (uint32_t)size);
+    return to + GRPC_PREFIX_BYTES;
 }
 
 bool grpc_call_reserve(struct grpc_call *call, size_t count, size_t size)
@@ -234,7 +235,7 @@ void grpc_call_commit(struct grpc_call *call)
     http2_stream_commit(&call->stream);
 }
 
-/* From here on only the bytes that wait to be sent are needed of the call. */
+/* Releases everything but the call's unsent output. */
 static void call_release(struct grpc_call *call)
 {
     io_timer_cancel(call->server->options.io, &call->timer);
@@ -300,24 +301,25 @@ bool grpc_call_set_timer(struct grpc_call *call)
     return io_timer_set(call->server->options.io, &call->timer, at_ms);
 }
 
-/* The member may have learned since that the credentials are good, or that none are needed. With
- * UNAVAILABLE, etcd's clients open the stream again, and with their current token. */
+/* By now the member may know that the credentials are valid, or that none are needed. If not,
+ * UNAVAILABLE makes etcd's clients reopen the stream with their current token. */
 static void on_anonymous_deadline(struct grpc_call *call)
 {
     if (grpc_call_identify_again(call) && call->anonymous_until_ms == 0 &&
         grpc_call_set_timer(call))
         return;
     call->server->counters.calls_anonymous++;
-    grpc_call_reject(call, &(struct http2_refusal){
-                               .http_status = "200",
-                               .status = GRPC_UNAVAILABLE,
-                               .text = slice_of_text("a call without valid credentials cannot stay "
-                                                     "open this long: log in and try again"),
-                           });
+    grpc_call_reject(
+        call,
+        &(struct http2_refusal){
+            .http_status = "200",
+            .status = GRPC_UNAVAILABLE,
+            .text = slice_of_text("call without valid credentials timed out: log in and try again"),
+        });
 }
 
-/* A client can give all its calls the same deadline. Those that do not fit into this turn's slice
- * end in a later one (I10). */
+/* A client can give all its calls the same deadline. Those that do not fit in this turn's time
+ * slice expire in a later turn (I10). */
 static bool deadline_is_postponed(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;

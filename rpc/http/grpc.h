@@ -1,28 +1,28 @@
 /* grpc.h: a gRPC server over HTTP/2 (nghttp2 sessions on struct io).
  *
- * Sources: the gRPC project's PROTOCOL-HTTP2 text (framing, grpc-timeout, status trailers,
- *          percent-encoding) and statuscodes; RFC 9113.
+ * Sources:  the gRPC project's PROTOCOL-HTTP2 (framing, grpc-timeout, status trailers,
+ *           percent-encoding) and statuscodes documents; RFC 9113.
  *
- * A call is one stream. The server decodes its framing, limits its size, watches its deadline, and
- * passes each request message to the method's handler: for a unary call when the client has ended
- * its request, for a stream as the messages come. The handler answers at once or later with
+ * A call is one stream. The server decodes its framing, enforces its size limit and deadline, and
+ * passes each request message to the method's handler: after the request has ended for a unary
+ * call, and on arrival for a streaming one. The handler responds, immediately or later, with
  * grpc_call_send and grpc_call_finish.
  *
- * Owner:    the server owns the calls. A handler may keep the pointer until it has called finish,
- *           or until its on_gone ran (client cancelled, deadline passed, connection lost). Exactly
- *           one of these ends each call; the pointer is invalid after it.
- * Lifetime: a message slice is valid only during the handler's call, unless it is copied to the
- *           call's arena. Sent bytes are copied before the function returns.
- * Thread:   the loop's. Responses gather during a turn and are sent at grpc_server_flush, which
- *           also ends broken connections. on_gone runs there, from timers, or while a client's
- *           bytes are handled; of the functions of this header only flush and close may call it.
- * Bounds:   options, divided among principals (budget.h). A connection is charged to the caller who
- *           last showed credentials on it. Every cap has a counter in grpc_counters and an answer:
- *           a connection past connection_count_max displaces an anonymous one or is closed at once,
- *           a stream past stream_count_max is refused, a message past message_bytes_max gets
- *           RESOURCE_EXHAUSTED. A client that does not read its answers is no longer read from, and
- *           is disconnected after write_stall_ms.
- * Errors:   bad bytes end their own connection (GOAWAY where HTTP/2 allows), nothing else. */
+ * Owner:    the server owns the calls. A handler may keep the pointer until it finishes the call or
+ *           its on_gone callback runs (cancelled, deadline exceeded, or connection lost). Exactly
+ *           one of the two ends each call and invalidates the pointer.
+ * Lifetime: a message slice is valid only during the handler, unless copied to the call's arena.
+ *           Response bytes are copied before the sending function returns.
+ * Thread:   the event loop. Responses are buffered during a turn and sent by grpc_server_flush,
+ *           which also closes broken connections. on_gone runs from there, from timers, or during
+ *           input processing. Of the functions in this header, only flush and close may call it.
+ * Bounds:   grpc_options, divided among principals (budget.h). A connection is charged to the
+ *           caller that last presented credentials on it. Every limit has a counter in
+ *           grpc_counters and a defined response: a connection over connection_count_max evicts an
+ *           anonymous one or is closed, a stream over stream_count_max is refused, and a message
+ *           over message_bytes_max gets RESOURCE_EXHAUSTED. A client that does not read its
+ *           responses has its input paused, and is disconnected after write_stall_ms.
+ * Errors:   a protocol error closes only its own connection, with GOAWAY where HTTP/2 allows. */
 #ifndef RPC_HTTP_GRPC_H
 #define RPC_HTTP_GRPC_H
 
@@ -36,13 +36,14 @@
 enum {
     GRPC_LISTENERS_MAX = 32,
     GRPC_BLOCK_BYTES_BEFORE = 5, /* the prefix of each message on the wire */
-    /* A call without valid credentials ends after this long: enough for a login under load. */
+    /* The time limit for a call without valid credentials: enough for a login under load. */
     GRPC_ANONYMOUS_CALL_MS = 30 * 1000,
-    /* A larger message of such a call is not read, let alone decompressed or decoded. The scheduler
-     * learns that an address is heavy only by serving it, so its first request must be cheap. */
+    /* Larger messages on such a call are not read, let alone decompressed or decoded. The scheduler
+     * learns that an address is expensive only by serving it, so its first request must be
+     * cheap. */
     GRPC_ANONYMOUS_MESSAGE_BYTES_MAX = 16 << 10,
-    /* What anonymous connections may hold together, on top of the limits in the options. They are
-     * evicted from half of this on. */
+    /* Totals for all anonymous connections, in addition to the limits in the options. Eviction
+     * starts at half of these. */
     GRPC_ANONYMOUS_CALLS_MAX = 16384,    /* after a failover, thousands of clients log in at once */
     GRPC_ANONYMOUS_BYTES_MAX = 32 << 20, /* for each kind of memory */
 };
@@ -52,62 +53,63 @@ struct grpc_server;
 struct grpc_call;
 struct http1_env;
 
-/* Metadata that the services know by name. The slices are valid as long as the call. */
+/* The metadata that the services use. The slices are valid for the lifetime of the call. */
 struct grpc_metadata {
     struct slice authorization; /* the token, from "token" or else "authorization"; or empty */
-    bool has_leader;            /* "hasleader: true": refuse the call if there is no leader */
-    bool is_token_rejected;     /* it can never become valid, so it need not be verified again */
+    bool has_leader;            /* "hasleader: true": reject the call if there is no leader */
+    bool is_token_rejected;     /* the token can never become valid, so skip verifying it again */
 };
 
 enum grpc_caller {
     GRPC_CALLER_KNOWN,
     GRPC_CALLER_ANONYMOUS,  /* the connection stays with its principal */
-    GRPC_CALLER_OVER_BUDGET /* the caller's principal cannot take on this connection */
+    GRPC_CALLER_OVER_BUDGET /* the connection does not fit in the principal's share */
 };
 
 struct grpc_method {
     const char *path;    /* "/etcdserverpb.KV/Put" */
-    bool client_streams; /* more than one request message may come */
-    /* One request message. May finish the call. */
+    bool client_streams; /* the client may send more than one message */
+    /* Handles one request message. May finish the call. */
     void (*on_message)(void *owner, struct grpc_call *call, struct slice message);
-    /* The client will send no more. Only for client_streams; may be NULL otherwise. */
+    /* The client has finished sending. Used only with client_streams; may be NULL otherwise. */
     void (*on_half_close)(void *owner, struct grpc_call *call);
 };
 
 struct grpc_options {
     struct io *io;                     /* borrowed */
-    const struct grpc_method *methods; /* borrowed, ordered by path (strcmp) */
+    const struct grpc_method *methods; /* borrowed, sorted by path (strcmp) */
     size_t method_count;
-    size_t conn_data_bytes; /* of the owner's state for each connection (conn_usage.data) */
+    size_t conn_data_bytes; /* size of the owner's per-connection state (conn_usage.data) */
     void *owner;            /* the handlers' first argument */
-    /* Returns the caller's tier, and in *ret_name the user, or nothing to budget by source address.
-     * cert_name is as in grpc_call_cert_name. This only decides who pays; it grants no access. It
-     * may set metadata->is_token_rejected. NULL: everyone is BUDGET_USER. */
+    /* Returns the caller's tier and sets *ret_name to the user, or leaves it empty to budget by
+     * source address. cert_name is as in grpc_call_cert_name. This only decides who is charged; it
+     * grants no access. It may set metadata->is_token_rejected. If NULL, all are BUDGET_USER. */
     enum budget_tier (*identify)(void *owner, struct grpc_metadata *metadata, const char *cert_name,
                                  struct slice *ret_name);
-    /* Must finish a call that exceeds GRPC_ANONYMOUS_MESSAGE_BYTES_MAX, with a status that tells
-     * the client what is wrong with its credentials. Required with identify. */
+    /* Must finish a call that exceeds GRPC_ANONYMOUS_MESSAGE_BYTES_MAX, with a status that explains
+     * what is wrong with its credentials. Required if `identify` is set. */
     void (*refuse_anonymous)(void *owner, struct grpc_call *call);
-    /* Runs when a call of one of the methods ends, however that comes; may be NULL.
-     * grpc_call_owner still works. */
+    /* Optional. Runs when a call to a known method ends, for any reason. grpc_call_owner still
+     * works. */
     void (*on_end)(void *owner, const struct grpc_call *call, enum grpc_status status,
                    uint64_t took_us);
-    const struct http1_env *http1; /* borrowed: answers HTTP/1.1; NULL: nothing does */
+    const struct http1_env *http1; /* borrowed: serves HTTP/1.1; NULL: HTTP/2 only */
     uint32_t connection_count_max;
-    uint32_t stream_count_max;         /* per connection, announced in SETTINGS */
-    uint32_t call_count_max;           /* open at once, over all connections */
-    uint64_t header_bytes_max;         /* for the metadata of open calls, over all connections */
-    uint32_t message_bytes_max;        /* of a request message */
-    const char *message_too_large;     /* the status text for larger ones; NULL: grpc-go's text */
-    uint64_t request_bytes_max;        /* for requests until they are answered, all connections */
-    const char *request_bytes_full;    /* the status text above that limit */
-    uint64_t response_bytes_max;       /* for responses waiting to be sent, all connections */
-    uint64_t connection_out_bytes_max; /* for responses waiting to be sent: above it new streams are
-                                        * refused, and reading pauses while the socket is full */
-    uint32_t write_stall_ms;           /* a client that accepts less than 128 KiB in it is closed */
-    uint32_t keepalive_min_ms;         /* more frequent pings get too_many_pings (etcd: 5 s) */
-    uint32_t keepalive_interval_ms;    /* idle connections are pinged (etcd: 2 h); 0: never */
-    uint32_t keepalive_timeout_ms;     /* and closed if no answer comes in this time (etcd: 20 s) */
+    uint32_t stream_count_max;      /* per connection, advertised in SETTINGS */
+    uint32_t call_count_max;        /* concurrent calls, across all connections */
+    uint64_t header_bytes_max;      /* metadata of open calls, across all connections */
+    uint32_t message_bytes_max;     /* per request message */
+    const char *message_too_large;  /* status text for larger ones; NULL: grpc-go's */
+    uint64_t request_bytes_max;     /* requests awaiting a response, across all connections */
+    const char *request_bytes_full; /* status text when that limit is exceeded */
+    uint64_t response_bytes_max;    /* unsent responses, across all connections */
+    /* Unsent responses per connection. Above this, new streams are refused, and reading pauses
+     * while the socket is full. */
+    uint64_t connection_out_bytes_max;
+    uint32_t write_stall_ms;        /* close a client that reads under 128 KiB in this time */
+    uint32_t keepalive_min_ms;      /* more frequent pings get too_many_pings (etcd: 5 s) */
+    uint32_t keepalive_interval_ms; /* idle connections are pinged (etcd: 2 h); 0: never */
+    uint32_t keepalive_timeout_ms;  /* and closed without a reply in this time (etcd: 20 s) */
 };
 
 struct grpc_counters {
@@ -116,18 +118,18 @@ struct grpc_counters {
     uint64_t calls_started;
     uint64_t calls_open;
     uint64_t calls_too_large;
-    uint64_t calls_refused;     /* at a cap on calls, streams, or bytes of requests or responses */
-    uint64_t calls_malformed;   /* reset because of their headers or their length */
+    uint64_t calls_refused;     /* over a limit on calls, streams, or request or response bytes */
+    uint64_t calls_malformed;   /* reset for invalid headers or length */
     uint64_t calls_stalled;     /* requests without progress for GRPC_UPLOAD_STALL_MS */
-    uint64_t calls_anonymous;   /* ended after GRPC_ANONYMOUS_CALL_MS */
+    uint64_t calls_anonymous;   /* timed out after GRPC_ANONYMOUS_CALL_MS */
     uint64_t responses_refused; /* because of response_bytes_max */
-    uint64_t calls_gone;        /* cancelled, deadline passed, or connection lost */
+    uint64_t calls_gone;        /* cancelled, deadline exceeded, or connection lost */
 };
 
-/* The counters of one method. */
+/* Per-method counters. */
 struct grpc_method_counters {
     uint64_t started;
-    uint64_t finished[GRPC_STATUS_COUNT]; /* by status; when the client left it is GRPC_CANCELLED */
+    uint64_t finished[GRPC_STATUS_COUNT]; /* by status; GRPC_CANCELLED if the client left */
     uint64_t received;                    /* messages */
     uint64_t sent;
     struct histogram times; /* from the headers to the status */
@@ -136,7 +138,7 @@ struct grpc_method_counters {
 #define GRPC_SERVER_ERRORS(X)               \
     X(GRPC_SERVER_OK, "ok")                 \
     X(GRPC_SERVER_E_NOMEM, "out of memory") \
-    X(GRPC_SERVER_E_OPTIONS, "options out of bounds, or methods not in order")
+    X(GRPC_SERVER_E_OPTIONS, "options out of bounds, or methods not sorted")
 
 #define GRPC_SERVER_ENUM_ENTRY(name, text) name,
 enum grpc_err { GRPC_SERVER_ERRORS(GRPC_SERVER_ENUM_ENTRY) };
@@ -147,35 +149,36 @@ const char *grpc_server_strerror(enum grpc_err err);
 enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_options *options)
     MUST_USE;
 
-/* Accepts connections on one more address, of at most GRPC_LISTENERS_MAX. *ret_bound tells which
- * port was chosen for port 0. 0 or -errno. */
+/* Adds a listener, up to GRPC_LISTENERS_MAX. *ret_bound is the bound address, which reveals the
+ * port chosen for port 0. Returns 0 or -errno. */
 int grpc_server_listen(struct grpc_server *s, const struct io_addr *addr,
                        struct io_addr *ret_bound);
 
 struct grpc_listen_options {
-    struct wire_filter *filter; /* such as TLS; NULL: bytes pass unchanged. Outlives the server */
-    unsigned kind;              /* bits of enum conn_kind. With CONN_CONTROL only processes of root
-                                 * and of this process' own user are accepted, on a unix socket */
+    struct wire_filter *filter; /* such as TLS, or NULL; must outlive the server */
+    /* A mask of enum conn_kind. CONN_CONTROL, on a Unix socket, accepts only processes of root and
+     * of this process's own user. */
+    unsigned kind;
 };
 
 int grpc_server_listen_as(struct grpc_server *s, const struct io_addr *addr,
                           const struct grpc_listen_options *options, struct io_addr *ret_bound);
 
-/* Sends what gathered in this turn. The owner calls this at the end of each turn. */
+/* Sends the output buffered in this turn. The owner calls this at the end of each turn. */
 void grpc_server_flush(struct grpc_server *s);
 
 const struct grpc_counters *grpc_server_counters(const struct grpc_server *s);
 
-/* Call this whenever grpc_options.identify may answer differently than before. A connection that is
- * charged to a user keeps at most the tier that login_tier returns. If that is BUDGET_ANONYMOUS, or
- * there is no user, it is identified again as if by a call without a token. */
+/* Call this whenever the results of grpc_options.identify may have changed. A connection charged to
+ * a user is capped at the tier that login_tier returns. If that is BUDGET_ANONYMOUS, or there is no
+ * user, the connection is identified again as if by a call without a token. */
 void grpc_server_reassign(struct grpc_server *s,
                           enum budget_tier (*login_tier)(void *owner, struct slice user));
 
-/* For the limits of the resources that the services charge. Valid as long as the server. */
+/* Returns the budget, so that services can set their limits. Valid until the server is freed. */
 struct budget *grpc_server_budget(struct grpc_server *s);
 
-/* The caps in grpc_options; those in bytes with how much of them is in use. */
+/* The limits from grpc_options, with current usage for those measured in bytes. */
 struct grpc_usage {
     uint64_t connections_max;
     uint64_t calls_max;
@@ -186,121 +189,118 @@ struct grpc_usage {
 };
 struct grpc_usage grpc_server_usage(const struct grpc_server *s);
 
-/* One for each of grpc_options.methods. */
+/* Returns an array parallel to grpc_options.methods. */
 const struct grpc_method_counters *grpc_server_method_counters(const struct grpc_server *s);
 
-/* There is room again: resumes reading from this many held connections, oldest first. */
+/* Resumes reading from this many held connections, oldest first, once there is capacity again. */
 void grpc_server_take_more(struct grpc_server *s, size_t connections);
 
-/* How often a connection ceased to be congested (grpc_call_is_congested). */
+/* Returns how many times a connection has stopped being congested (grpc_call_is_congested). */
 uint64_t grpc_server_drains(const struct grpc_server *s);
 
-/* Stops accepting, sends GOAWAY, lets open calls finish until the deadline, then closes all
- * connections. `fn` runs when nothing is left; the server is freed by then. */
+/* Stops accepting, sends GOAWAY, gives open calls grace_ms to finish, then closes all connections.
+ * `fn` runs at the end, after the server has been freed. */
 void grpc_server_close(struct grpc_server *s, uint32_t grace_ms, void (*fn)(void *owner),
                        void *owner);
 
-/* ---- a call ---- */
+/* ---- calls ---- */
 
-/* Memory that is freed with the call, so when finish or on_gone ends it; limited to a few times
- * message_bytes_max. It is charged to the caller as it grows (request_bytes_max), so any allocation
- * can fail. */
+/* Returns an arena that is freed when the call ends. It is limited to a few times message_bytes_max
+ * and charged to the caller as it grows (request_bytes_max), so any allocation can fail. */
 struct arena *grpc_call_arena(struct grpc_call *call);
 
-/* Whether an allocation has failed because the caller's share of request_bytes_max was used up. */
+/* Returns whether an allocation failed because the caller's request_bytes_max share ran out. */
 bool grpc_call_is_over_budget(const struct grpc_call *call);
 
 const struct grpc_metadata *grpc_call_metadata(const struct grpc_call *call);
 
-/* The common name in the client's certificate, which was verified; NULL: it showed none. Valid as
- * long as the call. */
+/* Returns the common name in the client's verified certificate, or NULL if it sent none. Valid for
+ * the lifetime of the call. */
 const char *grpc_call_cert_name(const struct grpc_call *call);
 
-/* Whether root or our own user calls, on a listener with CONN_CONTROL: it may do everything. */
+/* Returns whether the call came over the control socket, which grants all permissions. */
 bool grpc_call_is_control(const struct grpc_call *call);
 
-/* Whether another call makes this one (grpc_local_open_within). */
+/* Returns whether this call was made by another call (grpc_local_open_within). */
 bool grpc_call_is_inner(const struct grpc_call *call);
 
-/* The time since the call began. */
+/* Returns the time since the call started. */
 uint64_t grpc_call_age_us(const struct grpc_call *call);
 
-/* Checks the credentials of a call again, unless it is charged to a user. False: the caller's
- * principal has no capacity for this connection, and the call must be refused. */
+/* Rechecks the call's credentials, unless it is already charged to a user. Returns false if the
+ * caller's principal has no capacity for this connection; the call must then be rejected. */
 bool grpc_call_identify_again(struct grpc_call *call) MUST_USE;
 
-/* Where the caller is. Costs a system call. */
+/* Returns the client's address. */
 void grpc_call_remote(const struct grpc_call *call, struct io_remote *ret_remote);
 
-/* The index of the call's method in grpc_options.methods. */
+/* Returns the index of the call's method in grpc_options.methods. */
 size_t grpc_call_method(const struct grpc_call *call);
 
-/* The client's deadline, on the clock of now_ms; UINT64_MAX: none. */
+/* Returns the client's deadline on the now_ms clock, or UINT64_MAX if there is none. */
 uint64_t grpc_call_deadline_ms(const struct grpc_call *call);
 
-/* The server ends a call this long after its deadline, which the client has to notice first.
- * Otherwise a write is made twice:
- *   1. a put is committed, but this member's disk stalls, so it does not answer
- *   2. it ends the call with DEADLINE_EXCEEDED, a millisecond early by the client's clock
- *   3. etcd's Go client takes that for the time-out of one attempt, and sends the put again. */
+/* The server ends a call this long after its deadline, so that the client times out first.
+ * Otherwise a write could be applied twice:
+ *   1. A put commits, but this member's disk stalls, so it does not respond.
+ *   2. The member returns DEADLINE_EXCEEDED, a millisecond early by the client's clock.
+ *   3. etcd's Go client treats that as the timeout of one attempt, and resends the put. */
 enum { GRPC_DEADLINE_GRACE_MS = 250 };
 
-/* A handler that keeps the call beyond on_message registers here. */
+/* Registers a cancellation callback. Required if a handler keeps the call beyond on_message. */
 void grpc_call_on_gone(struct grpc_call *call, void (*fn)(void *owner, struct grpc_call *call),
                        void *owner);
 
-/* The owner that was registered with grpc_call_on_gone; NULL: none yet. With it the next message of
- * a stream finds its owner. */
+/* Returns the owner registered with grpc_call_on_gone, or NULL. A streaming handler uses this to
+ * find its state when the next message arrives. */
 void *grpc_call_owner(const struct grpc_call *call);
 
-/* Adds one response message: returns room for size bytes, which the caller must fill before it
- * does anything else with the call. So a message is packed directly into the send buffer. NULL:
- * out of memory, above response_bytes_max, or past 2 GiB for one call; then finish the call with
- * an error. */
+/* Adds a response message and returns `size` bytes of the send buffer to pack it into. The caller
+ * must fill them before doing anything else with the call. Returns NULL if out of memory, over
+ * response_bytes_max, or over 2 GiB for this call; the caller should then finish with an error. */
 uint8_t *grpc_call_send(struct grpc_call *call, size_t size);
 
 /* Adds `count` messages that take several turns to write. `size` includes their prefixes
- * (grpc_codec.h), which the caller writes too. Neither they nor later messages are sent before
- * grpc_call_commit, and all are dropped if the call ends first. False: as for grpc_call_send. */
+ * (grpc_codec.h), which the caller also writes. These and any later messages are held until
+ * grpc_call_commit, and dropped if the call ends first. Returns false where grpc_call_send
+ * fails. */
 bool grpc_call_reserve(struct grpc_call *call, size_t count, size_t size) MUST_USE;
 uint8_t *grpc_call_reserved(struct grpc_call *call); /* may move when a message is added */
 void grpc_call_commit(struct grpc_call *call);
 
-/* So many bytes wait for this client to read them that a large response should be delayed until
- * grpc_server_drains changes. */
+/* Returns whether this client has so much unread output that a large response should be delayed
+ * until grpc_server_drains changes. */
 bool grpc_call_is_congested(const struct grpc_call *call);
 
-/* So many bytes of grpc_call_send wait for this client that its new calls are refused. Small
- * responses should be delayed, too. A turn of the loop follows when that ends. */
+/* Returns whether this client has so much unread grpc_call_send output that its new calls are
+ * refused. Even small responses should then be delayed. The loop runs a turn when this clears. */
 bool grpc_call_is_blocked(const struct grpc_call *call);
 
-/* Of the call's connection. Valid as long as the call. */
+/* Returns the usage of the call's connection. Valid for the lifetime of the call. */
 struct conn_usage *grpc_call_usage(struct grpc_call *call);
 
-/* Like grpc_call_send, but without a copy, for a message that was packed elsewhere. The block comes
- * from malloc, has GRPC_BLOCK_BYTES_BEFORE spare bytes in front of the message, and belongs to the
- * server from here on. Nothing else may wait on the call. False where grpc_call_send returns NULL;
- * the block is freed. */
+/* A zero-copy grpc_call_send for a message that is already packed. The server takes ownership of
+ * the malloc'ed block, which must have GRPC_BLOCK_BYTES_BEFORE spare bytes before the message. The
+ * call must have no other output queued. On failure, frees the block and returns false. */
 bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size) MUST_USE;
 
-/* Bytes that were sent with grpc_call_send and still wait. A stream of many messages checks this
- * before the next one. */
+/* Returns the call's unsent bytes. A streaming handler checks this before sending more. */
 size_t grpc_call_waiting_bytes(const struct grpc_call *call);
 
-/* Runs fn once, at a grpc_server_flush after everything that waits now has been sent. Something
- * must be waiting. */
+/* Calls `fn` once, from grpc_server_flush, after the call's queued output has been sent. There must
+ * be queued output. */
 void grpc_call_on_drained(struct grpc_call *call, void (*fn)(void *owner, struct grpc_call *call),
                           void *owner);
 
-/* Ends the call. text: the status message, any bytes (percent-encoded on the wire); NULL with
- * GRPC_OK. */
+/* Ends the call. `text` is the status message, which may contain any bytes (it is percent-encoded
+ * on the wire), or NULL with GRPC_OK. */
 void grpc_call_finish(struct grpc_call *call, enum grpc_status status, const char *text);
 
 /* Stops reading from the call's connection until grpc_server_take_more, or for half a second. */
 void grpc_call_hold(struct grpc_call *call);
 
-/* Ends the call with RESOURCE_EXHAUSTED for lack of room, and holds its connection. Without the
- * hold, a client that goes on asking would keep the server busy with refusing. */
+/* Ends the call with RESOURCE_EXHAUSTED and holds its connection. Without the hold, a client that
+ * keeps retrying would keep the server busy rejecting it. */
 void grpc_call_finish_busy(struct grpc_call *call, const char *text);
 
 #endif

@@ -7,28 +7,28 @@
 
 enum { TIMEOUT_DIGITS_MAX = 8, STATUS_MAX = 99 };
 
-/* The length of a unit, as a ratio of milliseconds. False: no such unit. */
-static bool timeout_unit(uint8_t unit, uint64_t *ret_times, uint64_t *ret_parts)
+/* Expresses a unit as a fraction of milliseconds. Returns false if the unit is unknown. */
+static bool timeout_unit(uint8_t unit, uint64_t *ret_numerator, uint64_t *ret_denominator)
 {
-    *ret_times = 1;
-    *ret_parts = 1;
+    *ret_numerator = 1;
+    *ret_denominator = 1;
     switch (unit) {
     case 'H':
-        *ret_times = 3600 * 1000;
+        *ret_numerator = 3600 * 1000;
         return true;
     case 'M':
-        *ret_times = 60 * 1000;
+        *ret_numerator = 60 * 1000;
         return true;
     case 'S':
-        *ret_times = 1000;
+        *ret_numerator = 1000;
         return true;
     case 'm':
         return true;
     case 'u':
-        *ret_parts = 1000;
+        *ret_denominator = 1000;
         return true;
     case 'n':
-        *ret_parts = 1000 * 1000;
+        *ret_denominator = 1000 * 1000;
         return true;
     default:
         return false;
@@ -45,17 +45,17 @@ bool grpc_timeout_parse(struct slice text, uint64_t *ret_ms)
             return false;
         value = value * 10 + (uint64_t)(text.data[i] - '0');
     }
-    uint64_t times;
-    uint64_t parts;
-    if (!timeout_unit(text.data[text.size - 1], &times, &parts))
+    uint64_t numerator;
+    uint64_t denominator;
+    if (!timeout_unit(text.data[text.size - 1], &numerator, &denominator))
         return false;
-    *ret_ms = (value * times + parts - 1) / parts;
+    *ret_ms = (value * numerator + denominator - 1) / denominator;
     return true;
 }
 
-size_t grpc_percent_encode(struct slice text, uint8_t *to, size_t room)
+size_t grpc_percent_encode(struct slice text, uint8_t *to, size_t capacity)
 {
-    struct buffer out = buffer_fixed(to, room);
+    struct buffer out = buffer_fixed(to, capacity);
     for (size_t i = 0; i < text.size && !out.has_overflowed; i++) {
         uint8_t byte = text.data[i];
         percent_put(byte, byte >= 0x20 && byte <= 0x7e && byte != '%', &out);
@@ -74,7 +74,7 @@ bool grpc_content_type_is_ours(struct slice value)
         return true;
     if (rest.data[0] != '+')
         return false;
-    /* There is no decoder for message formats other than protobuf (such as "+json"). */
+    /* Only protobuf is supported, not other formats such as "+json". */
     static const char proto[] = "+proto";
     size = sizeof proto - 1;
     return rest.size >= size && memcmp(rest.data, proto, size) == 0 &&
@@ -121,7 +121,7 @@ uint32_t grpc_prefix_message_bytes(const struct grpc_prefix *p)
     return get_be32(p->bytes + 1);
 }
 
-/* Writes a length (RFC 7541 §5.1) with a prefix of seven bits, without Huffman coding. */
+/* Writes a length (RFC 7541 §5.1) with a 7-bit prefix and no Huffman coding. */
 static uint8_t *hpack_length_put(uint8_t *to, size_t length)
 {
     if (length < 127) {

@@ -11,18 +11,19 @@
 enum {
     GRPC_SPARE_CALLS_MAX = 1024,
     GRPC_ARENA_BYTES_MIN = 64 * 1024,
-    GRPC_ARENA_MESSAGES = 4, /* a call's arena has room for this many messages */
+    GRPC_ARENA_MESSAGES = 4, /* a call's arena can hold this many messages */
     GRPC_ACCEPT_RETRY_MS = 100,
     GRPC_UPLOAD_STALL_MS = 10 * 1000,
-    GRPC_UPLOAD_STEP_BYTES = 8 * 1024, /* less is no progress, unless it completes a message */
+    /* less does not count as progress, unless it completes a message */
+    GRPC_UPLOAD_STEP_BYTES = 8 * 1024,
 };
 
-/* A request message that did not come in one piece. */
+/* Reassembles a request message that arrived in fragments. */
 struct grpc_in {
     uint8_t *data;
     size_t size;
     size_t capacity;
-    uint64_t counted_bytes; /* charged as BUDGET_REQUEST_BYTES, for this or for the arena */
+    uint64_t counted_bytes; /* charged as BUDGET_REQUEST_BYTES, for this buffer or the arena */
 };
 
 struct grpc_call {
@@ -31,15 +32,15 @@ struct grpc_call {
     const struct grpc_method *method; /* NULL: unknown */
     struct list link;                 /* server->fresh while open, server->spare afterwards */
     struct arena arena;
-    struct arena_meter meter; /* charges the arena, from the end of the headers on */
-    bool is_over_budget;      /* the meter has refused */
+    struct arena_meter meter; /* charges the arena once the headers have ended */
+    bool is_over_budget;      /* the meter has denied an allocation */
     struct grpc_metadata metadata;
 
     uint64_t began_us;
-    bool is_counted; /* in its method's counters */
+    bool is_counted; /* its end is recorded in the method's counters */
     bool is_inner;   /* made by another call */
     uint64_t deadline_ms;
-    uint64_t anonymous_until_ms; /* 0: the caller is known */
+    uint64_t anonymous_until_ms; /* 0: the caller is identified */
     struct timer timer;
     void (*gone_fn)(void *owner, struct grpc_call *call);
     void *gone_owner;
@@ -54,12 +55,12 @@ struct grpc_call {
     bool headers_ended;
     bool type_is_ours;
     bool timeout_is_bad;
-    bool token_is_exact; /* from "token", which wins over "authorization" */
+    bool token_is_exact; /* from "token", which overrides "authorization" */
 
     uint64_t header_bytes;   /* charged as BUDGET_HEADER_BYTES */
     struct list upload_link; /* server->uploads, while the client has more to send */
     uint64_t upload_ms;      /* when the request last made progress */
-    uint64_t upload_bytes;   /* that came since */
+    uint64_t upload_bytes;   /* received since then */
 
     struct grpc_prefix prefix;
     struct grpc_in in;
@@ -87,14 +88,14 @@ struct grpc_server {
     struct grpc_listener listeners[GRPC_LISTENERS_MAX];
     size_t listener_count;
 
-    struct list fresh;   /* calls that began or got bytes since the last on_settle */
+    struct list fresh;   /* calls that started or got input since the last on_settle */
     struct list drained; /* calls whose drained_fn is due */
     struct list news;    /* struct grpc_local whose on_answer is due */
-    struct list spare;   /* closed calls, to be reused */
+    struct list spare;   /* free list of closed calls */
     size_t spare_count;
-    struct list uploads; /* ordered by the last progress, oldest first */
+    struct list uploads; /* ordered by last progress, oldest first */
     struct timer upload_timer;
-    uint64_t deadlines_end_us; /* of this turn's slice for expired calls; 0: none has expired */
+    uint64_t deadlines_end_us; /* end of this turn's slice for expiring calls; 0: not started */
 
     bool closing;
     struct timer grace;
@@ -104,17 +105,17 @@ struct grpc_server {
 
 extern const struct http2_events grpc_stream_events;
 
-/* Ends a call from the server's side. If a handler holds the call, the handler is told. */
+/* Ends a call from the server side, notifying the handler if one holds it. */
 void grpc_call_reject(struct grpc_call *call, const struct http2_refusal *refusal);
 
-/* As http2_events.data_step. */
+/* Implements http2_events.data_step. */
 size_t grpc_call_data_step(const struct http2_stream *s);
 
-/* Count the begin and the end of the call for its method. */
+/* Record the start and end of the call in its method's counters. */
 void grpc_call_count_begin(struct grpc_call *call);
 void grpc_call_count_end(struct grpc_call *call, enum grpc_status status);
 
-/* Ends the handler's claim to the call, and tells the handler. */
+/* Takes the call away from its handler, and runs the handler's on_gone. */
 void grpc_call_lose(struct grpc_call *call);
 
 static inline struct budget_account *grpc_account_of(const struct grpc_call *call)
@@ -122,27 +123,27 @@ static inline struct budget_account *grpc_account_of(const struct grpc_call *cal
     return conn_account(call->stream.session->conn);
 }
 
-/* Charges the connection to the principal whose credentials these are. */
+/* Charges the connection to the principal that the credentials identify. */
 enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
                                struct grpc_metadata *metadata);
 
-/* The same for a call, which gets a deadline if it is anonymous. False: over budget. */
+/* Like grpc_identify, and gives an anonymous call a deadline. Returns false if over budget. */
 bool grpc_call_identify(struct grpc_call *call);
 
-/* Whether GRPC_ANONYMOUS_MESSAGE_BYTES_MAX applies to the call, instead of message_bytes_max. */
+/* Returns whether GRPC_ANONYMOUS_MESSAGE_BYTES_MAX applies instead of message_bytes_max. */
 bool grpc_call_has_anonymous_limit(const struct grpc_call *call);
 
 /* Ends a call whose message exceeds that limit. */
 void grpc_call_refuse_anonymous(struct grpc_call *call);
 
-/* Sets the timer for the earlier of the call's deadlines. False: the loop has no timer left. */
+/* Sets the timer for the call's earliest deadline. Returns false if the loop is out of timers. */
 bool grpc_call_set_timer(struct grpc_call *call);
 void grpc_call_on_deadline(void *owner);
 
-/* Ends requests whose clients have stopped sending. */
+/* Fails requests whose clients have stopped sending. */
 void grpc_server_on_upload_time(void *owner);
 
-/* Frees the call's memory for good. */
+/* Frees the call, rather than returning it to the free list. */
 void grpc_call_free(struct grpc_call *call);
 
 #endif

@@ -112,8 +112,8 @@ static void taken_done(struct grpc_local *l)
     l->tail_bytes = 0;
 }
 
-/* Takes the stream's buffer over for reading, since it could move when the handler sends more. The
- * stream begins a new one. */
+/* Takes ownership of the stream's buffer for reading, since it could move if the handler sent more.
+ * The stream starts a new one. */
 static void take(struct grpc_local *l)
 {
     struct http2_stream *s = l->stream;

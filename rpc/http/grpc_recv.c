@@ -1,7 +1,7 @@
-/* Requests: turns streams of bytes into calls of methods.
+/* The request side of gRPC: turns stream data into method calls.
  *
- * Rules and texts follow grpc-go's server, since clients see them. A unary call is passed to its
- * handler when the client has ended its request and sent exactly one message. */
+ * Rules and error texts follow grpc-go's server, since clients see them. A unary call is dispatched
+ * once the client has sent exactly one message and ended its request. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,7 +14,7 @@ enum {
     TEXT_BYTES_MAX = 1024,
     IN_BYTES_MIN = 1024,
     ARENA_SMALL_BYTES = 2048, /* one chunk */
-    SMALL_BYTES = 1024,       /* not counted: as many requests as may wait take a few MiB */
+    SMALL_BYTES = 1024,       /* not charged: all pending requests this small total a few MiB */
     DECODED_SMALL_BYTES = 3 * ARENA_SMALL_BYTES, /* the first two chunks */
 };
 
@@ -42,13 +42,13 @@ static void call_refuse(struct grpc_call *call, const char *http_status, enum gr
                            });
 }
 
-/* The size for %.*s. Text beyond it would not fit into the error text anyway. */
+/* Returns the precision for %.*s. Anything longer would not fit in the error text anyway. */
 static int text_size(struct slice text)
 {
     return text.size < TEXT_BYTES_MAX ? (int)text.size : TEXT_BYTES_MAX;
 }
 
-/* ---- a call's life ---- */
+/* ---- call lifecycle ---- */
 
 static size_t arena_bytes_max(const struct grpc_server *server)
 {
@@ -97,13 +97,13 @@ static void in_free(struct grpc_call *call)
     call->in = (struct grpc_in){ .counted_bytes = call->in.counted_bytes };
 }
 
-/* Of an arena's bytes, those beyond the metadata are charged, unless they are few. */
+/* Returns the charge for an arena: the bytes beyond the metadata, or 0 if there are few. */
 static uint64_t arena_charge(const struct grpc_call *call, size_t bytes)
 {
     return bytes > call->header_bytes + DECODED_SMALL_BYTES ? bytes - call->header_bytes : 0;
 }
 
-/* The message is freed once it is decoded, so the larger of the two is charged. */
+/* The message is freed after decoding, so only the larger of message and arena is charged. */
 static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
 {
     struct grpc_call *call = LIST_ENTRY(meter, struct grpc_call, meter);
@@ -167,7 +167,7 @@ static void on_closed(struct http2_stream *s)
         grpc_call_free(call);
         return;
     }
-    /* The call that was freed last is reused first: its memory is still in the cache. */
+    /* Reuse calls in LIFO order, while their memory is still in the CPU cache. */
     list_push_back(server->spare.next, &call->link);
     server->spare_count++;
 }
@@ -194,7 +194,7 @@ static const struct grpc_method *method_find(const struct grpc_server *server, s
     return NULL;
 }
 
-/* Keeps a header that is only quoted in an error, up to the size that the error text can show. */
+/* Saves a header that is needed only for an error message, truncated to what that can show. */
 static bool quote(struct grpc_call *call, struct slice value, struct slice *ret_copy)
 {
     size_t size = value.size < TEXT_BYTES_MAX ? value.size : TEXT_BYTES_MAX;
@@ -230,7 +230,7 @@ static void on_timeout(struct grpc_call *call, struct slice value)
         call->timeout_is_bad = true;
 }
 
-/* Compares the size first, since most headers of most requests are not relevant here. */
+/* Switches on the name's length first, since most headers are irrelevant here. */
 static bool on_header(struct http2_stream *s, struct slice name, struct slice value)
 {
     struct grpc_call *call = call_of(s);
@@ -291,10 +291,11 @@ static void refuse_path(struct grpc_call *call)
                     (const char *)service.data);
 }
 
-/* Such a client shows its user the body, not the status of gRPC. */
+/* A non-gRPC client shows its user the body, not the gRPC status. */
 static void refuse_type(struct grpc_call *call)
 {
-    static const char body[] = "HTTP/2 is only for gRPC here; use HTTP/1.1 for pages and JSON\n";
+    static const char body[] =
+        "HTTP/2 is only for gRPC here; use HTTP/1.1 for monitoring endpoints and JSON\n";
     char text[TEXT_BYTES_MAX];
     snprintf(text, sizeof text, "invalid gRPC request content-type \"%.*s\"",
              text_size(call->content_type), (const char *)call->content_type.data);
@@ -306,7 +307,7 @@ static void refuse_type(struct grpc_call *call)
                            });
 }
 
-static void refuse_for_room(struct grpc_call *call)
+static void refuse_over_budget(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;
     const char *text = server->options.request_bytes_full;
@@ -314,8 +315,8 @@ static void refuse_for_room(struct grpc_call *call)
     call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED, "%s", text ? text : "too many requests");
 }
 
-/* Counts the memory that the call's metadata takes. A small arena may be left from an earlier call,
- * and every call gets one sooner or later, so only what is used of it counts. */
+/* Charges for the call's metadata. A small arena may be left over from an earlier call, and every
+ * call needs one eventually, so only its used portion counts. */
 static bool headers_count(struct grpc_call *call)
 {
     const struct arena *arena = &call->arena;
@@ -329,8 +330,8 @@ static bool headers_count(struct grpc_call *call)
     return true;
 }
 
-/* A call that has ended stays until its client takes the answer or the reset. Memory that is not
- * counted must not stay that long. */
+/* A finished call remains until its client reads the response or the reset. Uncharged memory must
+ * not be held that long. */
 static void call_drop_arena(struct grpc_call *call)
 {
     call->metadata = (struct grpc_metadata){ 0 };
@@ -340,7 +341,7 @@ static void call_drop_arena(struct grpc_call *call)
 
 static void headers_refuse(struct grpc_call *call)
 {
-    refuse_for_room(call);
+    refuse_over_budget(call);
     call_drop_arena(call);
 }
 
@@ -353,7 +354,7 @@ static void on_dropped(struct http2_stream *s)
 static void on_headers_end(struct http2_stream *s)
 {
     struct grpc_call *call = call_of(s);
-    if (s->finished) { /* a deadline has passed between two frames of its headers */
+    if (s->finished) { /* a deadline passed between two header frames */
         call_drop_arena(call);
         return;
     }
@@ -365,7 +366,7 @@ static void on_headers_end(struct http2_stream *s)
     if (!grpc_call_identify(call) || !headers_count(call))
         headers_refuse(call);
     else if (!call->type_is_ours)
-        return; /* not gRPC: gets an HTTP answer when the request has ended */
+        return; /* not gRPC: gets an HTTP response once the request ends */
     else if (call->timeout_is_bad)
         call_refuse(call, "400", GRPC_INTERNAL, "malformed grpc-timeout");
     else if (call->http_method.size > 0)
@@ -383,11 +384,11 @@ static bool in_count(struct grpc_call *call, uint64_t bytes)
     if (bytes <= call->in.counted_bytes ||
         budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes, bytes))
         return true;
-    refuse_for_room(call);
+    refuse_over_budget(call);
     return false;
 }
 
-/* The buffer grows with the bytes that came, never with the announced size alone (I9). */
+/* The buffer grows with the bytes received, never with the declared size alone (I9). */
 static bool in_append(struct grpc_call *call, struct slice bytes, size_t message_bytes)
 {
     struct grpc_in *in = &call->in;
@@ -415,7 +416,7 @@ static bool in_append(struct grpc_call *call, struct slice bytes, size_t message
 }
 
 /* The checks of grpc-go (rpc_util.go, recvMsg and checkRecvPayload), in the same order. */
-static bool prefix_is_good(struct grpc_call *call)
+static bool prefix_is_valid(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;
     uint32_t bytes = grpc_prefix_message_bytes(&call->prefix);
@@ -451,17 +452,17 @@ static bool prefix_is_good(struct grpc_call *call)
 
 static void call_dispatch(struct grpc_call *call, struct slice message)
 {
-    /* The handler checks the credentials against the current state, so the budget has to, too. */
+    /* The handler checks the credentials against the current state, so the budget must too. */
     if (!grpc_call_identify_again(call)) {
-        refuse_for_room(call);
+        refuse_over_budget(call);
         return;
     }
     call->server->method_counters[call->method - call->server->options.methods].received++;
     call->method->on_message(call->server->options.owner, call, message);
 }
 
-/* Decompresses the message; the result replaces the compressed one in call->in. False: the call was
- * refused, with grpc-go's text. */
+/* Decompresses the message, replacing the compressed one in call->in. On failure, rejects the call
+ * with grpc-go's error text and returns false. */
 static bool message_gunzip(struct grpc_call *call, struct slice *message)
 {
     uint32_t bytes_max = grpc_call_has_anonymous_limit(call)
@@ -501,7 +502,7 @@ static bool message_gunzip(struct grpc_call *call, struct slice *message)
     return false;
 }
 
-static void on_whole_message(struct grpc_call *call, struct slice message, bool borrowed)
+static void on_complete_message(struct grpc_call *call, struct slice message, bool borrowed)
 {
     if (grpc_prefix_flags(&call->prefix) != 0) {
         if (!message_gunzip(call, &message))
@@ -522,14 +523,14 @@ static void on_whole_message(struct grpc_call *call, struct slice message, bool 
         list_push_back(&call->server->fresh, &call->link);
 }
 
-/* Takes the message's next part from the front of *bytes. False: the call was refused. */
+/* Consumes the next part of the message from *bytes. Returns false if the call was rejected. */
 static bool on_message_bytes(struct grpc_call *call, struct slice *bytes)
 {
     size_t message_bytes = grpc_prefix_message_bytes(&call->prefix);
     if (call->in.size == 0 && bytes->size >= message_bytes) {
         struct slice message = slice_of(bytes->data, message_bytes);
         *bytes = slice_of(bytes->data + message_bytes, bytes->size - message_bytes);
-        on_whole_message(call, message, true);
+        on_complete_message(call, message, true);
         return true;
     }
     size_t missing = message_bytes - call->in.size;
@@ -538,14 +539,14 @@ static bool on_message_bytes(struct grpc_call *call, struct slice *bytes)
         return false;
     *bytes = slice_of(bytes->data + take, bytes->size - take);
     if (call->in.size == message_bytes)
-        on_whole_message(call, slice_of(call->in.data, call->in.size), false);
+        on_complete_message(call, slice_of(call->in.data, call->in.size), false);
     return true;
 }
 
-/* Completes the prefix from the front of *bytes. True: the prefix is complete and good. */
+/* Consumes prefix bytes from *bytes. Returns true once the prefix is complete and valid. */
 static bool on_prefix_bytes(struct grpc_call *call, struct slice *bytes)
 {
-    if (!grpc_prefix_take(&call->prefix, bytes) || !prefix_is_good(call))
+    if (!grpc_prefix_take(&call->prefix, bytes) || !prefix_is_valid(call))
         return false;
     if (call->message_seen) {
         call_refuse(call, "200", GRPC_INTERNAL,
@@ -589,19 +590,19 @@ static void on_request_end(struct http2_stream *s)
                     "cardinality violation: received no request message from "
                     "non-client-streaming RPC");
     } else {
-        /* A handler that begins a call of its own causes on_settle, which would copy the message,
-         * or refuse this call for lack of room. */
+        /* A handler that starts an inner call triggers on_settle, which would otherwise copy the
+         * message or reject this call as over budget. */
         struct slice message = call->message;
         call->message = slice_of(NULL, 0);
         call->message_borrowed = false;
-        /* A message that came in one piece is not counted yet. */
+        /* A message that arrived unfragmented has not been charged yet. */
         if (message.size > SMALL_BYTES && !in_count(call, message.size))
             return;
         call_dispatch(call, message);
         if (s->finished && arena_charge(call, call->arena.total_bytes) > 0)
             call_drop_arena(call);
-        /* A request that waits has its own copy, decoded: so it stays counted until its stream
-         * closes. Otherwise thousands of large writes could wait at once (I8). */
+        /* A pending request keeps its own decoded copy, so it stays charged until its stream
+         * closes. Otherwise thousands of large writes could be pending at once (I8). */
         if (s->finished)
             in_release(call);
         else
@@ -609,7 +610,7 @@ static void on_request_end(struct http2_stream *s)
     }
 }
 
-/* ---- the end of what came in at once ---- */
+/* ---- the end of an input batch ---- */
 
 /* Copies the message, since the receive buffer is about to be reused. */
 static void message_keep(struct grpc_call *call)
@@ -621,7 +622,7 @@ static void message_keep(struct grpc_call *call)
     call->message = slice_of(call->in.data, call->in.size);
 }
 
-/* Whether the client still has to send a part of a message. */
+/* Returns whether the client has yet to send part of a message. */
 static bool is_uploading(const struct grpc_call *call)
 {
     bool is_stream = call->method && call->method->client_streams && call->type_is_ours;
@@ -629,7 +630,7 @@ static bool is_uploading(const struct grpc_call *call)
     return !call->stream.finished && (has_more || call->prefix.count > 0);
 }
 
-/* Watches for progress: memory that a client has stopped filling would be missing for others. */
+/* Tracks upload progress, since a stalled upload holds memory that other clients need. */
 static void upload_watch(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;
@@ -662,13 +663,12 @@ void grpc_server_on_upload_time(void *owner)
         if (!is_uploading(call))
             continue;
         server->counters.calls_stalled++;
-        call_refuse(call, "200", GRPC_DEADLINE_EXCEEDED,
-                    "the request was not complete after %d s without progress",
+        call_refuse(call, "200", GRPC_DEADLINE_EXCEEDED, "request timed out: no progress for %d s",
                     GRPC_UPLOAD_STALL_MS / 1000);
     }
 }
 
-/* Most calls are answered before this. Those that are not get what they need to wait. */
+/* Most calls have finished by now. Prepares the others to outlive this input batch. */
 static void on_settle(void *owner)
 {
     struct grpc_server *server = owner;

@@ -44,7 +44,7 @@ static bool on_conn_pump(struct conn *c)
     return is_http1(c) ? http1_pump(c->session) : http2_pump(c->session);
 }
 
-/* HTTP/1.1 has one request at a time, so it needs no limit here. */
+/* HTTP/1.1 handles one request at a time, so it needs no limit here. */
 static uint64_t on_conn_waiting(const struct conn *c)
 {
     return is_http1(c) ? 0 : http2_unsent_bytes(c->session);
@@ -160,7 +160,7 @@ static void limits_set(struct grpc_server *s)
 
 /* ---- open ---- */
 
-static bool options_are_good(const struct grpc_options *o)
+static bool options_are_valid(const struct grpc_options *o)
 {
     for (size_t i = 0; i < o->method_count; i++) {
         if (!o->methods[i].path || !o->methods[i].on_message)
@@ -224,7 +224,7 @@ static void on_grace_over(void *owner)
 
 enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_options *options)
 {
-    if (!options_are_good(options))
+    if (!options_are_valid(options))
         return GRPC_SERVER_E_OPTIONS;
     struct grpc_server *s = calloc(1, sizeof *s);
     if (!s)
@@ -294,7 +294,7 @@ static void listener_retry_later(struct grpc_listener *l)
 {
     struct io *io = l->server->options.io;
     IGNORE(io_timer_set(io, &l->retry, io_now_ms(io) + GRPC_ACCEPT_RETRY_MS),
-           "past its timers a node has too many connections anyway");
+           "a node that is out of timers has too many connections anyway");
 }
 
 static void on_retry(void *owner)
@@ -304,17 +304,17 @@ static void on_retry(void *owner)
         listener_retry_later(l);
 }
 
-/* The permissions of a socket's file could be changed; the kernel's word on who connects cannot. */
-static bool is_welcome(const struct grpc_listener *l, int fd)
+/* Checks the peer's credentials, since the socket file's permissions could be changed. */
+static bool is_authorized(const struct grpc_listener *l, int fd)
 {
     struct io *io = l->server->options.io;
     struct io_remote remote;
     if (!(l->options.kind & CONN_CONTROL))
         return true;
     io->ops->remote(io, fd, &remote);
-    bool is_good = remote.has_uid && (remote.uid == 0 || remote.uid == geteuid());
-    l->server->counters.connections.refused += !is_good;
-    return is_good;
+    bool is_allowed = remote.has_uid && (remote.uid == 0 || remote.uid == geteuid());
+    l->server->counters.connections.refused += !is_allowed;
+    return is_allowed;
 }
 
 static void on_accept(void *owner, int fd)
@@ -326,7 +326,7 @@ static void on_accept(void *owner, int fd)
         l->accepting = false;
         if (!s->closing)
             listener_retry_later(l);
-    } else if (s->closing || !is_welcome(l, fd)) {
+    } else if (s->closing || !is_authorized(l, fd)) {
         io->ops->close(io, fd);
     } else {
         conn_set_accept(&s->conns, fd, l->options.filter, l->options.kind);
@@ -359,9 +359,9 @@ int grpc_server_listen(struct grpc_server *s, const struct io_addr *addr, struct
     return grpc_server_listen_as(s, addr, &(struct grpc_listen_options){ 0 }, ret_bound);
 }
 
-/* ---- turns, and the end ---- */
+/* ---- flush and shutdown ---- */
 
-/* Closes each listener once its accept has completed. True when all are closed. */
+/* Closes each listener once its accept has completed. Returns true when all are closed. */
 static bool listeners_are_closed(struct grpc_server *s)
 {
     struct io *io = s->options.io;
@@ -388,8 +388,8 @@ uint64_t grpc_server_drains(const struct grpc_server *s)
     return s->http2.drains;
 }
 
-/* Continues streams that waited for their client. If their new messages drain, that is handled in a
- * later call. */
+/* Resumes streams that were waiting for their client. If their new messages drain, a later call
+ * handles that. */
 static void run_drained(struct grpc_server *s)
 {
     struct list *node;
@@ -399,9 +399,9 @@ static void run_drained(struct grpc_server *s)
     }
 }
 
-/* Work that these callbacks begin is left for the next turn, which has to come soon. So are the
- * callbacks that do not fit into a slice (I10). */
-static void run_news(struct grpc_server *s)
+/* Work started by these callbacks is left for the next turn, so schedule one immediately. Callbacks
+ * that do not fit in the time slice also wait for it (I10). */
+static void run_ready_locals(struct grpc_server *s)
 {
     struct io *io = s->options.io;
     struct list *node;
@@ -421,7 +421,7 @@ void grpc_server_flush(struct grpc_server *s)
 {
     s->deadlines_end_us = 0;
     run_drained(s);
-    run_news(s);
+    run_ready_locals(s);
     conn_set_flush(&s->conns);
     if (!s->closing || !listeners_are_closed(s) || s->conns.count > 0)
         return;

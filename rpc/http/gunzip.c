@@ -5,12 +5,11 @@
 
 enum { GZIP_WINDOW_BITS = 16 + MAX_WBITS, GROWTH = 4, BYTES_MIN = 256 };
 
-/* Each deflate block costs microseconds for its Huffman tables, even if it is empty. Compressors
- * put tens of kilobytes into one. */
+/* Each deflate block costs microseconds for its Huffman tables, even if it is empty. Real
+ * compressors put tens of kilobytes in each. */
 enum { FREE_BLOCKS = 64, BYTES_PER_BLOCK_MIN = 1024, AT_BLOCK_END = 128 /* in data_type */ };
 
-/* Makes room for more output: up to bytes_max and one more byte, which reveals a result that is too
- * large. */
+/* Grows the output buffer, up to bytes_max plus one byte to detect an oversized result. */
 static bool grow(z_stream *z, uint8_t **bytes, size_t *capacity, size_t bytes_max)
 {
     size_t wanted = *capacity * GROWTH;
@@ -38,7 +37,7 @@ static enum gunzip_err inflate_all(z_stream *z, size_t bytes_max, uint8_t **byte
             return z->total_out > bytes_max ? GUNZIP_E_TOO_LARGE : GUNZIP_OK;
         if (result == Z_MEM_ERROR)
             return GUNZIP_E_NOMEM;
-        if (result != Z_OK) /* Z_BUF_ERROR: the input ends early */
+        if (result != Z_OK) /* Z_BUF_ERROR: the input is truncated */
             return GUNZIP_E_CORRUPT;
         blocks += (z->data_type & AT_BLOCK_END) != 0;
     }
@@ -65,7 +64,7 @@ enum gunzip_err gunzip(struct slice compressed, size_t bytes_max, uint8_t **ret_
         free(bytes);
         return err;
     }
-    /* The caller counts and keeps the result by its size. */
+    /* Shrink to fit, since the caller charges for the result by its size. */
     uint8_t *fitting = realloc(bytes, *ret_size + 1);
     *ret_bytes = fitting ? fitting : bytes;
     return err;

@@ -1,8 +1,9 @@
-/* gunzip.h: decompresses a message.
+/* gunzip.h: decompresses a gzip message.
  *
- * Thread: any. Owner: the caller, of the result, which is a block from malloc.
- * Bounds: bytes_max of output, whatever the input promises (I9): memory grows with the actual
- *         output. */
+ * Owner:    the caller frees the result.
+ * Thread:   any.
+ * Bounds:   bytes_max of output. Memory grows with the actual output, whatever size the input
+ *           claims (I9). */
 #ifndef RPC_HTTP_GUNZIP_H
 #define RPC_HTTP_GUNZIP_H
 

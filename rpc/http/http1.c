@@ -11,13 +11,13 @@
 
 static const char text_type[] = "text/plain; charset=utf-8";
 
-/* The session with its parser, whose header only this file includes. */
+/* The session and its parser, kept private so that only this file needs llhttp.h. */
 struct session {
     struct http1 http1;
     llhttp_t parser;
-    uint64_t body_bytes_left; /* of the body or the current chunk; 0: a line comes next */
-    size_t line_bytes;        /* in the head, or since the head or the last piece of the body */
-    uint8_t last_byte;        /* of the lines so far */
+    uint64_t body_bytes_left; /* in the body or current chunk; 0: a line comes next */
+    size_t line_bytes;        /* in the head, or since the head or the last body data */
+    uint8_t last_byte;        /* the last byte of line data seen */
 };
 
 static struct session *session_of(struct http1 *h)
@@ -25,7 +25,7 @@ static struct session *session_of(struct http1 *h)
     return LIST_ENTRY(h, struct session, http1);
 }
 
-/* ---- the parser's events ---- */
+/* ---- parser callbacks ---- */
 
 static struct http1 *http1_of(llhttp_t *parser)
 {
@@ -37,7 +37,8 @@ static int head_add(struct http1 *h, struct slice bytes)
 {
     if (h->is_open || buffer_add(&h->head, bytes))
         return 0;
-    conn_fail(h->conn, CONN_END_NOMEM); /* the lines were longer, and they were within the limit */
+    /* not the size limit: the longer raw lines were within it */
+    conn_fail(h->conn, CONN_END_NOMEM);
     return -1;
 }
 
@@ -49,7 +50,7 @@ static int on_begin(llhttp_t *parser)
     return 0;
 }
 
-/* A piece of the target or of a header's value. */
+/* Handles a fragment of the target or of a header value. */
 static int on_text(llhttp_t *parser, const char *at, size_t size)
 {
     return head_add(http1_of(parser), slice_of(at, size));
@@ -73,7 +74,7 @@ static int on_part_end(llhttp_t *parser)
     return head_add(http1_of(parser), slice_of("", 1));
 }
 
-/* The part before "#", and what follows the first of these bytes in it. */
+/* Truncates *text at the first `byte`, and returns what followed it. */
 static struct slice split_off(struct slice *text, uint8_t byte)
 {
     uint8_t *at = text->size > 0 ? memchr(text->data, byte, text->size) : NULL;
@@ -90,7 +91,7 @@ static void target_split(struct http1 *h)
     split_off(&path, '#');
     h->query = split_off(&path, '?');
     if (path.size > 0 && path.data[0] != '/') {
-        /* The form http://host/path, as sent to a proxy. */
+        /* The absolute form, http://host/path, as sent to a proxy. */
         const uint8_t *host = memmem(path.data, path.size, "://", 3);
         const uint8_t *end = path.data + path.size;
         const uint8_t *slash = host ? memchr(host + 3, '/', (size_t)(end - host) - 3) : NULL;
@@ -101,7 +102,7 @@ static void target_split(struct http1 *h)
         h->path.size = path_decode(h->head.data + (path.data - h->head.data), path.size);
 }
 
-/* The value of the next header with this name; data is NULL when there is none. Start with
+/* Returns the value of the next header with this name, with NULL data if there is none. Start with
  * *offset = 0. */
 static struct slice header_next(const struct http1 *h, const char *name, size_t *offset)
 {
@@ -132,8 +133,8 @@ static size_t header_count(const struct http1 *h, const char *name)
     return count;
 }
 
-/* Whether every proxy agrees with us on the host and on where the body ends (RFC 9112 §3.2, §6.1).
- * llhttp has already refused repeated lengths, and a length together with chunks. */
+/* Returns whether any proxy would agree with us on the host and on where the body ends (RFC 9112
+ * §3.2, §6.1). llhttp has already rejected repeated lengths, and a length on a chunked body. */
 static bool head_is_unambiguous(const struct http1 *h, const llhttp_t *parser)
 {
     static const char chunked[] = "chunked";
@@ -164,7 +165,7 @@ static enum http1_method method_of(const llhttp_t *parser)
     }
 }
 
-/* The head or a chunk's header has ended. */
+/* Called at the end of the head or of a chunk header. */
 static int on_length(llhttp_t *parser)
 {
     session_of(http1_of(parser))->body_bytes_left = parser->content_length;
@@ -179,7 +180,7 @@ static int on_head_end(llhttp_t *parser)
     h->is_http_1_0 = parser->http_minor == 0;
     if (!head_is_unambiguous(h, parser))
         return -1;
-    parser->upgrade = 0; /* unless on_request agrees, the request is answered as it is */
+    parser->upgrade = 0; /* ignore the upgrade unless on_request accepts it */
     session_of(h)->line_bytes = 0;
     target_split(h);
     h->is_last = !llhttp_should_keep_alive(parser);
@@ -229,7 +230,7 @@ static const llhttp_settings_t parser_events = {
     .on_message_complete = on_end,
 };
 
-/* ---- a request ---- */
+/* ---- requests ---- */
 
 bool http1_parameter(struct slice *query, struct slice *ret_name, struct slice *ret_value)
 {
@@ -258,7 +259,7 @@ void http1_handle(struct http1 *h, const struct http1_handler *handler, void *re
     h->request = request;
 }
 
-/* In a list of tokens, whose upper and lower case are the same. */
+/* Searches a header's token list, case-insensitively. */
 static bool header_has(const struct http1 *h, const char *name, const char *token)
 {
     struct slice value = http1_header(h, name);
@@ -278,7 +279,7 @@ bool http1_asks_for_websocket(const struct http1 *h)
 bool http1_to_websocket(struct http1 *h)
 {
     h->websocket = websocket_open(h);
-    h->head_sent = h->websocket != NULL; /* what an answer has for one is not needed */
+    h->head_sent = h->websocket != NULL; /* suppress the normal response head */
     return h->websocket != NULL;
 }
 
@@ -289,7 +290,7 @@ static void refuse_bytes(struct http1 *h, bool too_long)
 {
     const char *text = too_long ? "431 Request Header Fields Too Large" : "400 Bad Request";
     if (h->is_open) {
-        conn_fail(h->conn, CONN_END_BROKEN); /* the request's owner may be about to answer */
+        conn_fail(h->conn, CONN_END_BROKEN); /* the request's owner may be about to respond */
         return;
     }
     h->conn->set->options.counters->broken++;
@@ -298,8 +299,8 @@ static void refuse_bytes(struct http1 *h, bool too_long)
     http1_answer_text(h, too_long ? 431 : 400, text_type, NULL, slice_of_text(text));
 }
 
-/* Whether CR and LF come only as CRLF, and no line continues the one before. llhttp 8.1.0, which
- * Debian 12 ships, tolerates some of these even in its strict mode (CVE-2023-30589). */
+/* Returns whether CR and LF occur only as CRLF, and no line is folded. llhttp 8.1.0, which Debian
+ * 12 ships, tolerates some violations even in strict mode (CVE-2023-30589). */
 static bool line_is_strict(struct session *s, struct slice line)
 {
     for (size_t i = 0; i < line.size; i++) {
@@ -312,8 +313,8 @@ static bool line_is_strict(struct session *s, struct slice line)
     return true;
 }
 
-/* Takes the next piece of the body, or the next line, or as much of either as has arrived. */
-static struct slice piece_take(const struct session *s, struct slice *bytes)
+/* Consumes the next body chunk or line, or as much of it as has arrived. */
+static struct slice chunk_take(const struct session *s, struct slice *bytes)
 {
     const struct http1 *h = &s->http1;
     size_t step = h->handler ? h->handler->message_bytes_min : 0;
@@ -324,28 +325,28 @@ static struct slice piece_take(const struct session *s, struct slice *bytes)
         const uint8_t *end = memchr(bytes->data, '\n', size);
         size = end ? (size_t)(end - bytes->data) + 1 : size;
     }
-    struct slice piece = slice_of(bytes->data, size);
+    struct slice chunk = slice_of(bytes->data, size);
     *bytes = slice_of(bytes->data + size, bytes->size - size);
-    return piece;
+    return chunk;
 }
 
-/* Parses one piece. That way lines are checked and counted before llhttp, which has no limits of
- * its own, acts on them, and llhttp never sees the next request before its turn. */
+/* Parses one line or body chunk. This lets us check and count lines before llhttp, which has no
+ * limits of its own, acts on them, and keeps it from seeing the next request early. */
 static void parse(struct http1 *h, struct slice *bytes)
 {
     struct session *s = session_of(h);
-    struct slice piece = piece_take(s, bytes);
+    struct slice chunk = chunk_take(s, bytes);
     if (h->websocket) {
-        websocket_recv(h->websocket, piece);
+        websocket_recv(h->websocket, chunk);
         return;
     }
     bool is_body = s->body_bytes_left > 0;
-    s->body_bytes_left -= is_body ? piece.size : 0;
-    s->line_bytes = is_body ? 0 : s->line_bytes + piece.size;
+    s->body_bytes_left -= is_body ? chunk.size : 0;
+    s->line_bytes = is_body ? 0 : s->line_bytes + chunk.size;
     bool too_long = s->line_bytes > HTTP1_HEAD_BYTES_MAX;
-    bool is_good = !too_long && (is_body || line_is_strict(s, piece)) &&
-                   llhttp_execute(&s->parser, (const char *)piece.data, piece.size) == HPE_OK;
-    if (!is_good && !h->conn->ending)
+    bool is_valid = !too_long && (is_body || line_is_strict(s, chunk)) &&
+                    llhttp_execute(&s->parser, (const char *)chunk.data, chunk.size) == HPE_OK;
+    if (!is_valid && !h->conn->ending)
         refuse_bytes(h, too_long);
 }
 
@@ -371,14 +372,14 @@ size_t http1_recv(struct http1 *h, struct slice bytes)
     }
     if (bytes.size == 0 || takes_bytes(h))
         return taken;
-    /* The next request waits in the connection's backlog, unless there is to be none. */
+    /* The next request waits in the connection's backlog, unless the connection is closing. */
     if (h->ends || h->is_last)
         return size;
     conn_suspend_input(h->conn);
     return taken;
 }
 
-/* ---- a session ---- */
+/* ---- sessions ---- */
 
 static void request_init(struct http1 *h)
 {
@@ -442,8 +443,8 @@ void http1_shutdown(struct http1 *h)
     conn_close_flushed(h->conn);
 }
 
-/* Ends a request that makes no progress. A client whose request is already being answered may be
- * silent, as with a watch, and so may a WebSocket. */
+/* Times out a request that makes no progress. A client may stay silent once its response has
+ * started, as with a watch, or on a WebSocket. */
 uint64_t http1_time(struct http1 *h, uint64_t now_ms)
 {
     bool receives = h->head.size > 0 && !h->request_ended;

@@ -1,25 +1,27 @@
-/* http1.h: one HTTP/1.1 server session on a connection (conn.h), parsed by llhttp.
+/* http1.h: an HTTP/1.1 server session on a connection (conn.h), parsed with llhttp.
  *
- * Sources: RFC 9110, RFC 9112.
+ * Sources:  RFC 9110, RFC 9112.
  *
- * Requests are handled one at a time: the next one is parsed after the answer to the one before, so
- * that answers come in the order of the requests. The head of a request comes whole, its body in
- * pieces. The owner may answer at any time, also before the request has ended: with a block of
- * bytes, or with a body that it fills in as there is room for it, however long that takes. A
- * request may also go on as a WebSocket (websocket.h).
+ * Requests are handled one at a time: the next is parsed only after the previous response, which
+ * keeps responses in order. A request's head is delivered whole and its body in chunks. The owner
+ * may respond at any time, even before the request has ended, either with a block of bytes or with
+ * a streamed body that it fills in as buffer space allows. A request may also be upgraded to a
+ * WebSocket (websocket.h).
  *
- * Owner:    the session belongs to its connection. A block that is passed in belongs to the
- *           session. A handler keeps its data about a request in http1.request and frees it in
- *           `closed`, which runs exactly once.
- * Lifetime: the head (path, query, headers) until `closed`; pieces of the body during the call.
- * Thread:   the loop's.
- * Bounds:   a head of HTTP1_HEAD_BYTES_MAX, else 431. Pipelined requests wait in the connection's
- *           backlog. A response block is charged to its budget, or the connection ends. It is also
- *           closed after HTTP1_SILENCE_MS without progress in the middle of a request, and after
- *           HTTP1_IDLE_MS between two. conn.h handles a client that does not read its answer.
- * Errors:   bytes that are not HTTP are answered with 400, and the connection ends. So is whatever
- *           a proxy might frame differently: a CR or LF outside a CRLF, a folded header, a repeated
- *           Host, and any Transfer-Encoding but a single "chunked" without Content-Length. */
+ * Owner:    the session belongs to its connection, and takes ownership of any block passed in. A
+ *           handler keeps its per-request data in http1.request and frees it in `closed`, which
+ *           runs exactly once.
+ * Lifetime: the head (path, query, headers) is valid until `closed`; body chunks only during the
+ *           callback.
+ * Thread:   the event loop.
+ * Bounds:   a head over HTTP1_HEAD_BYTES_MAX gets a 431. Pipelined requests wait in the
+ *           connection's backlog. A response block is charged to the budget, and the connection is
+ *           closed if it does not fit. It is also closed after HTTP1_SILENCE_MS without progress
+ *           during a request, or HTTP1_IDLE_MS between requests. conn.h handles clients that stop
+ *           reading.
+ * Errors:   invalid HTTP gets a 400 and closes the connection. So does anything that a proxy might
+ *           frame differently: a bare CR or LF, a folded header, a repeated Host, or any
+ *           Transfer-Encoding other than a single "chunked" without Content-Length. */
 #ifndef RPC_HTTP_HTTP1_H
 #define RPC_HTTP_HTTP1_H
 
@@ -30,7 +32,7 @@ enum {
     HTTP1_HEAD_BYTES_MAX = 16 * 1024,
     HTTP1_FILL_BYTES = 16 * 1024, /* the capacity of http1_handler.fill's buffer */
     HTTP1_SILENCE_MS = 30 * 1000,
-    HTTP1_STEP_BYTES = 8 * 1024, /* of a body; less is no progress */
+    HTTP1_STEP_BYTES = 8 * 1024, /* fewer body bytes do not count as progress */
     HTTP1_IDLE_MS = 5 * 60 * 1000,
 };
 
@@ -38,71 +40,70 @@ enum http1_method { HTTP1_OTHER, HTTP1_GET, HTTP1_HEAD, HTTP1_POST, HTTP1_OPTION
 
 struct http1;
 
-/* The events of one request; any may be NULL. */
+/* Callbacks for one request; any may be NULL. */
 struct http1_handler {
-    /* A piece of the request's body; never empty. */
+    /* A chunk of the request body; never empty. */
     void (*body)(struct http1 *h, struct slice bytes);
     void (*request_end)(struct http1 *h);
-    /* What came last is the end of a WebSocket's message. The body goes on with the next one. */
+    /* A WebSocket message has ended. The body continues with the next one. */
     void (*message_end)(struct http1 *h);
-    /* The connection was marked, and the request has no answer yet. */
+    /* Polls for a response: the connection was marked, and the request has none yet. */
     void (*look)(struct http1 *h);
-    /* Appends to `out` what there is of the body after http1_answer_filled, which may be nothing.
-     * With the last bytes it calls http1_finish. */
+    /* After http1_answer_filled, appends the available body bytes, if any, to `out`. Calls
+     * http1_finish with the last of them. */
     void (*fill)(struct http1 *h, struct buffer *out);
-    /* The answer was sent, or never will be. */
+    /* The response has been sent, or never will be. */
     void (*closed)(struct http1 *h);
-    /* If the body is a stream of messages: the length of the shortest. The body then comes in
-     * pieces of at most that size, so that the connection can yield after each message. Otherwise
-     * 0. */
+    /* If the body is a stream of messages, the minimum message length; otherwise 0. The body is
+     * delivered in chunks of at most this size, so the connection can yield after each message. */
     size_t message_bytes_min;
 };
 
-/* What the sessions of one server share. */
+/* State shared by all sessions of a server. */
 struct http1_env {
-    /* The head of a request has come: answer it, or call http1_handle. */
+    /* A request head has arrived. Respond to it, or call http1_handle. */
     void (*on_request)(struct http1 *h);
     void *owner;
-    const char *headers; /* sent with each answer, each ends in \r\n; static */
+    const char *headers; /* static; sent with every response, each ending in \r\n */
 };
 
 struct http1 {
     struct conn *conn;
     const struct http1_env *env;
-    const struct http1_handler *handler; /* of the current request; NULL: it was answered at once */
+    const struct http1_handler *handler; /* NULL if the request got an immediate response */
     void *request;                       /* the handler's data */
-    struct buffer head; /* target, then names and values, each with a NUL at its end */
-    struct slice path;  /* in the head; decoded */
+    struct buffer head; /* the target, then names and values, each NUL-terminated */
+    struct slice path;  /* decoded; points into `head` */
     struct slice query;
-    uint8_t *block; /* the answer's body */
+    uint8_t *block; /* the response body */
     size_t block_bytes;
     size_t block_sent;
     uint64_t block_charged_bytes;
-    uint64_t since_ms; /* when the request began or made progress, or the last answer ended */
-    size_t step_bytes; /* of the body, since then */
+    uint64_t since_ms; /* start or last progress of the request, or end of the last response */
+    size_t step_bytes; /* body bytes received since then */
 
-    /* State of the request. */
+    /* Request state. */
     enum http1_method method;
     bool is_http_1_0;
-    bool is_open; /* on_request was called, the handler's closed not yet */
+    bool is_open; /* between on_request and the handler's `closed` */
     bool request_ended;
     bool awaits_go;              /* Expect: 100-continue */
-    struct websocket *websocket; /* NULL: it is an ordinary request */
-    bool is_last;                /* the connection ends after this answer */
-    /* State of the answer. */
+    struct websocket *websocket; /* NULL for an ordinary request */
+    bool is_last;                /* close the connection after this response */
+    /* Response state. */
     uint16_t status; /* 0: none yet */
     const char *type;
     const char *headers;
-    bool is_bare; /* env->headers are left out */
+    bool is_bare; /* omit env->headers */
     bool is_filled;
     bool head_sent;
     bool is_chunked;
     bool finished;
 
-    bool ends; /* no request after this one */
+    bool ends; /* accept no further requests */
 };
 
-/* ---- for the owner of the connections: as http2.h ---- */
+/* ---- for the connection's owner: as in http2.h ---- */
 
 bool http1_open(const struct http1_env *env, struct conn *c);
 size_t http1_recv(struct http1 *h, struct slice bytes);
@@ -111,14 +112,14 @@ uint64_t http1_time(struct http1 *h, uint64_t now_ms);
 void http1_close(struct http1 *h);
 void http1_shutdown(struct http1 *h);
 
-/* ---- a request ---- */
+/* ---- requests ---- */
 
 static inline enum http1_method http1_method(const struct http1 *h)
 {
     return h->method;
 }
 
-/* The path of the request's target, with %XX decoded, and the part after the "?". */
+/* Return the percent-decoded path of the request target, and the query after the "?". */
 static inline struct slice http1_path(const struct http1 *h)
 {
     return h->path;
@@ -129,41 +130,42 @@ static inline struct slice http1_query(const struct http1 *h)
     return h->query;
 }
 
-/* Takes the next name=value off a query without decoding any %XX. False: none left. */
+/* Consumes the next name=value from a query, without decoding it. Returns false at the end. */
 bool http1_parameter(struct slice *query, struct slice *ret_name, struct slice *ret_value);
 
-/* The first header with that name, which must be in lower case; data is NULL when there is none. */
+/* Returns the first header with this lowercase name. Its data is NULL if there is none. */
 struct slice http1_header(const struct http1 *h, const char *name);
 
-/* Called within on_request: sets the handler for the rest of the request. */
+/* Sets the handler for the rest of the request. Call it from on_request. */
 void http1_handle(struct http1 *h, const struct http1_handler *handler, void *request);
 
-/* Whether the client asks for a WebSocket. */
+/* Returns whether the client requests a WebSocket upgrade. */
 bool http1_asks_for_websocket(const struct http1 *h);
 
-/* Called within on_request, before http1_handle: the request goes on as a WebSocket. From here on
- * an answer's status and headers are not sent, only its body. False: the request was refused. */
+/* Upgrades the request to a WebSocket, after which only the response's body is sent, not its status
+ * or headers. Call it from on_request, before http1_handle. Returns false if the request was
+ * rejected. */
 bool http1_to_websocket(struct http1 *h) MUST_USE;
 
-/* ---- its answer: one of these, once ---- */
+/* ---- responses: exactly one per request ---- */
 
-/* Answers with a block from malloc, which belongs to the session from here on. headers are
- * additional ones, each with its \r\n. They and the type are borrowed until `closed`. */
+/* Responds with a malloc'ed block, taking ownership of it. `headers` holds additional headers, each
+ * ending in \r\n. Both `headers` and `type` are borrowed until `closed`. */
 void http1_answer(struct http1 *h, uint16_t status, const char *type, const char *headers,
                   uint8_t *block, size_t size);
 
-/* The same with a copy of the body. */
+/* Like http1_answer, but copies the body. */
 void http1_answer_text(struct http1 *h, uint16_t status, const char *type, const char *headers,
                        struct slice body);
 
-/* Answers with a body from the handler's fill, which is called when there is room and after each
- * http1_wake. */
+/* Responds with a body streamed by the handler's `fill`, which is called when there is buffer space
+ * and after each http1_wake. */
 void http1_answer_filled(struct http1 *h, uint16_t status, const char *type, const char *headers);
 
-/* Tells the session that fill has more bytes. */
+/* Notifies the session that `fill` has more bytes. */
 void http1_wake(struct http1 *h);
 
-/* Called within fill: these are the last bytes. */
+/* Marks the end of the body. Call it from `fill`. */
 void http1_finish(struct http1 *h);
 
 #endif

@@ -1,4 +1,4 @@
-/* Answers: a head, then a block or a body that the owner fills in. */
+/* HTTP/1.1 responses: a head, followed by a block or by a body that the owner streams. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -9,25 +9,25 @@
 #include "rpc/http/websocket.h"
 
 enum {
-    ANSWER_HEAD_BYTES_MAX = 2048,
+    RESPONSE_HEAD_BYTES_MAX = 2048,
     CHUNK_HEAD_BYTES = 6, /* four digits, \r\n */
     CHUNK_TAIL_BYTES = 2,
     SMALL_BYTES = 2048, /* complete bodies up to this size are not chunked, as in Go */
-    PIECE_BYTES = CONN_OUT_BYTES / 4,
+    BLOCK_CHUNK_BYTES = CONN_OUT_BYTES / 4,
 };
 
-_Static_assert(HTTP1_FILL_BYTES <= 0xffff, "a chunk's size has four digits");
-_Static_assert(PIECE_BYTES <= 0xffff, "a WebSocket's frame has 16 bits for its size");
+_Static_assert(HTTP1_FILL_BYTES <= 0xffff, "a chunk size must fit in four hex digits");
+_Static_assert(BLOCK_CHUNK_BYTES <= 0xffff, "a WebSocket frame size must fit in 16 bits");
 
 bool http1_put(struct http1 *h, struct slice bytes)
 {
-    uint8_t *room = conn_out_room(h->conn, bytes.size);
-    if (!room) {
+    uint8_t *to = conn_out_room(h->conn, bytes.size);
+    if (!to) {
         conn_fail(h->conn, CONN_END_NOMEM);
         return false;
     }
     if (bytes.size > 0)
-        memcpy(room, bytes.data, bytes.size);
+        memcpy(to, bytes.data, bytes.size);
     return true;
 }
 
@@ -73,16 +73,16 @@ static void date_text(const struct http1 *h, char text[64])
     strftime(text, 64, "%a, %d %b %Y %H:%M:%S GMT", &utc);
 }
 
-/* body_bytes: -1 when the length is not known. */
+/* body_bytes is -1 if the length is unknown. */
 static bool head_put(struct http1 *h, int64_t body_bytes)
 {
-    char text[ANSWER_HEAD_BYTES_MAX];
+    char text[RESPONSE_HEAD_BYTES_MAX];
     char length[64] = "";
     char date[64];
-    /* When the length is not known, the end of the connection marks the end of an HTTP/1.0 body. */
+    /* An HTTP/1.0 body of unknown length is terminated by closing the connection. */
     h->is_chunked = body_bytes < 0 && !h->is_http_1_0;
-    /* Do not wait for the rest of a request that is fully answered. While an answer is still being
-     * written, the request may go on, too. */
+    /* Do not wait for the rest of a request whose response is complete. While a response is still
+     * streaming, the request may continue too. */
     h->is_last |= (!h->request_ended && body_bytes >= 0) || (body_bytes < 0 && h->is_http_1_0);
     if (body_bytes >= 0)
         snprintf(length, sizeof length, "Content-Length: %lld\r\n", (long long)body_bytes);
@@ -94,7 +94,7 @@ static bool head_put(struct http1 *h, int64_t body_bytes)
         status_text(h->status), date, h->env->headers && !h->is_bare ? h->env->headers : "",
         h->headers ? h->headers : "", h->type ? "Content-Type: " : "", h->type ? h->type : "",
         h->type ? "\r\n" : "", length, h->is_last ? "Connection: close\r\n" : "");
-    ASSERT(size > 0 && size < ANSWER_HEAD_BYTES_MAX);
+    ASSERT(size > 0 && size < RESPONSE_HEAD_BYTES_MAX);
     h->head_sent = true;
     return http1_put(h, slice_of(text, (size_t)size));
 }
@@ -121,22 +121,22 @@ static bool chunk_put(struct http1 *h, struct slice bytes)
 static bool block_put(struct http1 *h)
 {
     size_t left = h->block_bytes - h->block_sent;
-    size_t size = left < PIECE_BYTES ? left : PIECE_BYTES;
+    size_t size = left < BLOCK_CHUNK_BYTES ? left : BLOCK_CHUNK_BYTES;
     /* An empty body has no block. */
-    struct slice piece = slice_of(size > 0 ? h->block + h->block_sent : NULL, size);
+    struct slice chunk = slice_of(size > 0 ? h->block + h->block_sent : NULL, size);
     h->block_sent += size;
     h->finished = h->block_sent == h->block_bytes;
-    return chunk_put(h, piece);
+    return chunk_put(h, chunk);
 }
 
-/* Writes a piece of the body that the handler fills in. False: nothing more for now. */
+/* Writes a chunk of a streamed body. Returns false if there is no more for now. */
 static bool filled_put(struct http1 *h)
 {
     uint8_t storage[HTTP1_FILL_BYTES];
-    struct buffer piece = buffer_fixed(storage, sizeof storage);
-    h->handler->fill(h, &piece);
-    ASSERT(!piece.has_overflowed);
-    size_t size = piece.size;
+    struct buffer chunk = buffer_fixed(storage, sizeof storage);
+    h->handler->fill(h, &chunk);
+    ASSERT(!chunk.has_overflowed);
+    size_t size = chunk.size;
     if (size == 0 && !h->finished)
         return false;
     bool is_small = h->finished && size <= SMALL_BYTES;
@@ -144,21 +144,21 @@ static bool filled_put(struct http1 *h)
         return false;
     if (!has_body(h))
         return true;
-    if ((size > 0 || h->websocket) && !chunk_put(h, buffer_slice(&piece)))
+    if ((size > 0 || h->websocket) && !chunk_put(h, buffer_slice(&chunk)))
         return false;
     return !h->finished || !h->is_chunked || http1_put(h, slice_of_text("0\r\n\r\n"));
 }
 
-/* ---- the session's turn ---- */
+/* ---- output ---- */
 
-static bool go_put(struct http1 *h)
+static bool continue_put(struct http1 *h)
 {
     h->awaits_go = false;
     return http1_put(h, slice_of_text("HTTP/1.1 100 Continue\r\n\r\n"));
 }
 
-/* Writes some of the answer. False: nothing more for now. */
-static bool answer_put(struct http1 *h)
+/* Writes part of the response. Returns false if there is no more for now. */
+static bool response_put(struct http1 *h)
 {
     if (h->websocket && websocket_put(h->websocket))
         return true;
@@ -169,7 +169,7 @@ static bool answer_put(struct http1 *h)
     if (h->status == 0 && h->handler && h->handler->look)
         h->handler->look(h);
     if (h->status == 0)
-        return h->awaits_go && go_put(h);
+        return h->awaits_go && continue_put(h);
     if (h->is_filled)
         return filled_put(h);
     if (!h->head_sent) {
@@ -184,7 +184,7 @@ static bool answer_put(struct http1 *h)
 bool http1_pump(struct http1 *h)
 {
     while (!h->conn->ending && !h->conn->last_answer && !conn_out_is_full(h->conn)) {
-        if (!answer_put(h))
+        if (!response_put(h))
             break;
         if (!h->finished)
             continue;
@@ -198,9 +198,9 @@ bool http1_pump(struct http1 *h)
     return !h->conn->ending;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-static void answer(struct http1 *h, uint16_t status, const char *type, const char *headers)
+static void response_begin(struct http1 *h, uint16_t status, const char *type, const char *headers)
 {
     ASSERT(h->status == 0);
     h->status = status;
@@ -218,7 +218,7 @@ void http1_answer(struct http1 *h, uint16_t status, const char *type, const char
         conn_fail(h->conn, CONN_END_EVICTED);
         return;
     }
-    answer(h, status, type, headers);
+    response_begin(h, status, type, headers);
     h->block_charged_bytes = charge;
     h->block = block;
     h->block_bytes = size;
@@ -237,7 +237,7 @@ void http1_answer_text(struct http1 *h, uint16_t status, const char *type, const
 
 void http1_answer_filled(struct http1 *h, uint16_t status, const char *type, const char *headers)
 {
-    answer(h, status, type, headers);
+    response_begin(h, status, type, headers);
     h->is_filled = true;
 }
 

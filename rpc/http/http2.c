@@ -10,7 +10,7 @@ enum {
      * default ping interval is two hours). */
     PING_IDLE_MIN_MS = 2 * 3600 * 1000,
     RESET_LINGER_MS = 60 * 1000,
-    QUEUED_FRAME_BYTES = 256,   /* about what nghttp2 takes for a frame that is not sent yet */
+    QUEUED_FRAME_BYTES = 256,   /* roughly nghttp2's memory for a queued frame */
     HEADER_OVERHEAD_BYTES = 32, /* RFC 9113 §6.5.2: added per field to a header list's size */
 };
 
@@ -28,7 +28,7 @@ static struct http2_stream *stream_of(struct http2 *h, int32_t id)
 
 /* ---- streams ---- */
 
-/* The stream is malformed (RFC 9113 §8.1.1): it is reset, and its request is not carried out. */
+/* Resets a malformed stream (RFC 9113 §8.1.1) without executing its request. */
 static int stream_drop(struct http2 *h, struct http2_stream *s, uint32_t error_code)
 {
     if (s->is_dropped)
@@ -58,12 +58,12 @@ static int on_begin_headers(nghttp2_session *ng, const nghttp2_frame *frame, voi
     const struct http2_options *o = &h->env->options;
     int32_t id = frame->hd.stream_id;
     struct http2_stream *s = NULL;
-    /* After the last GOAWAY, a client assumes that streams not named in it were not acted on, and
-     * sends those requests again. So new streams must not be acted on. */
+    /* After the final GOAWAY, the client assumes that later streams were not processed and retries
+     * their requests, so we must not process them. */
     if (!h->ends && http2_copied_bytes(h) <= o->waiting_bytes_max)
         s = o->events->open(o->owner, h->conn);
     if (!s) {
-        /* After this code gRPC's clients retry by themselves. */
+        /* gRPC clients retry automatically on this error code. */
         ++*h->env->options.refused;
         return nghttp2_submit_rst_stream(ng, NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
     }
@@ -77,7 +77,7 @@ static int on_begin_headers(nghttp2_session *ng, const nghttp2_frame *frame, voi
 static int on_field(struct http2 *h, struct http2_stream *s, bool is_request, struct slice name,
                     struct slice value)
 {
-    if (!is_request) /* gRPC gives request trailers no meaning */
+    if (!is_request) /* gRPC does not use request trailers */
         return http2_trailer_is_valid(name, value) ? 0 : stream_drop(h, s, NGHTTP2_PROTOCOL_ERROR);
     if (!http2_fields_take(&s->fields, name, value))
         return stream_drop(h, s, NGHTTP2_PROTOCOL_ERROR);
@@ -85,15 +85,15 @@ static int on_field(struct http2 *h, struct http2_stream *s, bool is_request, st
     return taken ? 0 : stream_drop(h, s, NGHTTP2_INTERNAL_ERROR);
 }
 
-/* The fields of a refused stream count, too, since they are decoded. False: the connection ends. */
+/* Also counts a refused stream's fields, since they are decoded. Returns false to disconnect. */
 static bool field_count(struct http2 *h, size_t size)
 {
-    bool has_fitted = h->header_bytes <= HTTP2_HEADER_BYTES_MAX;
-    /* nghttp2 limits one field to 64 KiB, so the sum is refused before it can overflow. */
+    bool was_within_limit = h->header_bytes <= HTTP2_HEADER_BYTES_MAX;
+    /* nghttp2 limits one field to 64 KiB, so the limit is hit before the sum can overflow. */
     h->header_bytes += (uint32_t)(size + HEADER_OVERHEAD_BYTES);
     if (h->header_bytes > HTTP2_HEADER_BYTES_HOSTILE)
         return false;
-    if (has_fitted && h->header_bytes > HTTP2_HEADER_BYTES_MAX)
+    if (was_within_limit && h->header_bytes > HTTP2_HEADER_BYTES_MAX)
         h->long_lists++;
     return h->long_lists <= HTTP2_LONG_LISTS_MAX;
 }
@@ -227,8 +227,8 @@ static int on_frame(nghttp2_session *ng, const nghttp2_frame *frame, void *owner
     return 0;
 }
 
-/* Whether the client itself has ended the stream (RFC 9113 §5.1). nghttp2
- * forgets closed streams. After we reset a stream, frames for it may still be on their way. */
+/* Returns whether the client itself ended the stream (RFC 9113 §5.1). nghttp2 forgets closed
+ * streams, and after we reset one, its frames may still be in transit. */
 static bool is_after_end(const struct http2 *h, int32_t id)
 {
     if (id > nghttp2_session_get_last_proc_stream_id(h->ng) ||
@@ -250,9 +250,9 @@ static int on_begin_frame(nghttp2_session *ng, const nghttp2_frame_hd *hd, void 
     return 0;
 }
 
-/* What nghttp2 has passed over in the last bytes (http2_resets.h). Late DATA need not be answered
- * (RFC 9113 §5.1), so a look at the last frame is enough, and the other calls go on. */
-static int on_passed_over(struct http2 *h)
+/* Handles frames that nghttp2 silently ignored (http2_resets.h). Late DATA needs no response (RFC
+ * 9113 §5.1), so checking the last frame is enough, and other calls are unaffected. */
+static int on_ignored_frames(struct http2 *h)
 {
     int32_t id = h->resets.data_id;
     if (h->resets.depends_on_itself) /* RFC 7540 §5.3.1; an idle stream cannot be reset */
@@ -273,7 +273,7 @@ static int on_invalid_frame(nghttp2_session *ng, const nghttp2_frame *frame, int
     return 0;
 }
 
-/* ---- what the sessions share ---- */
+/* ---- shared state ---- */
 
 static bool callbacks_open(struct http2_env *env)
 {
@@ -320,7 +320,7 @@ void http2_env_close(struct http2_env *env)
     *env = (struct http2_env){ 0 };
 }
 
-/* ---- a session ---- */
+/* ---- sessions ---- */
 
 bool http2_open(struct http2_env *env, struct conn *c)
 {
@@ -363,7 +363,7 @@ static size_t data_step(struct http2 *h, int32_t id)
     return s && !s->is_dropped ? h->env->options.events->data_step(s) : SIZE_MAX;
 }
 
-/* The length of the next step: it ends with the current frame, or earlier with a message. */
+/* Returns the size of the next step: up to the end of the current frame or message. */
 static size_t step_size(struct http2 *h, struct slice bytes)
 {
     enum { TYPE_AT = 3, STREAM_AT = 5 };
@@ -379,7 +379,7 @@ static size_t step_size(struct http2 *h, struct slice bytes)
     return HTTP2_FRAME_HEAD_BYTES + (step < payload ? step : payload);
 }
 
-/* Consumes one step of *bytes. Returns nghttp2's error if negative. */
+/* Consumes one step of *bytes. A negative result is an nghttp2 error. */
 static ssize_t step_recv(struct http2 *h, struct slice *bytes)
 {
     size_t size = step_size(h, *bytes);
@@ -393,7 +393,7 @@ static ssize_t step_recv(struct http2 *h, struct slice *bytes)
             break;
         taken = nghttp2_session_mem_recv(h->ng, part.data, part.size);
         if (taken >= 0)
-            taken = on_passed_over(h);
+            taken = on_ignored_frames(h);
     }
     return taken;
 }
@@ -411,7 +411,7 @@ size_t http2_recv(struct http2 *h, struct slice bytes)
     if (taken < 0)
         conn_fail(h->conn, taken == NGHTTP2_ERR_NOMEM ? CONN_END_NOMEM : CONN_END_BROKEN);
     else
-        IGNORE(http2_charge_session(h), "it has ended the connection");
+        IGNORE(http2_charge_session(h), "on failure it closes the connection");
     return size - bytes.size;
 }
 
@@ -438,7 +438,7 @@ bool http2_close_stream(struct http2 *h)
 
 void http2_close(struct http2 *h)
 {
-    /* nghttp2 does not report streams that end with their session. */
+    /* nghttp2 does not report streams that close along with their session. */
     while (http2_close_stream(h)) {
     }
     nghttp2_session_del(h->ng);
@@ -446,9 +446,9 @@ void http2_close(struct http2 *h)
     free(h);
 }
 
-/* ---- time ---- */
+/* ---- timeouts ---- */
 
-/* Any byte from the client counts as an answer to a ping (gRPC A8: activity counts). */
+/* Any input from the client counts as a ping reply (gRPC A8). */
 static uint64_t keepalive_time(struct http2 *h, uint64_t now_ms)
 {
     const struct http2_options *o = &h->env->options;
@@ -479,16 +479,15 @@ bool http2_is_full(const struct http2 *h)
     return h->waiting_bytes > h->env->options.waiting_bytes_max;
 }
 
-/* A client can cause any number of small frames, such as a reset for each stream past the cap. */
+/* A client can trigger any number of small frames, such as a reset for each excess stream. */
 uint64_t http2_unsent_bytes(const struct http2 *h)
 {
     return http2_copied_bytes(h) +
            nghttp2_session_get_outbound_queue_size(h->ng) * (uint64_t)QUEUED_FRAME_BYTES;
 }
 
-/* Whether the client's windows are closed and stay closed. One slow stream beside others is
- * allowed, within waiting_bytes_max. A closed window of the whole connection, or more waiting
- * bytes, is not. */
+/* Returns whether flow control has stalled the connection. A single slow stream is tolerated within
+ * waiting_bytes_max, but a closed connection window or a larger queue is not. */
 static bool windows_are_stuck(const struct http2 *h)
 {
     return http2_is_full(h) ||

@@ -10,8 +10,8 @@ enum { SEEN_NEEDED = SEEN_METHOD | SEEN_SCHEME | SEEN_PATH, LENGTH_DIGITS_MAX = 
 /* A macro, so that the compiler knows the size and compares words. */
 #define IS(a, text) ((a).size == sizeof(text) - 1 && memcmp((a).data, text, sizeof(text) - 1) == 0)
 
-/* Sets the top bit of some byte if one of the eight is a control character. Subtracting 0x20 from a
- * byte below it borrows from the top bit; 0x7f becomes 0 by the xor, and borrows, too. */
+/* Returns nonzero if any of the eight bytes is a control character. Subtracting 0x20 from a smaller
+ * byte borrows from the top bit; the xor turns 0x7f into 0, which also borrows. */
 static uint64_t controls_in(uint64_t bytes)
 {
     const uint64_t ones = UINT64_MAX / 255;
@@ -19,7 +19,7 @@ static uint64_t controls_in(uint64_t bytes)
     return (((bytes - ones * 0x20) & ~bytes) | ((deleted - ones) & ~deleted)) & ones * 0x80;
 }
 
-/* Whether no byte is a control character, as is nearly always true. Checks eight at a time. */
+/* The fast path: returns whether there are no control characters, checking 8 bytes at a time. */
 static bool is_plain(struct slice value)
 {
     uint64_t found = 0;
@@ -33,14 +33,15 @@ static bool is_plain(struct slice value)
     return (found | controls_in(get_le64(value.data + value.size - 8))) == 0;
 }
 
-/* The syntax that nghttp2 would check itself, except for :authority. etcd's clients up to 3.4 put
- * the whole endpoint there ("http://host:port"), and grpc-go accepts it. No call depends on it. */
+/* Checks the syntax as nghttp2 would, but is lenient about :authority. etcd clients up to 3.4 put
+ * the whole endpoint there ("http://host:port"), grpc-go accepts that, and no call depends on
+ * it. */
 static bool value_is_valid(struct slice value)
 {
     return is_plain(value) || nghttp2_check_header_value(value.data, value.size);
 }
 
-/* Comparing the names that gRPC clients send with every call is cheaper than checking each byte. */
+/* Matching the names that gRPC clients send on every call is cheaper than checking each byte. */
 static bool name_is_valid(struct slice name)
 {
     return IS(name, "content-type") || IS(name, "te") || IS(name, "user-agent") ||
@@ -48,7 +49,7 @@ static bool name_is_valid(struct slice name)
            nghttp2_check_header_name(name.data, name.size);
 }
 
-/* 0: a request has no such pseudo-header field. */
+/* Returns 0 if the name is not a request pseudo-header. */
 static uint8_t pseudo_of(struct slice name)
 {
     if (IS(name, ":path"))
@@ -60,7 +61,7 @@ static uint8_t pseudo_of(struct slice name)
     return IS(name, ":authority") ? SEEN_AUTHORITY : 0;
 }
 
-/* Fields that describe the connection. HTTP/2 uses frames for that. */
+/* Detects connection-specific fields, which HTTP/2 forbids. */
 static bool is_for_connection(struct slice name, struct slice value)
 {
     switch (name.size) {

@@ -1,6 +1,6 @@
-/* http2_internal.h: shared by http2.c (session, receiving), http2_send.c (answers) and
- * grpc_local.c. The sessions of grpc_local.c have no nghttp2 (ng is NULL); it reads the answers of
- * their one stream directly. */
+/* http2_internal.h: shared by http2.c (session, receiving), http2_send.c (responses) and
+ * grpc_local.c. Local sessions have no nghttp2 (ng is NULL); grpc_local.c reads the responses
+ * directly from their single stream. */
 #ifndef RPC_HTTP_HTTP2_INTERNAL_H
 #define RPC_HTTP_HTTP2_INTERNAL_H
 
@@ -9,20 +9,19 @@
 /* Registers nghttp2's callbacks for sending. */
 void http2_send_register(nghttp2_session_callbacks *callbacks);
 
-/* Frees a buffer that a stream of the session has filled, and releases its charge. */
+/* Frees a stream's output buffer and releases its charge. */
 void http2_out_free(struct http2 *h, struct http2_out *out);
 
-/* Charges the session for nghttp2's memory. False: it is over budget, and the connection ends. */
+/* Charges for nghttp2's memory. If over budget, closes the connection and returns false. */
 bool http2_charge_session(struct http2 *h);
 
-/* Subtracts size from the waiting bytes. */
+/* Subtracts `size` from the session's queued bytes. */
 void http2_count_sent(struct http2 *h, size_t size, bool is_given);
 
-/* Bytes have left the stream: reports it as drained if these were the last and tells_drained is
- * set. */
+/* Reports the stream as drained if it has no output left and tells_drained is set. */
 void http2_stream_drained(struct http2_stream *s);
 
-/* Drops the bytes that wait on a stream that closes. */
+/* Discards the queued output of a closing stream. */
 void http2_stream_forget(struct http2_stream *s);
 
 #endif

@@ -1,5 +1,5 @@
-/* Blocks of a few sizes, kept on free lists, since nghttp2 makes some allocations of the same sizes
- * for each stream. Larger ones go to malloc. */
+/* Free lists for a few size classes, since nghttp2 makes the same small allocations for every
+ * stream. Larger allocations go to malloc. */
 #include <stdalign.h>
 #include <stddef.h>
 #include <stdlib.h>

@@ -1,9 +1,10 @@
-/* http2_pool.h: memory for nghttp2, which allocates and frees a handful of small blocks per stream.
+/* http2_pool.h: an allocator for nghttp2, which allocates and frees several small blocks per
+ * stream.
  *
- * Owner:  the caller of http2_pool_new. Every session that uses the pool must be gone before
- *         http2_pool_free.
- * Thread: one.
- * Bounds: it keeps at most 4 MiB for reuse. */
+ * Owner:  the caller of http2_pool_new. All sessions that use the pool must be closed before
+ * http2_pool_free.
+ * Thread: single-threaded.
+ * Bounds: caches at most 4 MiB for reuse. */
 #ifndef RPC_HTTP_HTTP2_POOL_H
 #define RPC_HTTP_HTTP2_POOL_H
 

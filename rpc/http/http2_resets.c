@@ -24,7 +24,7 @@ static struct slice cut(struct slice *bytes, size_t size)
     return first;
 }
 
-/* Up to the next reset or priority, or to a head that is not whole yet. */
+/* Returns the size up to the next RST_STREAM, PRIORITY or incomplete frame header. */
 static size_t run_size(struct http2_resets *r, struct slice bytes)
 {
     size_t at = r->left;
@@ -50,7 +50,7 @@ static bool fill_head(struct http2_resets *r, struct slice *bytes, size_t size)
     return r->filled >= size;
 }
 
-static bool is_of_no_stream(const uint8_t *head, int32_t last_id)
+static bool is_idle_stream_reset(const uint8_t *head, int32_t last_id)
 {
     int32_t id = id_at(head + STREAM_AT);
     return head[TYPE_AT] == NGHTTP2_RST_STREAM && payload_size(head) == RESET_BYTES && id > last_id;
@@ -90,7 +90,7 @@ struct slice http2_resets_next(struct http2_resets *r, struct slice *bytes, int3
             (is_priority(r->head) && !fill_head(r, bytes, sizeof r->head)))
             break;
         r->filled = 0;
-        if (!is_of_no_stream(r->head, last_id))
+        if (!is_idle_stream_reset(r->head, last_id))
             return pass_head(r);
         r->skip = RESET_BYTES;
     }

@@ -1,12 +1,12 @@
-/* Answers: turns the messages and status of a stream into frames in the connection's out buffer.
+/* HTTP/2 responses: turns a stream's messages and status into frames in the output buffer.
  *
- * nghttp2 makes the response headers. DATA frames are written here, from the stream's buffer
- * straight into the connection's (NGHTTP2_DATA_FLAG_NO_COPY), and so are the trailers after the
- * last of them. For nghttp2 that DATA frame ends the stream; on the wire the END_STREAM flag moves
- * to the HEADERS frame that follows. That header block does not touch the compression state
- * (grpc_trailer_encode), with one exception: after a client changed its header table in the middle
- * of a connection, the next block has to begin with the new size (RFC 7541 §4.2), which only
- * nghttp2 knows. From then on nghttp2 makes the trailers too (trailers_indexed). */
+ * nghttp2 generates the response headers. DATA frames are written here, straight from the stream's
+ * buffer into the connection's (NGHTTP2_DATA_FLAG_NO_COPY), as are the trailers after the last one.
+ * nghttp2 believes that this DATA frame ends the stream; on the wire, END_STREAM moves to the
+ * HEADERS frame that follows. That header block does not touch the HPACK state
+ * (grpc_trailer_encode). The exception is a client that resizes its header table mid-connection:
+ * the next block must then start with the new size (RFC 7541 §4.2), which only nghttp2 knows, so
+ * from then on nghttp2 generates the trailers too (trailers_indexed). */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,10 +18,10 @@
 
 enum {
     FRAME_HEAD_BYTES = 9,
-    FRAME_FLAGS = 4, /* the offset in a frame's header */
+    FRAME_FLAGS = 4, /* offset in the frame header */
     OUT_BYTES_MIN = 512,
     STREAM_BYTES_MAX = INT32_MAX,
-    SHORT_BYTES = 64 * 1024, /* a stream in which more waits takes turns with others */
+    SHORT_BYTES = 64 * 1024, /* a stream with more queued is interleaved with others */
 };
 
 #define FIELD(name_text, value_text)                                           \
@@ -49,7 +49,7 @@ static nghttp2_nv field_with(nghttp2_nv field, struct slice value, uint8_t flags
 
 /* ---- the stream's buffer ---- */
 
-/* A client can keep a whole buffer alive by not reading its last byte, so the capacity counts. */
+/* Charges by capacity, since a client can pin a whole buffer by not reading its last byte. */
 static uint64_t out_charge(size_t capacity)
 {
     return capacity > HTTP2_OUT_KEPT_BYTES ? capacity : 0;
@@ -68,7 +68,7 @@ static bool out_grow(struct http2 *h, struct http2_out *out, size_t size)
     if (size > (size_t)STREAM_BYTES_MAX - left)
         return false;
     if (out->sent > 0 && out->sent >= left) {
-        /* Moving the rest costs less than sending the bytes before it did. */
+        /* Compact the buffer. The cost is amortized over the bytes already sent. */
         memcpy(out->data, out->data + out->sent, left);
         out->size = left;
         out->sent = 0;
@@ -98,7 +98,7 @@ static void out_count(struct http2 *h, size_t size)
     h->waiting_bytes += size;
 }
 
-static uint8_t *out_room(struct http2_stream *s, size_t size)
+static uint8_t *out_reserve(struct http2_stream *s, size_t size)
 {
     if (size > s->out.capacity - s->out.size && !out_grow(s->session, &s->out, size))
         return NULL;
@@ -107,9 +107,9 @@ static uint8_t *out_room(struct http2_stream *s, size_t size)
     if (s->held_bytes > 0)
         s->held_bytes += size;
     out_count(s->session, size);
-    uint8_t *room = s->out.data + s->out.size;
+    uint8_t *space = s->out.data + s->out.size;
     s->out.size += size;
-    return room;
+    return space;
 }
 
 void http2_count_sent(struct http2 *h, size_t size, bool is_given)
@@ -158,7 +158,7 @@ void http2_stream_done(struct http2_stream *s)
     s->out = (struct http2_out){ 0 };
 }
 
-/* ---- nghttp2 asks ---- */
+/* ---- nghttp2 callbacks ---- */
 
 static struct slice tail_of(const struct http2_stream *s)
 {
@@ -206,7 +206,7 @@ static ssize_t on_read(nghttp2_session *ng, int32_t id, uint8_t *buf, size_t siz
     return (ssize_t)left;
 }
 
-/* The body of a refusal, which has no trailers. */
+/* Supplies the body of a refusal, which has no trailers. */
 static ssize_t on_read_body(nghttp2_session *ng, int32_t id, uint8_t *buf, size_t size,
                             uint32_t *flags, nghttp2_data_source *source, void *owner)
 {
@@ -244,24 +244,24 @@ static int on_send_data(nghttp2_session *ng, nghttp2_frame *frame, const uint8_t
     size_t block_size = last ? grpc_trailer_encode(s->status, tail_of(s), block) : 0;
     size_t data_bytes = size > 0 ? FRAME_HEAD_BYTES + size : 0;
     size_t trailer_bytes = last ? FRAME_HEAD_BYTES + block_size : 0;
-    uint8_t *room = conn_out_room(h->conn, data_bytes + trailer_bytes);
-    if (!room)
+    uint8_t *space = conn_out_room(h->conn, data_bytes + trailer_bytes);
+    if (!space)
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     if (size > 0) {
-        memcpy(room, head, FRAME_HEAD_BYTES);
-        room[FRAME_FLAGS] &= (uint8_t)~NGHTTP2_FLAG_END_STREAM;
-        memcpy(room + FRAME_HEAD_BYTES, s->out.data + s->out.sent, size);
+        memcpy(space, head, FRAME_HEAD_BYTES);
+        space[FRAME_FLAGS] &= (uint8_t)~NGHTTP2_FLAG_END_STREAM;
+        memcpy(space + FRAME_HEAD_BYTES, s->out.data + s->out.sent, size);
         out_sent(s, size);
     }
     if (last) {
-        frame_head_put(room + data_bytes, block_size, NGHTTP2_HEADERS,
+        frame_head_put(space + data_bytes, block_size, NGHTTP2_HEADERS,
                        NGHTTP2_FLAG_END_HEADERS | NGHTTP2_FLAG_END_STREAM, s->id);
-        memcpy(room + data_bytes + FRAME_HEAD_BYTES, block, block_size);
+        memcpy(space + data_bytes + FRAME_HEAD_BYTES, block, block_size);
     }
     return 0;
 }
 
-/* The answer was complete before the request, so the client may stop sending (RFC 9113 §8.1). */
+/* Stops the client's upload if the response finished before the request (RFC 9113 §8.1). */
 static int stop_request(struct http2 *h, int32_t id)
 {
     const struct http2_stream *s = nghttp2_session_get_stream_user_data(h->ng, id);
@@ -285,7 +285,7 @@ static int on_frame_sent(nghttp2_session *ng, const nghttp2_frame *frame, void *
         h->reset_ms = conn_now_ms(h->conn);
         break;
     case NGHTTP2_GOAWAY:
-        /* This GOAWAY is not ours: nghttp2 has found bytes that are not HTTP/2. */
+        /* We did not submit this GOAWAY: nghttp2 has detected a protocol error. */
         if (frame->goaway.error_code != NGHTTP2_NO_ERROR && !h->ends)
             h->conn->set->options.counters->broken++;
         break;
@@ -301,7 +301,7 @@ void http2_send_register(nghttp2_session_callbacks *callbacks)
     nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
 }
 
-/* ---- the session's turn ---- */
+/* ---- output ---- */
 
 static ssize_t pump_frame(struct http2 *h)
 {
@@ -309,10 +309,10 @@ static ssize_t pump_frame(struct http2 *h)
     ssize_t size = nghttp2_session_mem_send(h->ng, &data);
     if (size <= 0)
         return size;
-    uint8_t *room = conn_out_room(h->conn, (size_t)size);
-    if (!room)
+    uint8_t *space = conn_out_room(h->conn, (size_t)size);
+    if (!space)
         return NGHTTP2_ERR_NOMEM;
-    memcpy(room, data, (size_t)size);
+    memcpy(space, data, (size_t)size);
     return size;
 }
 
@@ -337,9 +337,9 @@ bool http2_pump(struct http2 *h)
     return http2_charge_session(h);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-static bool stream_answer(struct http2_stream *s)
+static bool stream_submit_response(struct http2_stream *s)
 {
     const nghttp2_nv fields[2] = { field_status_200, field_content_type };
     nghttp2_data_provider provider = { { .ptr = s }, on_read };
@@ -350,34 +350,34 @@ static bool stream_answer(struct http2_stream *s)
 static bool stream_resume(struct http2_stream *s)
 {
     if (!s->answered)
-        return stream_answer(s);
+        return stream_submit_response(s);
     if (!s->deferred)
         return true;
     s->deferred = false;
     return nghttp2_session_resume_data(s->session->ng, s->id) != NGHTTP2_ERR_NOMEM;
 }
 
-/* By default nghttp2 sends all that waits in a stream before it turns to the next. The event of a
- * watch would wait for all long lists that its client reads at that time. */
-static bool stream_take_turns(struct http2_stream *s)
+/* By default nghttp2 drains one stream before moving to the next, so a watch event would wait
+ * behind every large range response that its client is reading. */
+static bool stream_interleave(struct http2_stream *s)
 {
-    static const nghttp2_extpri turns = { NGHTTP2_EXTPRI_DEFAULT_URGENCY, 1 };
+    static const nghttp2_extpri incremental = { NGHTTP2_EXTPRI_DEFAULT_URGENCY, 1 };
     s->takes_turns = true;
-    return nghttp2_session_change_extpri_stream_priority(s->session->ng, s->id, &turns, 1) !=
+    return nghttp2_session_change_extpri_stream_priority(s->session->ng, s->id, &incremental, 1) !=
            NGHTTP2_ERR_NOMEM;
 }
 
-/* Tells nghttp2 that there is something new to send. */
+/* Notifies nghttp2 that there is new output. */
 static bool stream_wake(struct http2_stream *s)
 {
     conn_mark(s->session->conn);
-    if (!s->session->ng) { /* grpc_local.h looks for answers when its connection is marked */
+    if (!s->session->ng) { /* a local call polls for responses when its connection is marked */
         if (s->session->woken)
             s->session->woken(s->session);
         return true;
     }
     bool is_long = !s->takes_turns && http2_stream_waiting_bytes(s) > SHORT_BYTES;
-    return stream_resume(s) && (!is_long || stream_take_turns(s));
+    return stream_resume(s) && (!is_long || stream_interleave(s));
 }
 
 static bool stream_wake_or_fail(struct http2_stream *s)
@@ -392,14 +392,14 @@ uint8_t *http2_stream_room(struct http2_stream *s, size_t size)
 {
     ASSERT(!s->finished);
     ASSERT(!s->closed);
-    uint8_t *room = out_room(s, size);
-    return room && stream_wake_or_fail(s) ? room : NULL;
+    uint8_t *space = out_reserve(s, size);
+    return space && stream_wake_or_fail(s) ? space : NULL;
 }
 
 void http2_stream_commit(struct http2_stream *s)
 {
     s->held_bytes = 0;
-    IGNORE(stream_wake_or_fail(s), "the connection is lost then");
+    IGNORE(stream_wake_or_fail(s), "on failure it closes the connection");
 }
 
 bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size)
@@ -420,23 +420,23 @@ bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size)
     return stream_wake_or_fail(s);
 }
 
-/* Adds the status behind the messages. Its text is encoded as on the wire, or, for a call from this
- * process, as it was given. */
+/* Appends the status after the messages. The text is already percent-encoded, except in a local
+ * call. */
 static void stream_end(struct http2_stream *s, uint32_t status, struct slice text)
 {
-    if (s->held_bytes > 0) { /* they were never completed */
+    if (s->held_bytes > 0) { /* drop uncommitted messages */
         s->out.size -= s->held_bytes;
         http2_count_sent(s->session, s->held_bytes, s->is_given);
         s->held_bytes = 0;
     }
-    uint8_t *room = text.size > 0 ? out_room(s, text.size) : NULL;
-    if (room) {
-        memcpy(room, text.data, text.size);
+    uint8_t *space = text.size > 0 ? out_reserve(s, text.size) : NULL;
+    if (space) {
+        memcpy(space, text.data, text.size);
         s->tail_bytes = text.size;
-    } /* without room the status is sent without its text */
+    } /* without space, the status is sent without its text */
     s->status = (uint8_t)status;
     s->finished = true;
-    IGNORE(stream_wake_or_fail(s), "the connection is lost then");
+    IGNORE(stream_wake_or_fail(s), "on failure it closes the connection");
 }
 
 void http2_stream_refuse(struct http2_stream *s, const struct http2_refusal *refusal)
@@ -452,7 +452,7 @@ void http2_stream_refuse(struct http2_stream *s, const struct http2_refusal *ref
     char digits[4];
     int digit_count = snprintf(digits, sizeof digits, "%u", (unsigned)refusal->status);
     nghttp2_data_provider provider = { { .ptr = s }, on_read_body };
-    uint8_t *body = refusal->body ? out_room(s, strlen(refusal->body)) : NULL;
+    uint8_t *body = refusal->body ? out_reserve(s, strlen(refusal->body)) : NULL;
     if (body)
         memcpy(body, refusal->body, strlen(refusal->body));
     nghttp2_nv fields[5];

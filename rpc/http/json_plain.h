@@ -1,12 +1,14 @@
-/* json_plain.h: skips plain characters quickly, since most bytes of a request are in long strings
- * and need no decoding. Pure. Thread: any. */
+/* json_plain.h: a fast path for skipping plain characters, since most bytes of a request are in
+ * long strings that need no decoding.
+ *
+ * Thread: any; stateless. */
 #ifndef RPC_HTTP_JSON_PLAIN_H
 #define RPC_HTTP_JSON_PLAIN_H
 
 #include "base/slice.h"
 
-/* How many bytes at the front are ASCII without quotes, backslashes and control characters. Checks
- * eight at a time: any other byte sets its top bit, and perhaps those of the bytes after it. */
+/* Returns the length of the leading run of ASCII without quotes, backslashes or control characters.
+ * Checks 8 bytes at a time: any other byte sets its top bit, and possibly those of later bytes. */
 static inline size_t json_plain_size(struct slice text)
 {
     const uint64_t each = 0x0101010101010101;

@@ -10,13 +10,13 @@
 #include "rpc/http/json_plain.h"
 
 enum {
-    /* The length of a message is written when its end is known, into room of this size. Protobuf's
-     * readers accept a varint that is longer than necessary. */
+    /* A message's length is backpatched into a slot of this size. Protobuf parsers accept a varint
+     * that is longer than necessary. */
     LENGTH_BYTES = 5,
-    FIELDS_MAX = 64, /* of a message: one bit each */
+    FIELDS_MAX = 64, /* per message: one bit each */
 };
 
-/* Reads a text whose syntax json_scan has accepted. */
+/* Reads text whose syntax json_scan has already validated. */
 struct reader {
     const uint8_t *begin;
     const uint8_t *at;
@@ -28,7 +28,7 @@ struct reader {
 
 /* ---- errors ---- */
 
-/* The token at `token`, as written. */
+/* Returns the token at `token`, as written. */
 static struct slice raw_token(const struct reader *r, const uint8_t *token)
 {
     const uint8_t *at = token + 1;
@@ -80,14 +80,14 @@ static bool fail_full(const struct reader *r)
     return false;
 }
 
-/* ---- the text ---- */
+/* ---- tokens ---- */
 
 static uint8_t peek(const struct reader *r)
 {
     return r->at < r->end ? *r->at : '\0';
 }
 
-/* Moves to the next token. Commas and colons are skipped: their places have been checked. */
+/* Moves to the next token. Commas and colons are skipped, since json_scan has checked them. */
 static uint8_t next(struct reader *r)
 {
     while (r->at < r->end && strchr(" \t\r\n,:", *r->at) && *r->at != '\0')
@@ -129,7 +129,7 @@ static uint32_t hex_4(const uint8_t *digits)
     return number;
 }
 
-/* Reads an escape after its backslash. False: half a character. */
+/* Reads an escape after its backslash. Returns false for an unpaired surrogate. */
 static bool read_escape(struct reader *r)
 {
     static const char codes[] = "bfnrt";
@@ -180,8 +180,8 @@ static bool append_string(struct reader *r)
     return !r->out.has_overflowed || fail_full(r);
 }
 
-/* Decodes the string at r->at into the free space of the output. The result has a NUL at its end,
- * and is valid until the next append. */
+/* Decodes the string at r->at into the output's free space. The result is NUL-terminated and valid
+ * until the next append. */
 static bool read_string(struct reader *r, struct slice *ret_text)
 {
     size_t start = r->out.size;
@@ -201,8 +201,8 @@ struct number {
     uint64_t magnitude;
 };
 
-/* JSON may write a whole number as 12, 12.0 or 1.2e1. False: it is not a whole number, or has more
- * than 64 bits. */
+/* Parses an integer, which JSON may write as 12, 12.0 or 1.2e1. Returns false if the number is not
+ * an integer or does not fit in 64 bits. */
 static bool parse_number(struct slice text, struct number *ret_number)
 {
     const uint8_t *at = text.data;
@@ -227,7 +227,7 @@ static bool parse_number(struct slice text, struct number *ret_number)
     }
     if (at != end || digits_end == digits || point == digits || point == digits_end - 1)
         return false;
-    /* This many digits are before the decimal point; those after it have to be 0. */
+    /* The number of digits before the decimal point. All later digits must be 0. */
     long whole = (point ? point : digits_end) - digits + exponent;
     for (at = digits; at < digits_end; at++) {
         uint64_t digit = (uint64_t)(*at - '0');
@@ -262,8 +262,8 @@ static bool number_fits(const struct number *n, ProtobufCType type)
     }
 }
 
-/* Decodes in place; the result is shorter. False: it is not base64. As in Go, line ends are
- * skipped. Padding is required where the text's size has room for it, and refused otherwise. */
+/* Decodes in place. Returns false if the text is not base64. As in Go, newlines are skipped, and
+ * padding is required if the length is a multiple of 4 and rejected otherwise. */
 static bool decode_base64(uint8_t *text, size_t *size)
 {
     static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
@@ -279,16 +279,16 @@ static bool decode_base64(uint8_t *text, size_t *size)
     uint32_t group = 0;
     size_t digits = 0;
     size_t padding = 0;
-    size_t made = 0;
+    size_t decoded = 0;
     for (size_t i = 0; i < *size; i++) {
         while (digits % 4 == 0 && padding == 0 && i + 4 < *size) {
             uint8_t a = values[text[i]], b = values[text[i + 1]];
             uint8_t c = values[text[i + 2]], d = values[text[i + 3]];
             if ((a | b | c | d) & 0x80)
                 break;
-            text[made++] = (uint8_t)(a << 2 | b >> 4);
-            text[made++] = (uint8_t)(b << 4 | c >> 2);
-            text[made++] = (uint8_t)(c << 6 | d);
+            text[decoded++] = (uint8_t)(a << 2 | b >> 4);
+            text[decoded++] = (uint8_t)(b << 4 | c >> 2);
+            text[decoded++] = (uint8_t)(c << 6 | d);
             digits += 4;
             i += 4;
         }
@@ -303,9 +303,9 @@ static bool decode_base64(uint8_t *text, size_t *size)
             return false;
         group = group << 6 | value;
         if (++digits % 4 != 1)
-            text[made++] = (uint8_t)(group >> (2 * (3 - (digits + 3) % 4)));
+            text[decoded++] = (uint8_t)(group >> (2 * (3 - (digits + 3) % 4)));
     }
-    *size = made;
+    *size = decoded;
     return is_padded ? padding <= 2 && (digits + padding) % 4 == 0
                      : padding == 0 && digits % 4 != 1;
 }
@@ -327,7 +327,7 @@ static bool put_tag(struct reader *r, const ProtobufCFieldDescriptor *field)
     return put(r, (uint64_t)field->id << 3 | (has_length ? 2 : 0));
 }
 
-/* Reserves room for the length of the bytes that follow. */
+/* Reserves space for the length of the bytes that follow. */
 static bool length_begin(struct reader *r, size_t *ret_at)
 {
     *ret_at = r->out.size;
@@ -360,7 +360,7 @@ static bool read_text_or_bytes(struct reader *r, const ProtobufCFieldDescriptor 
     return true;
 }
 
-/* Reads numbers, names of enums, true and false. *ok false: the value does not fit the field. */
+/* Reads a number, enum name or boolean. Clears *ok if the value does not fit the field. */
 static bool read_scalar(struct reader *r, const ProtobufCFieldDescriptor *field, bool *ok)
 {
     struct slice text = raw_token(r, r->at);
@@ -403,7 +403,7 @@ static bool read_submessage(struct reader *r, const ProtobufCFieldDescriptor *fi
 
 enum { NAME_BYTES_MAX = 64 };
 
-/* A field's other name: each _ is dropped, and the letter after it is a capital. */
+/* Returns a letter of the field's camelCase name, in which the letter after a _ is capitalized. */
 static char camel_letter(const char *name, size_t i)
 {
     bool capital = i > 0 && name[i - 1] == '_' && name[i] >= 'a' && name[i] <= 'z';
@@ -420,8 +420,8 @@ static struct slice camel_case(const char *name, char to[NAME_BYTES_MAX])
     return buffer_slice(&out);
 }
 
-/* Stops at the first letter that differs: a request may name half a million unknown fields, and
- * each is compared with all known ones. */
+/* Stops at the first mismatch, because a request may contain half a million unknown fields, each of
+ * which is compared with every known one. */
 static bool camel_case_is(const char *name, struct slice other)
 {
     size_t size = 0;
@@ -470,13 +470,13 @@ static bool read_element(struct reader *r, const ProtobufCFieldDescriptor *field
 {
     const uint8_t *token = r->at;
     bool ok = false;
-    bool going = true;
+    bool no_error = true;
     switch ((int)field->type) {
     case PROTOBUF_C_TYPE_MESSAGE:
         return read_submessage(r, field);
     case PROTOBUF_C_TYPE_STRING:
     case PROTOBUF_C_TYPE_BYTES:
-        going = read_text_or_bytes(r, field, &ok);
+        no_error = read_text_or_bytes(r, field, &ok);
         break;
     case PROTOBUF_C_TYPE_INT32:
     case PROTOBUF_C_TYPE_INT64:
@@ -484,13 +484,13 @@ static bool read_element(struct reader *r, const ProtobufCFieldDescriptor *field
     case PROTOBUF_C_TYPE_UINT64:
     case PROTOBUF_C_TYPE_BOOL:
     case PROTOBUF_C_TYPE_ENUM:
-        going = read_scalar(r, field, &ok);
+        no_error = read_scalar(r, field, &ok);
         break;
     default:
         break;
     }
-    if (!going || ok)
-        return going;
+    if (!no_error || ok)
+        return no_error;
     char to[NAME_BYTES_MAX];
     struct slice name = camel_case(field->name, to);
     struct slice raw = raw_token(r, token);
@@ -511,14 +511,14 @@ static bool read_list(struct reader *r, const ProtobufCFieldDescriptor *field)
     return true;
 }
 
-/* The fields of a message that were named, and those that had a value. */
+/* The fields of a message that have appeared, and those that had a non-null value. */
 struct seen {
     uint64_t named;
     uint64_t set;
 };
 
-static bool is_taken(const ProtobufCMessageDescriptor *descriptor, uint64_t set,
-                     const ProtobufCFieldDescriptor *field)
+static bool oneof_is_set(const ProtobufCMessageDescriptor *descriptor, uint64_t set,
+                         const ProtobufCFieldDescriptor *field)
 {
     if (!(field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF))
         return false;
@@ -555,7 +555,7 @@ static bool read_field(struct reader *r, const ProtobufCMessageDescriptor *descr
         skip_token(r);
         return true;
     }
-    if (is_taken(descriptor, seen->set, field))
+    if (oneof_is_set(descriptor, seen->set, field))
         return fail(r, "", key, "error parsing %.*s, oneof is already set", (int)raw.size,
                     (const char *)raw.data);
     seen->set |= (uint64_t)1 << i;
@@ -587,7 +587,7 @@ bool json_read(const ProtobufCMessageDescriptor *descriptor, struct slice text, 
 {
     struct json_scan scan;
     if (text.size == 0)
-        text = slice_of("", 0); /* its pointer is used below, and may be NULL */
+        text = slice_of("", 0); /* the pointer is used below, so it must not be NULL */
     struct slice rest = text;
     json_scan_begin(&scan);
     enum json_scan_result result = json_scan(&scan, &rest);

@@ -4,7 +4,7 @@
 
 #include "rpc/http/json_plain.h"
 
-/* What the next byte may be, by state. */
+/* Each state names what the next byte may be. */
 enum state {
     VALUE,
     VALUE_OR_END, /* after [ */
@@ -14,7 +14,7 @@ enum state {
     COMMA_OR_END, /* after a value in an object or array */
     STRING,
     ESCAPE,
-    HEX_4, /* of \u1234: the number of digits still to come */
+    HEX_4, /* in \u1234: the number of digits remaining */
     HEX_3,
     HEX_2,
     HEX_1,
@@ -54,7 +54,7 @@ static bool is_hex(uint8_t byte)
     return is_digit(byte) || (byte >= 'a' && byte <= 'f') || (byte >= 'A' && byte <= 'F');
 }
 
-/* Writes the byte as Go quotes a character: there, bytes from 0x80 on are Latin-1. */
+/* Quotes the byte as Go quotes a character, treating bytes from 0x80 up as Latin-1. */
 static void quote(uint8_t byte, char text[8])
 {
     if (byte == '\'' || byte == '\\')
@@ -219,7 +219,7 @@ static enum json_scan_result on_literal(struct json_scan *s, uint8_t byte)
     return s->literal[s->literal_at] == '\0' ? close_value(s) : JSON_SCAN_MORE;
 }
 
-/* Handles a byte of a number. *ret_taken false: the number ended before this byte. */
+/* Handles a byte of a number. Clears *ret_taken if the number ended before this byte. */
 static enum json_scan_result on_number(struct json_scan *s, uint8_t byte, bool *ret_taken)
 {
     int state = s->state;

@@ -23,7 +23,7 @@ static struct json_level *top(struct json_write *w)
     return &w->levels[w->depth - 1];
 }
 
-/* ---- texts and bytes ---- */
+/* ---- strings and bytes ---- */
 
 /* Writes the character at the front of *text, in at most 6 bytes. */
 static void put_character(struct buffer *out, struct slice *text)
@@ -146,10 +146,10 @@ static void message_begin(struct json_write *w, const ProtobufCFieldDescriptor *
                                                  .is_empty = true };
 }
 
-/* Writes as much of the string, bytes or packed numbers as there is room for. */
-static void go_on(struct json_write *w, struct buffer *out)
+/* Writes as much of the current string, bytes or packed field as fits. */
+static void field_continue(struct json_write *w, struct buffer *out)
 {
-    enum { MOST_BYTES = 8 }; /* for a character or group, and the last quote */
+    enum { UNIT_BYTES_MAX = 8 }; /* one character or base64 group, plus the closing quote */
     const ProtobufCFieldDescriptor *field = w->field;
     struct slice left = slice_of(w->at, (size_t)(w->field_end - w->at));
     if (is_number(field)) {
@@ -161,7 +161,7 @@ static void go_on(struct json_write *w, struct buffer *out)
         put_number(out, field, number);
         return;
     }
-    while (left.size > 0 && buffer_space(out) >= MOST_BYTES) {
+    while (left.size > 0 && buffer_space(out) >= UNIT_BYTES_MAX) {
         if (field->type == PROTOBUF_C_TYPE_STRING) {
             put_character(out, &left);
             continue;
@@ -177,14 +177,14 @@ static void go_on(struct json_write *w, struct buffer *out)
     }
 }
 
-/* Default values are not written, except in a oneof, where the field shows which one is set. */
-static bool is_left_out(const ProtobufCFieldDescriptor *field, uint64_t number_or_size,
-                        bool has_size)
+/* Default values are omitted, except in a oneof, where presence shows which field is set. */
+static bool is_omitted(const ProtobufCFieldDescriptor *field, uint64_t number_or_size,
+                       bool has_size)
 {
     if (number_or_size != 0 || field->type == PROTOBUF_C_TYPE_MESSAGE)
         return false;
     if (field->label == PROTOBUF_C_LABEL_REPEATED)
-        return has_size && is_number(field); /* packed, without any number */
+        return has_size && is_number(field); /* an empty packed field */
     return !(field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF);
 }
 
@@ -195,19 +195,19 @@ static void next_field(struct json_write *w, struct buffer *out)
     uint64_t tag = 0;
     uint64_t number = 0; /* or the size of the bytes that follow */
     w->at = varint_get(w->at, level->end, &tag);
-    const uint8_t *behind = w->at ? varint_get(w->at, level->end, &number) : NULL;
+    const uint8_t *after = w->at ? varint_get(w->at, level->end, &number) : NULL;
     bool has_size = (tag & 7) == LENGTH_DELIMITED;
-    if (!behind || (!has_size && (tag & 7) != VARINT) ||
-        (has_size && number > (uint64_t)(level->end - behind))) {
+    if (!after || (!has_size && (tag & 7) != VARINT) ||
+        (has_size && number > (uint64_t)(level->end - after))) {
         w->is_bad = true;
         return;
     }
-    w->at = behind;
+    w->at = after;
     const ProtobufCFieldDescriptor *field =
         protobuf_c_message_descriptor_get_field(level->descriptor, (unsigned)(tag >> 3));
     bool fits = field && (is_number(field) ? !has_size || field->label == PROTOBUF_C_LABEL_REPEATED
                                            : has_size);
-    if (!fits || is_left_out(field, number, has_size)) {
+    if (!fits || is_omitted(field, number, has_size)) {
         w->at += has_size ? number : 0;
         return;
     }
@@ -234,7 +234,7 @@ void json_write(struct json_write *w, struct buffer *out)
             w->has_begun = true;
             buffer_add_byte(out, '{');
         } else if (w->field) {
-            go_on(w, out);
+            field_continue(w, out);
         } else if (w->at == top(w)->end) {
             level_end(w, out);
         } else {

@@ -1,15 +1,16 @@
-/* json_write.h: converts a message in protobuf's wire format to proto3's JSON, a piece at a time.
+/* json_write.h: incrementally converts a message in the protobuf wire format to proto3 JSON.
  *
- * An answer may have hundreds of megabytes, so it is never decoded into memory as a whole: the
- * writer walks over its bytes, stops anywhere when there is no room, and goes on later.
+ * A response can be hundreds of megabytes, so it is never decoded in memory as a whole. The writer
+ * walks its bytes, stops wherever the output buffer fills up, and resumes later.
  *
- * The output is that of etcd's gateway: names as in the .proto file, 64-bit numbers as strings,
- * enums by name, bytes in base64, and no field that has its default value, except in a oneof.
+ * The output matches etcd's gateway: names as in the .proto file, 64-bit numbers as strings, enums
+ * by name, bytes in base64, and default values omitted except in a oneof.
  *
- * Sources: protobuf's "ProtoJSON Format".
- * Owner:   the caller, of the writer and of the message's bytes. Thread: any.
- * Bounds:  messages nest JSON_WRITE_DEPTH_MAX deep; a step writes at most JSON_STEP_BYTES.
- * Types:   as in json_read.h. */
+ * Sources:  protobuf's "ProtoJSON Format".
+ * Owner:    the caller owns the writer and the message's bytes.
+ * Thread:   any.
+ * Bounds:   messages nest up to JSON_WRITE_DEPTH_MAX. A step writes at most JSON_STEP_BYTES.
+ * Types:    as in json_read.h. */
 #ifndef RPC_HTTP_JSON_WRITE_H
 #define RPC_HTTP_JSON_WRITE_H
 
@@ -20,16 +21,16 @@
 
 enum {
     JSON_WRITE_DEPTH_MAX = PB_DEPTH_MAX,
-    JSON_NAME_BYTES = 64, /* for the name of a field or an enum, with its punctuation */
+    JSON_NAME_BYTES = 64, /* a field or enum name, with its punctuation */
     JSON_STEP_BYTES = 2 * JSON_NAME_BYTES + 8,
 };
 
 struct json_level {
     const ProtobufCMessageDescriptor *descriptor;
     const uint8_t *end;
-    uint32_t list_id; /* of the field whose list is open; 0: none */
+    uint32_t list_id; /* the field whose array is open; 0: none */
     bool list_is_empty;
-    bool is_empty; /* no field was written so far */
+    bool is_empty; /* no field has been written yet */
 };
 
 struct json_write {
@@ -37,13 +38,13 @@ struct json_write {
     uint32_t depth; /* open levels; 0: the message is complete */
     bool has_begun;
     bool is_bad; /* the bytes are not a valid message */
-    /* A string, bytes or packed numbers, half written: */
+    /* A partly written string, bytes or packed field. */
     const ProtobufCFieldDescriptor *field; /* NULL: none */
     const uint8_t *field_end;
     struct json_level levels[JSON_WRITE_DEPTH_MAX];
 };
 
-/* The message's bytes must not change until it is complete. */
+/* The message's bytes must not change until the conversion is complete. */
 void json_write_begin(struct json_write *w, const ProtobufCMessageDescriptor *descriptor,
                       struct slice message);
 
@@ -56,8 +57,7 @@ static inline bool json_write_is_done(const struct json_write *w)
     return w->depth == 0 || w->is_bad;
 }
 
-/* Appends the string with its quotes. That takes up to 6 bytes for each byte of the text, and 2
- * more. */
+/* Appends a quoted string, which takes up to 6 bytes per input byte, plus 2. */
 void json_write_string(struct buffer *out, struct slice text);
 
 #endif

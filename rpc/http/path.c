@@ -28,7 +28,7 @@ size_t path_decode(uint8_t *path, size_t size)
     return written;
 }
 
-/* The size without the last part, which begins with its slash. */
+/* Returns the size of the path without its last segment and that segment's slash. */
 static size_t without_last(const uint8_t *path, size_t size)
 {
     while (size > 0 && path[size - 1] != '/')

@@ -21,16 +21,16 @@ enum {
 struct websocket {
     struct http1 *http1;
     wslay_event_context_ptr wslay;
-    struct slice received; /* what wslay has not read yet */
+    struct slice received; /* input that wslay has not read yet */
     char accept[ACCEPT_BYTES + 1];
     bool head_sent;
     bool in_control; /* the frame being received is a ping, a pong or a close */
-    bool in_message; /* a message to the client has begun */
+    bool in_message; /* a message to the client is in progress */
 };
 
 /* ---- the handshake ---- */
 
-/* The answer to the client's key (RFC 6455 §4.2.2). */
+/* Computes Sec-WebSocket-Accept from the client's key (RFC 6455 §4.2.2). */
 static void accept_make(struct slice key, char accept[ACCEPT_BYTES + 1])
 {
     static const char guid[] = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -58,12 +58,12 @@ static bool head_put(struct websocket *w)
 
 /* ---- receiving ---- */
 
-static ssize_t on_read(wslay_event_context_ptr wslay, uint8_t *to, size_t room, int flags,
+static ssize_t on_read(wslay_event_context_ptr wslay, uint8_t *to, size_t capacity, int flags,
                        void *owner)
 {
     struct websocket *w = owner;
     (void)flags;
-    size_t size = w->received.size < room ? w->received.size : room;
+    size_t size = w->received.size < capacity ? w->received.size : capacity;
     if (size == 0) {
         wslay_event_set_error(wslay, WSLAY_ERR_WOULDBLOCK);
         return -1;
@@ -81,14 +81,14 @@ static void on_frame(wslay_event_context_ptr wslay,
     w->in_control = wslay_is_ctrl_frame(frame->opcode);
 }
 
-static void on_piece(wslay_event_context_ptr wslay,
-                     const struct wslay_event_on_frame_recv_chunk_arg *piece, void *owner)
+static void on_chunk(wslay_event_context_ptr wslay,
+                     const struct wslay_event_on_frame_recv_chunk_arg *chunk, void *owner)
 {
     struct websocket *w = owner;
     const struct http1_handler *handler = w->http1->handler;
     (void)wslay;
-    if (!w->in_control && piece->data_length > 0 && handler && handler->body)
-        handler->body(w->http1, slice_of(piece->data, piece->data_length));
+    if (!w->in_control && chunk->data_length > 0 && handler && handler->body)
+        handler->body(w->http1, slice_of(chunk->data, chunk->data_length));
 }
 
 static void on_message(wslay_event_context_ptr wslay,
@@ -168,13 +168,13 @@ bool websocket_has_ended(const struct websocket *w)
     return !wslay_event_get_read_enabled(w->wslay) && !wslay_event_want_write(w->wslay);
 }
 
-/* ---- its life ---- */
+/* ---- lifecycle ---- */
 
 static const struct wslay_event_callbacks callbacks = {
     .recv_callback = on_read,
     .send_callback = on_write,
     .on_frame_recv_start_callback = on_frame,
-    .on_frame_recv_chunk_callback = on_piece,
+    .on_frame_recv_chunk_callback = on_chunk,
     .on_msg_recv_callback = on_message,
 };
 
@@ -200,7 +200,7 @@ struct websocket *websocket_open(struct http1 *h)
         conn_fail(h->conn, CONN_END_NOMEM);
         return NULL;
     }
-    /* Messages are passed on in pieces: wslay would keep them outside of all caps. */
+    /* Pass messages on in chunks, since wslay's own buffering would bypass all limits. */
     wslay_event_config_set_no_buffering(w->wslay, 1);
     w->http1 = h;
     accept_make(key, w->accept);

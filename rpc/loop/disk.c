@@ -12,17 +12,16 @@
 /* Only the node may read its data. */
 enum { FILE_MODE = 0600, DIR_MODE = 0700 };
 
-enum { OWN_RETRY_US = 5000, OWN_LOG_AFTER_MS = 1000 };
+enum { LOCK_RETRY_US = 5000, LOCK_LOG_AFTER_MS = 1000 };
 
-static int open_again(int dir_fd, const char *name, int flags)
+static int open_retrying(int dir_fd, const char *name, int flags)
 {
     return shortage_open(dir_fd, name, flags, FILE_MODE);
 }
 
-/* Takes the lock of a file. A descriptor's lock is free only when nothing refers to the descriptor
- * any more. io_uring requests under way do refer to it, even after the process that began them has
- * ended. */
-static int own(struct io *io, int fd, const char *name)
+/* Locks a file. The previous lock is released only when nothing references its descriptor, and
+ * in-flight io_uring requests do so even after the process that submitted them has exited. */
+static int lock_wait(struct io *io, int fd, const char *name)
 {
     uint64_t since_ms = io->ops->now_us(io) / 1000;
     bool is_logged = false;
@@ -30,12 +29,12 @@ static int own(struct io *io, int fd, const char *name)
         if (errno != EWOULDBLOCK && errno != EINTR)
             return -errno;
         uint64_t waited_ms = io->ops->now_us(io) / 1000 - since_ms;
-        if (waited_ms >= OWN_LOG_AFTER_MS && !is_logged) {
-            LOG_WARNF("waiting for the disk: a write that the process before began has not ended",
+        if (waited_ms >= LOCK_LOG_AFTER_MS && !is_logged) {
+            LOG_WARNF("waiting for a disk write from the previous process to complete",
                       log_text("file", name));
             is_logged = true;
         }
-        io->ops->pause(io, OWN_RETRY_US);
+        io->ops->pause(io, LOCK_RETRY_US);
     }
     return 0;
 }
@@ -45,11 +44,11 @@ int loop_file_open(struct io *io, int dir_fd, const char *name, enum io_open_fla
     int mode = O_RDWR | (flags & IO_OPEN_CREATE ? O_CREAT : 0);
     int fd = -EINVAL;
     if (flags & IO_OPEN_DIRECT)
-        fd = open_again(dir_fd, name, mode | O_DIRECT);
-    /* Some file systems do not support O_DIRECT (FUSE, older tmpfs): then use the page cache. */
+        fd = open_retrying(dir_fd, name, mode | O_DIRECT);
+    /* Fall back to the page cache if the file system lacks O_DIRECT (FUSE, older tmpfs). */
     if (fd == -EINVAL)
-        fd = open_again(dir_fd, name, mode);
-    int err = fd >= 0 && (flags & IO_OPEN_OWN) ? own(io, fd, name) : 0;
+        fd = open_retrying(dir_fd, name, mode);
+    int err = fd >= 0 && (flags & IO_OPEN_OWN) ? lock_wait(io, fd, name) : 0;
     if (err == 0)
         return fd;
     close(fd);
@@ -59,7 +58,7 @@ int loop_file_open(struct io *io, int dir_fd, const char *name, enum io_open_fla
 void loop_file_close(struct io *io, int fd)
 {
     (void)io;
-    IGNORE(close(fd) < 0, "Linux gives the descriptor back whatever it says");
+    IGNORE(close(fd) < 0, "Linux releases the descriptor even on error");
 }
 
 int64_t loop_file_size(struct io *io, int fd)
@@ -81,8 +80,7 @@ int64_t loop_file_read(struct io *io, int fd, void *to, size_t size, uint64_t of
         if (n < 0)
             return -errno;
         done += (size_t)n;
-        /* If the end of the file is not aligned, O_DIRECT would answer one more read with
-         * EINVAL. */
+        /* Stop at end of file: if it is unaligned, another O_DIRECT read would fail with EINVAL. */
         int64_t file_size = n == 0 || done == size ? 0 : loop_file_size(io, fd);
         if (file_size < 0)
             return file_size;
@@ -108,8 +106,8 @@ int loop_file_write_now(struct io *io, int fd, struct slice bytes, uint64_t offs
     return 0;
 }
 
-/* A sync that was interrupted has not reported an error yet, unlike one that failed (I6). */
-static int sync_again(int fd, int (*sync)(int fd))
+/* An interrupted sync is safe to retry, unlike a failed one: it has not consumed an error (I6). */
+static int sync_retrying(int fd, int (*sync)(int fd))
 {
     int rc;
     do
@@ -121,7 +119,7 @@ static int sync_again(int fd, int (*sync)(int fd))
 int loop_file_sync_now(struct io *io, int fd)
 {
     (void)io;
-    return sync_again(fd, fdatasync);
+    return sync_retrying(fd, fdatasync);
 }
 
 int loop_file_rename(struct io *io, int dir_fd, const char *from, const char *to)
@@ -142,7 +140,7 @@ int loop_file_remove(struct io *io, int dir_fd, const char *name)
 int loop_file_lock(struct io *io, int dir_fd, const char *name)
 {
     (void)io;
-    int fd = open_again(dir_fd, name, O_RDWR | O_CREAT);
+    int fd = open_retrying(dir_fd, name, O_RDWR | O_CREAT);
     if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) == 0)
         return fd;
     int err = -errno;
@@ -158,11 +156,11 @@ int loop_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_flag
         if (!shortage_wait(&shortage, errno))
             return -errno;
     }
-    return open_again(dir_fd, name, O_RDONLY | O_DIRECTORY);
+    return open_retrying(dir_fd, name, O_RDONLY | O_DIRECTORY);
 }
 
 int loop_dir_sync(struct io *io, int dir_fd)
 {
     (void)io;
-    return sync_again(dir_fd, fsync);
+    return sync_retrying(dir_fd, fsync);
 }

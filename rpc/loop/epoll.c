@@ -1,8 +1,8 @@
-/* The engine on epoll: for kernels and containers without io_uring.
+/* The epoll engine, for kernels and containers without io_uring.
  *
- * A descriptor is registered with epoll once and reported at each change (EPOLLET). An operation is
- * tried when it begins. If it would block, it waits on its descriptor and is tried again after a
- * change. Files always block, so threads write and sync them. */
+ * Each descriptor is registered once, edge-triggered (EPOLLET). An operation is attempted as soon
+ * as it starts. If it would block, it waits on its descriptor and is retried after the next event.
+ * File I/O always blocks, so writes and syncs run on threads. */
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
@@ -17,21 +17,21 @@
 enum {
     FDS_PER_CHUNK = 1024,
     EVENTS_PER_WAIT = 256,
-    WAITS_PER_TURN_MAX = 128, /* enough to find a member's event after those of all clients */
+    WAITS_PER_TURN_MAX = 128, /* enough to reach a member's event after those of all clients */
 };
 
 struct epoll_fd {
-    struct list readers; /* operations that wait for a change */
+    struct list readers; /* operations waiting for an event */
     struct list writers;
-    bool is_known; /* registered with epoll */
-    bool is_ended; /* the stream has ended: unread bytes may follow a short receive */
+    bool is_registered; /* registered with epoll */
+    bool is_ended;      /* the peer has hung up: a short receive may not be the last event */
 };
 
 struct loop_epoll {
     int fd;
     bool has_no_pwait2;
     uint8_t *buffer;          /* for receives, recv_buffer_bytes */
-    struct epoll_fd **chunks; /* by descriptor; chunks never move, so they can hold lists */
+    struct epoll_fd **chunks; /* indexed by descriptor; chunks never move, so they can hold lists */
     size_t chunk_count;
     struct list ready; /* operations to try */
 };
@@ -59,7 +59,7 @@ static struct epoll_fd *chunk_new(void)
     return chunk;
 }
 
-/* NULL: the descriptor was never seen. */
+/* Returns NULL if the descriptor has never been seen. */
 static struct epoll_fd *fd_find(const struct loop_epoll *e, int fd)
 {
     size_t chunk = (size_t)fd / FDS_PER_CHUNK;
@@ -68,7 +68,7 @@ static struct epoll_fd *fd_find(const struct loop_epoll *e, int fd)
     return &e->chunks[chunk][fd % FDS_PER_CHUNK];
 }
 
-/* NULL: no memory. */
+/* Returns NULL if out of memory. */
 static struct epoll_fd *fd_make(struct loop_epoll *e, int fd)
 {
     size_t chunk = (size_t)fd / FDS_PER_CHUNK;
@@ -79,17 +79,17 @@ static struct epoll_fd *fd_make(struct loop_epoll *e, int fd)
     return fd_find(e, fd);
 }
 
-/* Registers the descriptor. False: no memory. If epoll does not accept it, the error shows when an
- * operation on it is tried. */
+/* Registers the descriptor. Returns false if out of memory. Any other epoll error surfaces when an
+ * operation is attempted. */
 static bool fd_watch(struct loop_epoll *e, int fd)
 {
     struct epoll_fd *f = fd_make(e, fd);
-    if (!f || f->is_known)
+    if (!f || f->is_registered)
         return f;
     struct epoll_event event = { .events = EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET,
                                  .data.fd = fd };
-    f->is_known = epoll_ctl(e->fd, EPOLL_CTL_ADD, fd, &event) == 0;
-    return f->is_known || (errno != ENOMEM && errno != ENOSPC);
+    f->is_registered = epoll_ctl(e->fd, EPOLL_CTL_ADD, fd, &event) == 0;
+    return f->is_registered || (errno != ENOMEM && errno != ENOSPC);
 }
 
 static void epoll_forget(struct loop *l, int fd)
@@ -98,7 +98,7 @@ static void epoll_forget(struct loop *l, int fd)
     if (!f)
         return;
     ASSERT(list_is_empty(&f->readers) && list_is_empty(&f->writers));
-    f->is_known = false; /* closing the descriptor removes it from epoll */
+    f->is_registered = false; /* closing the descriptor removes it from epoll */
     f->is_ended = false;
 }
 
@@ -128,7 +128,7 @@ static void disk_done(struct io_job *job)
     loop_op_on_result(l, op, &(struct loop_result){ .value = op->body.disk.result });
 }
 
-/* ---- beginning and cancelling ---- */
+/* ---- starting and cancelling ---- */
 
 static bool epoll_arm(struct loop *l, struct loop_op *op)
 {
@@ -141,15 +141,15 @@ static bool epoll_arm(struct loop *l, struct loop_op *op)
     }
     if (op->fd >= 0 && !fd_watch(e, op->fd))
         return false;
-    /* A watch need not be tried: epoll also reports descriptors that are readable from the
-     * start. */
+    /* A watch need not be attempted, since epoll also reports descriptors that are already
+     * readable. */
     struct epoll_fd *f = fd_find(e, op->fd);
     bool is_watch = op->kind == LOOP_OP_WATCH || op->kind == LOOP_OP_WAKE;
     list_push_back(f && is_watch ? &f->readers : &e->ready, &op->link);
     return true;
 }
 
-/* A thread that writes cannot be stopped, so such an operation ends with its own result. */
+/* A write or sync on a thread cannot be interrupted, so it completes with its real result. */
 static bool epoll_cancel(struct loop *l, struct loop_op *op)
 {
     if (op->kind != LOOP_OP_WRITE && op->kind != LOOP_OP_SYNC) {
@@ -212,7 +212,7 @@ static enum loop_err epoll_wait_ready(struct loop *l, uint64_t wait_us)
     return LOOP_OK;
 }
 
-/* ---- trying ---- */
+/* ---- attempting operations ---- */
 
 static void report(struct loop *l, struct loop_op *op, const struct loop_result *result)
 {
@@ -220,7 +220,7 @@ static void report(struct loop *l, struct loop_op *op, const struct loop_result 
     loop_op_on_result(l, op, result);
 }
 
-/* Reports the last result of this request, or lets the operation wait if it would block. */
+/* Reports the request's final result, or parks the operation if it would block. */
 static void report_or_wait(struct loop *l, struct loop_op *op, ssize_t rc, struct list *waiting)
 {
     int32_t value = rc < 0 ? -errno : (int32_t)rc;
@@ -230,7 +230,7 @@ static void report_or_wait(struct loop *l, struct loop_op *op, ssize_t rc, struc
         report(l, op, &(struct loop_result){ .value = value });
 }
 
-/* Puts the operation on its next list before it calls the owner, who may cancel it. */
+/* Requeues the operation before calling the owner, which may cancel it. */
 static void try_recv(struct loop *l, struct loop_op *op, struct epoll_fd *f)
 {
     struct loop_epoll *e = l->epoll;
@@ -245,7 +245,7 @@ static void try_recv(struct loop *l, struct loop_op *op, struct epoll_fd *f)
            &(struct loop_result){ .value = (int32_t)size, .more = true, .bytes = e->buffer });
 }
 
-/* There is no new edge for connections that the last batch has left in the backlog. */
+/* Polls, because connections left in the backlog by the last batch produce no new edge. */
 static void try_accept(struct loop *l, struct loop_op *op, struct epoll_fd *f)
 {
     int count = poll(&(struct pollfd){ .fd = op->fd, .events = POLLIN }, 1, 0);
@@ -271,7 +271,7 @@ static void try_op(struct loop *l, struct loop_op *op)
         try_accept(l, op, f);
         break;
     case LOOP_OP_CONNECT: {
-        /* The second connect call, after a change, returns how the first one ended. */
+        /* Calling connect again after an event returns the result of the first call. */
         const union loop_peer *peer = &op->body.peer;
         report_or_wait(l, op, connect(op->fd, &peer->base, loop_peer_bytes(peer)), &f->writers);
         break;
@@ -287,7 +287,7 @@ static void try_op(struct loop *l, struct loop_op *op)
     }
     case LOOP_OP_WATCH:
     case LOOP_OP_WAKE:
-        /* Nothing is read here, since each further write is reported as a change of its own. */
+        /* There is no need to read, since each further write produces its own edge. */
         list_push_back(&f->readers, &op->link);
         report(l, op, &(struct loop_result){ .more = true });
         break;
@@ -298,8 +298,8 @@ static void try_op(struct loop *l, struct loop_op *op)
     }
 }
 
-/* Operations that callbacks begin or queue again join the end of the list, so the walk reaches
- * them too. A callback may move any operation, so the position is held by a link of its own. */
+/* Operations that callbacks start or requeue join the end of the list, so this pass reaches them
+ * too. A callback may move any operation, so a placeholder link marks our position. */
 static void epoll_complete_priority(struct loop *l)
 {
     struct list *ready = &l->epoll->ready;
@@ -324,7 +324,7 @@ static void epoll_complete_priority(struct loop *l)
 static void epoll_complete(struct loop *l)
 {
     struct list *ready = &l->epoll->ready;
-    struct list end; /* what callbacks cause comes behind it */
+    struct list end; /* operations added by callbacks go after this marker */
     struct list *link;
     list_init(&end);
     list_push_back(ready, &end);

@@ -1,15 +1,15 @@
-/* internal.h: shared by the files of the loop.
+/* internal.h: declarations shared within rpc/loop.
  *
- * Each operation has a slot. It is ARMED while the engine has a request for it, WAITING on a list
- * when the loop has to submit another request for it (the rest of a short send, a receive that the
- * kernel ended), and RESTING while an accept waits out its back-off.
+ * Each operation has a slot. It is ARMED while the engine has a request for it, WAITING when the
+ * loop must submit another request (the rest of a short send, or a receive that the kernel ended),
+ * and RESTING while an accept is backing off.
  *
- * The engine carries out requests and reports results: io_uring (ring.h) or epoll (epoll.c). Slots,
- * caps, the meaning of results, timers and jobs are the same for both.
+ * The engine, io_uring (ring.h) or epoll (epoll.c), executes requests and reports results. Slots,
+ * limits, result handling, timers and jobs are common to both.
  *
- * Clients can keep more results pending than many turns can handle. Each turn therefore has two
- * phases, with a time limit each: the results of operations with priority, then all others in
- * order. Only receives and sends lack priority, until their owner asks for it. */
+ * Clients can keep more results pending than many turns can handle, so each turn has two
+ * time-limited phases: first the results of priority operations, then all others in order. Every
+ * operation has priority except receives and sends, which get it only on request. */
 #ifndef RPC_LOOP_INTERNAL_H
 #define RPC_LOOP_INTERNAL_H
 
@@ -27,8 +27,8 @@ enum {
     LOOP_BUFFER_BYTES_MAX = 1 << 20,
     LOOP_THREADS_MAX = 64,
     LOOP_ACCEPT_REST_MS = 100,
-    LOOP_ACCEPTS_PER_TURN = 64,   /* for each listener; the rest waits in the kernel's backlog */
-    LOOP_COMPLETE_US_MAX = 10000, /* for each phase; then timers and turn_end get their time */
+    LOOP_ACCEPTS_PER_TURN = 64,   /* per listener; the rest wait in the kernel's backlog */
+    LOOP_COMPLETE_US_MAX = 10000, /* per phase, so that timers and turn_end get to run */
 };
 
 enum loop_op_kind {
@@ -40,7 +40,7 @@ enum loop_op_kind {
     LOOP_OP_WRITE,
     LOOP_OP_SYNC,
     LOOP_OP_WATCH,
-    LOOP_OP_WAKE, /* the read of the eventfd that finished jobs write to */
+    LOOP_OP_WAKE, /* reads the eventfd that finished jobs write to */
 };
 
 enum loop_op_state { LOOP_OP_ARMED, LOOP_OP_WAITING, LOOP_OP_RESTING };
@@ -50,11 +50,11 @@ struct loop_transfer {
     const uint8_t *data;
     uint32_t size;
     uint32_t done_bytes;
-    uint64_t offset; /* of the file */
+    uint64_t offset; /* file offset */
     enum io_write_flags flags;
 };
 
-/* A write or sync that a thread carries out, for the epoll engine. */
+/* A write or sync that the epoll engine runs on a thread. */
 struct loop_disk {
     struct loop *loop;
     struct io_job job;
@@ -66,8 +66,8 @@ struct loop_rest {
     struct timer timer;
 };
 
-/* The address to connect to. It is kept here because the engine reads it when the request is
- * submitted, which is after the call that began it. */
+/* The address to connect to. It is stored here because the engine reads it at submission time,
+ * after the call that started the operation has returned. */
 union loop_peer {
     struct sockaddr base;
     struct sockaddr_in ipv4;
@@ -91,7 +91,7 @@ struct loop_op {
     uint32_t free_next;  /* slot + 1; 0: none */
     int fd;
     bool cancelled;
-    bool takes_turns;       /* a receive: see recv_report in ring.c */
+    bool takes_turns;       /* receive one buffer at a time: see recv_report in ring.c */
     uint64_t priority_turn; /* the first turn in which it has priority; UINT64_MAX: none */
     void *owner;
     union {
@@ -113,29 +113,29 @@ struct loop_op {
 
 struct loop_result {
     int32_t value;        /* the system call's result, or -errno */
-    bool more;            /* the request goes on, and will report again */
-    const uint8_t *bytes; /* of a receive: `value` bytes, valid only during the call */
+    bool more;            /* the request is still active and will report again */
+    const uint8_t *bytes; /* for a receive: `value` bytes, valid only during the call */
 };
 
-/* Carries out requests. Each request reports through loop_op_on_result, only while the engine
- * completes, until a result without `more`. */
+/* Executes requests. Each request reports through loop_op_on_result, only from within the engine's
+ * completion functions, until it delivers a result without `more`. */
 struct loop_engine {
     const char *name;
     enum loop_err (*open)(struct loop *l, struct error *error);
-    void (*close)(struct loop *l); /* also when only partly opened */
+    void (*close)(struct loop *l); /* also safe after a partial open */
     uint64_t (*memory_bytes)(const struct loop_options *options);
-    /* False: the engine accepts no more for now. */
+    /* These return false if the engine cannot accept more requests for now. */
     bool (*arm)(struct loop *l, struct loop_op *op);
     bool (*cancel)(struct loop *l, struct loop_op *op);
-    /* Waits until something can be completed, or for wait_us; UINT64_MAX: no limit. */
+    /* Waits up to wait_us (UINT64_MAX: forever) for something to complete. */
     enum loop_err (*wait)(struct loop *l, uint64_t wait_us);
-    /* Handles the results of operations with priority, until loop_is_late. Their streams go on
-     * receiving and sending meanwhile, for as long as the kernel need not wait. */
+    /* Handles the results of priority operations until loop_is_late. Their streams keep receiving
+     * and sending in the meantime, as long as they would not block. */
     void (*complete_priority)(struct loop *l);
-    /* Handles only what is ready at the start, and only until loop_is_late. The rest, and results
-     * that callbacks cause, wait for the next turn, so that timers and turn_end get their time. */
+    /* Handles the results that are ready on entry, until loop_is_late. The rest, and any that
+     * callbacks cause, wait for the next turn, so that timers and turn_end get to run. */
     void (*complete)(struct loop *l);
-    /* The descriptor of a stream is about to be closed. */
+    /* Called just before a stream's descriptor is closed. */
     void (*forget)(struct loop *l, int fd);
     int socket_flags;      /* SOCK_NONBLOCK, or 0 */
     uint32_t disk_threads; /* threads in LOOP_LANE_DISK */
@@ -148,27 +148,26 @@ extern const struct loop_engine loop_epoll_engine;
 struct loop_lane {
     struct loop_jobs *jobs;
     pthread_cond_t wanted;
-    struct list queued; /* protected by the lock of jobs */
+    struct list queued; /* protected by jobs->lock */
     uint32_t thread_count;
     pthread_t threads[LOOP_THREADS_MAX];
 };
 
-/* After the users' lanes there is one for writing files, where the engine needs threads for
- * that. */
+/* An extra lane for file writes, used if the engine needs threads for them. */
 enum { LOOP_LANE_DISK = IO_LANE_COUNT, LOOP_LANE_COUNT };
 
 struct loop_jobs {
-    bool yield;           /* to the loop, where cores are scarce */
+    bool yield;           /* run jobs at a lower CPU priority than the loop */
     pthread_mutex_t lock; /* held only for list operations (I10) */
     struct loop_lane lanes[LOOP_LANE_COUNT];
     struct list finished; /* protected by lock */
     bool stopping;        /* protected by lock */
     bool is_open;
     int wake_fd;
-    uint32_t unfinished; /* used by the loop only: offloaded, done not yet called */
+    uint32_t unfinished; /* loop thread only: offloaded jobs whose `done` has not run */
 };
 
-/* The connection that its owner is being told about. */
+/* The connection currently being passed to an accept callback. */
 struct loop_accepted {
     int fd;
     struct io_addr from;
@@ -178,22 +177,22 @@ struct loop {
     struct io io; /* must be first: struct io * is struct loop * */
     struct loop_options options;
     const struct loop_engine *engine;
-    struct loop_ring *ring;   /* the engine's, or NULL */
-    struct loop_epoll *epoll; /* the engine's, or NULL */
+    struct loop_ring *ring;   /* io_uring engine state, or NULL */
+    struct loop_epoll *epoll; /* epoll engine state, or NULL */
     bool stopping;
     bool closing;
-    bool in_turn; /* now_ms does not change */
+    bool in_turn; /* now_ms is frozen */
     uint64_t now_ms;
     uint64_t late_us;                     /* see loop_is_late */
-    const struct loop_accepted *accepted; /* NULL outside the callback of an accept */
+    const struct loop_accepted *accepted; /* NULL outside an accept callback */
     struct loop_op *ops;
-    uint32_t ops_read_ahead; /* slots ever used: the free list holds only these */
+    uint32_t ops_read_ahead; /* high-water mark; the free list holds only slots below it */
     uint32_t ops_free;       /* slot + 1; 0: none */
     uint32_t ops_live;
     struct list waiting;
     struct list cancels;
     struct timer_heap timers;
-    struct timer_heap rests; /* for accepts; not counted in the users' timer_count_max */
+    struct timer_heap rests; /* accept backoff timers; not counted in timer_count_max */
     struct loop_jobs jobs;
     struct loop_counters counters;
 };
@@ -203,7 +202,7 @@ static inline struct loop *loop_of(struct io *io)
     return (struct loop *)(void *)io;
 }
 
-/* Whether the current phase has taken LOOP_COMPLETE_US_MAX. */
+/* Returns whether the current phase has used up LOOP_COMPLETE_US_MAX. */
 bool loop_is_late(const struct loop *l);
 
 static inline bool loop_has_priority(const struct loop *l, const struct loop_op *op)
@@ -213,16 +212,15 @@ static inline bool loop_has_priority(const struct loop *l, const struct loop_op 
 
 /* ---- op.c: slots ---- */
 
-/* Takes a free slot. 0, or the error for the caller that wants to begin an operation: -EAGAIN at
- * the cap, -ECANCELED while closing. */
+/* Allocates a slot. Returns 0, -EAGAIN at the limit, or -ECANCELED while closing. */
 int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
                  struct loop_op **ret_op);
 void loop_op_drop(struct loop *l, struct loop_op *op);
 
-/* Submits a taken op for the first time, or drops it and returns -EAGAIN. ret_ref may be NULL. */
+/* Submits a newly allocated op, or drops it and returns -EAGAIN. ret_ref may be NULL. */
 int loop_op_begin(struct loop *l, struct loop_op *op, struct io_ref *ret_ref);
 
-/* The engine has no request for the op any more: submit it again later in this turn. */
+/* Schedules an op whose engine request has ended for resubmission later in this turn. */
 void loop_op_again(struct loop *l, struct loop_op *op);
 
 /* Frees the slot, then calls the owner for the last time. */
@@ -237,7 +235,7 @@ void loop_op_resume(struct loop *l);
 
 void loop_op_on_result(struct loop *l, struct loop_op *op, const struct loop_result *result);
 
-/* NULL when the slot has a newer generation. */
+/* Returns NULL if the reference is stale. */
 struct loop_op *loop_op_find(struct loop *l, struct io_ref ref);
 
 static inline struct io_ref loop_op_ref(const struct loop *l, const struct loop_op *op)
@@ -250,17 +248,17 @@ static inline bool loop_is_transient(int32_t result)
     return result == -EINTR || result == -EAGAIN;
 }
 
-/* ---- net.c, file.c: beginnings, and what results mean ---- */
+/* ---- net.c, file.c: starting operations and handling their results ---- */
 
-/* Engines only report that a listener is readable (result >= 0), and never accept by themselves. */
+/* Engines only report that a listener is readable (result >= 0); they never accept themselves. */
 void loop_accept_on_result(struct loop *l, struct loop_op *op, int32_t result);
 
 void loop_recv_on_result(struct loop *l, struct loop_op *op, const struct loop_result *result);
 
-/* Result of a send or a write, which goes on until all bytes are written. */
+/* Handles the result of a send or write, which continues until all bytes are written. */
 void loop_transfer_on_result(struct loop *l, struct loop_op *op, int32_t result);
 
-/* Result of a connect or a sync, which need only one request. */
+/* Handles the result of a connect or sync, which needs only one request. */
 void loop_single_on_result(struct loop *l, struct loop_op *op, int32_t result);
 
 int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound);
@@ -281,7 +279,7 @@ int loop_file_write(struct io *io, int fd, struct slice bytes, uint64_t offset,
                     enum io_write_flags flags, io_done_fn *fn, void *owner, struct io_ref *ret_ref);
 int loop_file_sync(struct io *io, int fd, io_done_fn *fn, void *owner, struct io_ref *ret_ref);
 
-/* ---- disk.c: the blocking ones, which touch nothing of the loop: any thread ---- */
+/* ---- disk.c: blocking calls that use no loop state, safe on any thread ---- */
 
 int loop_file_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags);
 void loop_file_close(struct io *io, int fd);
@@ -298,9 +296,9 @@ uint64_t loop_random(struct io *io); /* in loop.c */
 
 /* ---- jobs.c ---- */
 
-/* 0 or -errno; *ret_call then names the call that failed. */
+/* Returns 0, or -errno with the name of the failed call in *ret_call. */
 int loop_jobs_open(struct loop *l, const char **ret_call);
-void loop_jobs_close(struct loop *l); /* also when only partly opened; no job may be left */
+void loop_jobs_close(struct loop *l); /* safe after a partial open; no jobs may remain */
 void loop_jobs_offload(struct io *io, struct io_job *job);
 void loop_jobs_pause(struct io *io, uint32_t us);
 void loop_jobs_queue_disk(struct loop *l, struct io_job *job);

@@ -14,7 +14,7 @@ static void wake(struct loop_jobs *j)
     ASSERT(n == sizeof one); /* would block only after 2^64 - 1 unread wake-ups */
 }
 
-/* Waits for a job. NULL: the loop closes, and the queue is empty. */
+/* Waits for a job. Returns NULL once the loop is closing and the queue is empty. */
 static struct io_job *job_next(struct loop_lane *lane)
 {
     struct loop_jobs *j = lane->jobs;
@@ -26,19 +26,19 @@ static struct io_job *job_next(struct loop_lane *lane)
     return link ? LIST_ENTRY(link, struct io_job, link) : NULL;
 }
 
-/* Where cores are scarce the loop has priority, since the work that waits for it is measured in
- * microseconds. Long reads have priority over flushes, since a client waits for them. On Linux each
- * thread has its own nice value. */
+/* When cores are scarce, the loop has priority, since its pending work takes only microseconds.
+ * Long reads have priority over flushes, since a client is waiting for them. On Linux, nice values
+ * are per thread. */
 static void yield_to_loop(const struct loop_lane *lane)
 {
-    enum { WORK_NICE = 10, READ_NICE = 5 };
+    enum { BACKGROUND_NICE = 10, READ_NICE = 5 };
     const struct loop_lane *lanes = lane->jobs->lanes;
     bool is_read = lane == &lanes[IO_LANE_READ] || lane == &lanes[IO_LANE_CHUNK] ||
                    lane == &lanes[IO_LANE_HANDSHAKE] || lane == &lanes[IO_LANE_PASSWORD];
-    bool is_work = lane == &lanes[IO_LANE_BACKGROUND] || lane == &lanes[IO_LANE_REMOTE];
-    int nice = is_work ? WORK_NICE : is_read ? READ_NICE : 0;
+    bool is_background = lane == &lanes[IO_LANE_BACKGROUND] || lane == &lanes[IO_LANE_REMOTE];
+    int nice = is_background ? BACKGROUND_NICE : is_read ? READ_NICE : 0;
     if (nice > 0 && lane->jobs->yield)
-        IGNORE(setpriority(PRIO_PROCESS, (id_t)gettid(), nice), "it runs all the same");
+        IGNORE(setpriority(PRIO_PROCESS, (id_t)gettid(), nice), "the job runs either way");
 }
 
 static void *thread_main(void *arg)
@@ -58,7 +58,7 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-/* A stack counts as a whole against `ulimit -d`, and the default of 8 MiB would take 400 MiB. */
+/* The whole stack counts against `ulimit -d`, and the default of 8 MiB would total 400 MiB. */
 static int thread_start(struct loop_lane *lane)
 {
     enum { STACK_BYTES = 1 << 20 };
@@ -73,10 +73,10 @@ static int thread_start(struct loop_lane *lane)
     return err;
 }
 
-/* Job threads block all signals, which are for the loop's signalfd, except faults. A fault belongs
- * to the thread that caused it. If it were blocked, it would end the process at once, without the
- * handler that tells damage of the store from an error of the disk (storage/store/fault_handler.h).
- */
+/* Job threads block all signals except faults, leaving them to the loop's signalfd. A fault is
+ * delivered to the thread that caused it. If it were blocked, it would kill the process without
+ * running the handler that distinguishes store corruption from disk errors
+ * (storage/store/fault_handler.h). */
 static int threads_start(struct loop_lane *lane, uint32_t count)
 {
     sigset_t all, before;
@@ -90,7 +90,7 @@ static int threads_start(struct loop_lane *lane, uint32_t count)
         if (err == 0)
             lane->thread_count++;
     }
-    IGNORE(pthread_sigmask(SIG_SETMASK, &before, NULL), "only an unknown first argument fails");
+    IGNORE(pthread_sigmask(SIG_SETMASK, &before, NULL), "fails only for an invalid first argument");
     return -err;
 }
 
@@ -148,7 +148,7 @@ void loop_jobs_close(struct loop *l)
     j->is_open = false;
 }
 
-/* Behind the jobs that are first. These are few. */
+/* Returns the position after the is_first jobs, of which there are few. */
 static struct list *after_first(struct loop_lane *lane)
 {
     struct list *at = lane->queued.next;
@@ -182,10 +182,10 @@ void loop_jobs_pause(struct io *io, uint32_t us)
 {
     (void)io;
     struct timespec left = { .tv_sec = us / 1000000, .tv_nsec = (long)(us % 1000000) * 1000 };
-    IGNORE(nanosleep(&left, NULL), "a rest cut short is one, too");
+    IGNORE(nanosleep(&left, NULL), "an interrupted pause is good enough");
 }
 
-/* Handles the jobs that are finished now. Jobs that finish in the meantime write to the eventfd
+/* Completes the jobs that have finished so far. Any that finish meanwhile signal the eventfd
  * again. */
 static void jobs_finish(struct loop_jobs *j)
 {
@@ -208,7 +208,7 @@ void loop_wake_on_result(struct loop *l, struct loop_op *op, const struct loop_r
         loop_op_finish(l, op, result->value);
         return;
     }
-    /* The op is queued again before the jobs' owners run, so that no job can finish unnoticed in
+    /* Requeue the op before running the callbacks, so that no job can finish unnoticed in
      * between. */
     if (!result->more)
         loop_op_again(l, op);

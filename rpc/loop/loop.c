@@ -19,7 +19,7 @@ const char *loop_strerror(enum loop_err err)
     return i < sizeof error_texts / sizeof *error_texts ? error_texts[i] : "unknown error";
 }
 
-/* ---- time and chance ---- */
+/* ---- time and randomness ---- */
 
 static uint64_t clock_us(clockid_t clock)
 {
@@ -63,7 +63,7 @@ uint64_t loop_random(struct io *io)
     do
         n = getrandom(&value, sizeof value, 0);
     while (n < 0 && errno == EINTR);
-    ASSERT(n == sizeof value); /* getrandom(2): complete for up to 256 bytes */
+    ASSERT(n == sizeof value); /* getrandom(2) never returns short for up to 256 bytes */
     return value;
 }
 
@@ -140,7 +140,7 @@ static bool is_within(uint32_t value, uint32_t min, uint32_t max)
     return value >= min && value <= max;
 }
 
-/* The name of the option that is out of bounds; NULL: none is. */
+/* Returns the name of an out-of-bounds option, or NULL. */
 static const char *option_out_of_bounds(const struct loop_options *o)
 {
     if (!is_within(o->op_count_max, LOOP_OPS_MIN, LOOP_OPS_MAX))
@@ -158,7 +158,7 @@ static const char *option_out_of_bounds(const struct loop_options *o)
     return NULL;
 }
 
-/* The engine that is tried first. */
+/* Returns the engine to try first. */
 static const struct loop_engine *engine_wanted(const struct loop_options *options)
 {
     return options->engine == LOOP_ENGINE_EPOLL ? &loop_epoll_engine : &loop_ring_engine;
@@ -185,7 +185,7 @@ uint64_t loop_memory_bytes(const struct loop_options *options)
            engine_wanted(options)->memory_bytes(options);
 }
 
-/* `error` says why the first choice failed, even if the second fails, too. */
+/* `error` reports why the first engine failed, even if the fallback fails too. */
 static enum loop_err engine_open(struct loop *l, struct error *error)
 {
     l->engine = engine_wanted(&l->options);
@@ -267,7 +267,7 @@ int loop_watch(struct loop *l, int fd, void (*fn)(void *owner), void *owner)
 
 /* ---- turns ---- */
 
-/* UINT64_MAX: no limit. The clock is read again, since the turn may have taken long. */
+/* Returns UINT64_MAX for no limit. Rereads the clock, since the turn may have been long. */
 static uint64_t wait_until_due_us(struct loop *l)
 {
     if (l->stopping || !list_is_empty(&l->waiting) || !list_is_empty(&l->cancels))
@@ -303,7 +303,7 @@ static enum loop_err turn(struct loop *l)
     timer_heap_run(&l->rests, l->now_ms);
     if (!l->closing)
         timer_heap_run(&l->timers, l->now_ms);
-    loop_op_resume(l); /* before turn_end, since it may call owners, too */
+    loop_op_resume(l); /* before turn_end, since this may also run callbacks */
     if (!l->closing && l->options.turn_end)
         l->options.turn_end(l->options.owner);
     l->in_turn = false;
@@ -339,7 +339,7 @@ static void cancel_all(struct loop *l, bool also_wake)
     }
 }
 
-/* Finished jobs are reported through the wake operation, so that one is cancelled last. */
+/* Finished jobs are reported through the wake operation, so cancel it last. */
 static void loop_drain(struct loop *l)
 {
     enum loop_err err = LOOP_OK;

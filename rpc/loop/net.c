@@ -14,8 +14,8 @@ static size_t addr_bytes_min(int family)
     return family == AF_INET6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_un);
 }
 
-/* HTTP/1.1 has no pings. Without those of the kernel, a client whose host is gone would keep its
- * connection for as long as there is nothing to send. */
+/* HTTP/1.1 has no pings, so without TCP keepalive an idle connection to a dead host would stay open
+ * indefinitely. */
 static bool options_set(int fd)
 {
     int on = 1;
@@ -30,14 +30,15 @@ static bool options_set(int fd)
 #endif
 
 /* The bits of SO_BUF_LOCK are SOCK_SNDBUF_LOCK and SOCK_RCVBUF_LOCK. */
-_Static_assert(1 << IO_SEND == 1 && 1 << IO_RECEIVE == 2, "directions are the kernel's bits");
+_Static_assert(1 << IO_SEND == 1 && 1 << IO_RECEIVE == 2,
+               "directions must match the kernel's bits");
 
 static bool buffers_lock(int fd, unsigned directions)
 {
     return setsockopt(fd, SOL_SOCKET, SO_BUF_LOCK, &directions, sizeof directions) == 0;
 }
 
-/* Before Linux 5.14, a size that was set once turns autotuning off for good, so none is set. */
+/* Before Linux 5.14, setting a size disables autotuning permanently, so no size is set there. */
 void loop_autotune(struct io *io, int fd, unsigned directions)
 {
     (void)io;
@@ -58,7 +59,8 @@ struct io_queued loop_queued(struct io *io, int fd)
     (void)io;
     uint32_t info[SK_MEMINFO_VARS] = { 0 };
     socklen_t size = sizeof info;
-    IGNORE(getsockopt(fd, SOL_SOCKET, SO_MEMINFO, info, &size) < 0, "then nothing is known");
+    IGNORE(getsockopt(fd, SOL_SOCKET, SO_MEMINFO, info, &size) < 0,
+           "the sizes are then reported as zero");
     return (struct io_queued){
         { [IO_SEND] = info[SK_MEMINFO_WMEM_QUEUED], [IO_RECEIVE] = info[SK_MEMINFO_RMEM_ALLOC] }
     };
@@ -72,9 +74,10 @@ void loop_discard(struct io *io, int fd)
         IGNORE(setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset) < 0, "cannot fail");
 }
 
-/* Connections in the backlog inherit these. The receive buffer is locked only after the accept,
- * because a lock during the handshake would cap the window scale for good. A fixed buffer must hold
- * several segments: with loopback's 64 KiB, the sender would wait for its persist timer. */
+/* Connections in the backlog inherit these settings. The receive buffer is locked only after the
+ * accept, because locking it during the handshake would cap the window scale permanently. A fixed
+ * buffer must hold several segments: with loopback's 64 KiB, the sender would stall on its persist
+ * timer. */
 static void listener_buffers_set(struct io *io, int fd)
 {
     int segment_bytes = IO_SOCKET_BUFFER_BYTES / 6; /* more than a jumbo frame */
@@ -103,8 +106,8 @@ static int socket_open(const struct io_addr *addr, int flags)
     return fd;
 }
 
-/* Removes the socket file that an ended process left behind, since its path could not be bound
- * again. A file that a process still serves stays. */
+/* Removes a socket file left by a dead process, which would make bind fail. A socket that still has
+ * a listener is left alone. */
 static void unix_remove_stale(const struct io_addr *addr)
 {
     struct sockaddr_un local;
@@ -119,7 +122,7 @@ static void unix_remove_stale(const struct io_addr *addr)
                     errno == ECONNREFUSED;
     close(fd);
     if (is_stale)
-        IGNORE(unlink(local.sun_path) != 0, "bind says what is wrong");
+        IGNORE(unlink(local.sun_path) != 0, "bind reports the error");
 }
 
 static int socket_listen(int fd, const struct io_addr *addr, struct io_addr *ret_bound)
@@ -140,7 +143,7 @@ static int socket_listen(int fd, const struct io_addr *addr, struct io_addr *ret
     return 0;
 }
 
-/* Accepted sockets inherit the options of the listening one, but not O_NONBLOCK. */
+/* Accepted sockets inherit the listener's options, but not O_NONBLOCK. */
 int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound)
 {
     int fd = socket_open(addr, SOCK_NONBLOCK);
@@ -169,25 +172,25 @@ int loop_accept(struct io *io, int fd, io_accept_fn *fn, void *owner, struct io_
     return loop_op_begin(l, op, ret_ref);
 }
 
-/* Errors that mean that the listening socket itself cannot be used. Other errors are temporary (no
- * descriptors, no memory) or concern only one client that has left. */
-static bool accept_is_over(int32_t result)
+/* Returns whether the error means that the listening socket itself is unusable. Other errors are
+ * temporary (out of descriptors or memory) or affect only one departed client. */
+static bool accept_is_fatal(int32_t result)
 {
     return result == -EBADF || result == -EINVAL || result == -ENOTSOCK || result == -EOPNOTSUPP ||
            result == -EFAULT;
 }
 
-static void accept_on_rested(void *owner)
+static void accept_on_backoff_end(void *owner)
 {
     struct loop_op *op = owner;
     loop_op_again(op->body.rest.loop, op);
 }
 
-static void accept_rest(struct loop *l, struct loop_op *op, int32_t result)
+static void accept_back_off(struct loop *l, struct loop_op *op, int32_t result)
 {
     struct loop_rest *rest = &op->body.rest;
     rest->loop = l;
-    timer_init(&rest->timer, accept_on_rested, op);
+    timer_init(&rest->timer, accept_on_backoff_end, op);
     if (!timer_heap_set(&l->rests, &rest->timer, l->now_ms + LOOP_ACCEPT_REST_MS)) {
         loop_op_finish(l, op, result);
         return;
@@ -196,8 +199,8 @@ static void accept_rest(struct loop *l, struct loop_op *op, int32_t result)
     l->counters.accept_rests++;
 }
 
-/* Each connection goes to its owner, which admits or closes it, before the next one is accepted. So
- * no descriptor is ever held outside of an owner's cap. Returns 0 or -errno. */
+/* The owner admits or closes each connection before the next is accepted, so no descriptor ever
+ * escapes the owner's limit. Returns 0 or -errno. */
 static int32_t accept_batch(struct loop *l, struct loop_op *op)
 {
     for (unsigned i = 0; i < LOOP_ACCEPTS_PER_TURN && !op->cancelled; i++) {
@@ -223,10 +226,10 @@ void loop_accept_on_result(struct loop *l, struct loop_op *op, int32_t result)
     if (op->cancelled || result == 0 || loop_is_transient(result) || result == -ECONNABORTED)
         return;
     list_remove(&op->link);
-    if (accept_is_over(result))
+    if (accept_is_fatal(result))
         loop_op_finish(l, op, result);
     else
-        accept_rest(l, op, result);
+        accept_back_off(l, op, result);
 }
 
 /* ---- connect ---- */
@@ -236,7 +239,7 @@ int loop_connect(struct io *io, const struct io_addr *addr, io_done_fn *fn, void
 {
     struct loop *l = loop_of(io);
     if (addr->sa.ss_family == AF_UNIX)
-        return -EAFNOSUPPORT; /* unix sockets are only for clients, which dial us */
+        return -EAFNOSUPPORT; /* Unix sockets are only for inbound client connections */
     int fd = socket_open(addr, l->engine->socket_flags);
     if (fd < 0)
         return fd;
@@ -257,8 +260,7 @@ int loop_connect(struct io *io, const struct io_addr *addr, io_done_fn *fn, void
 
 void loop_single_on_result(struct loop *l, struct loop_op *op, int32_t result)
 {
-    /* A connect is never repeated: the second result would be about the first connect
-     * (EALREADY). */
+    /* Never retry a connect: the second result would refer to the first attempt (EALREADY). */
     if (op->kind == LOOP_OP_SYNC && loop_is_transient(result))
         loop_op_again(l, op);
     else
@@ -281,10 +283,9 @@ int loop_recv(struct io *io, int fd, io_recv_fn *fn, void *owner, struct io_ref 
 void loop_recv_on_result(struct loop *l, struct loop_op *op, const struct loop_result *result)
 {
     if (result->value > 0) {
-        /* The kernel may end a multishot after any number of receives. The op is queued again
-         * before the callback, so that a cancel from there finds it waiting. Bytes that the
-         * kernel took off the stream before a cancel are still delivered, since they cannot be
-         * read again. */
+        /* The kernel may end a multishot request after any number of receives. Requeue the op
+         * before the callback, so that a cancel from there finds it waiting. Bytes that the kernel
+         * consumed before a cancel are still delivered, since they cannot be read again. */
         if (!result->more)
             loop_op_again(l, op);
         op->fn.recv(op->owner, slice_of(result->bytes, (size_t)result->value), result->value);
@@ -298,7 +299,7 @@ void loop_recv_on_result(struct loop *l, struct loop_op *op, const struct loop_r
         loop_op_finish(l, op, result->value);
 }
 
-/* ---- send, and what it shares with a file's write ---- */
+/* ---- send, and result handling shared with file writes ---- */
 
 int loop_send(struct io *io, int fd, struct slice bytes, io_done_fn *fn, void *owner,
               struct io_ref *ret_ref)
@@ -338,7 +339,7 @@ void loop_transfer_on_result(struct loop *l, struct loop_op *op, int32_t result)
     }
 }
 
-/* ---- the other end ---- */
+/* ---- remote address ---- */
 
 static bool is_same_host(const struct io_addr *a, const struct io_addr *b)
 {
@@ -378,17 +379,17 @@ void loop_remote(struct io *io, int fd, struct io_remote *ret_remote)
     *ret_remote = remote;
 }
 
-/* ---- the end ---- */
+/* ---- closing ---- */
 
 void loop_shutdown(struct io *io, int fd)
 {
     (void)io;
-    IGNORE(shutdown(fd, SHUT_RDWR) < 0, "a peer that is gone already is as good");
+    IGNORE(shutdown(fd, SHUT_RDWR) < 0, "the peer may already have disconnected");
 }
 
 void loop_close_stream(struct io *io, int fd)
 {
     struct loop *l = loop_of(io);
     l->engine->forget(l, fd);
-    IGNORE(close(fd) < 0, "Linux gives the descriptor back whatever it says");
+    IGNORE(close(fd) < 0, "Linux releases the descriptor even on error");
 }

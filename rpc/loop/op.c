@@ -69,8 +69,8 @@ int loop_op_begin(struct loop *l, struct loop_op *op, struct io_ref *ret_ref)
 
 void loop_op_again(struct loop *l, struct loop_op *op)
 {
-    /* The op may be on the list of cancellations to submit, but the request to cancel is gone
-     * now. */
+    /* The op may be on the list of pending cancellations, but there is no longer a request to
+     * cancel. */
     list_remove(&op->link);
     op->state = LOOP_OP_WAITING;
     list_push_back(&l->waiting, &op->link);
@@ -132,7 +132,8 @@ void loop_op_cancel_ref(struct io *io, struct io_ref ref)
         loop_op_cancel(l, op);
 }
 
-/* This turn may have passed over a result of a receive, which later ones must not overtake. */
+/* A receive gets priority only from the next turn: this turn may have skipped one of its results,
+ * which later results must not overtake. */
 void loop_op_prioritize(struct io *io, struct io_ref ref)
 {
     struct loop *l = loop_of(io);
@@ -143,8 +144,8 @@ void loop_op_prioritize(struct io *io, struct io_ref ref)
 
 void loop_op_resume(struct loop *l)
 {
-    /* Take each op off the list first, since the engine uses its link. An op that the engine
-     * refuses goes back to the front. */
+    /* Unlink each op first, since the engine uses its link. An op that the engine rejects goes back
+     * to the front. */
     for (struct list *link = list_pop_front(&l->cancels); link;
          link = list_pop_front(&l->cancels)) {
         if (!l->engine->cancel(l, LIST_ENTRY(link, struct loop_op, link))) {

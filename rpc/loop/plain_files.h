@@ -1,8 +1,8 @@
-/* plain_files.h: the blocking half of struct io, for programs that read files and have no loop.
+/* plain_files.h: the blocking subset of struct io, for tools that use files but have no loop.
  *
- * It does not need io_uring, which containers often forbid. The functions that begin an operation
- * are NULL.
- * Thread: any; no state. */
+ * It does not need io_uring, which containers often forbid. The asynchronous functions are NULL.
+ *
+ * Thread: any; stateless. */
 #ifndef RPC_LOOP_PLAIN_FILES_H
 #define RPC_LOOP_PLAIN_FILES_H
 

@@ -5,9 +5,9 @@
 #include "base/assert.h"
 #include "rpc/loop/ring.h"
 
-/* One thread submits requests and reaps completions, and the kernel processes completions only when
- * this thread asks for them. So the loop is not interrupted, and submitters need no locks. A bad
- * request does not hold up those after it. */
+/* A single thread submits requests and reaps completions, and the kernel runs completion work only
+ * when that thread asks for it. The loop is therefore never interrupted, and submission needs no
+ * locks. A bad request does not hold up later ones. */
 enum {
     RING_FLAGS = IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN | IORING_SETUP_SUBMIT_ALL |
                  IORING_SETUP_CQSIZE,
@@ -63,7 +63,7 @@ static enum loop_err setup_failed(int error, struct error *detail)
     const char *why = "";
     enum loop_err err = LOOP_E_SYSTEM;
     if (error == ENOSYS) {
-        why = ": this kernel, or a seccomp filter, offers no io_uring";
+        why = ": io_uring is missing from this kernel or blocked by a seccomp filter";
         err = LOOP_E_UNSUPPORTED;
     } else if (error == EPERM) {
         why = ": io_uring is disabled; see sysctl kernel.io_uring_disabled and the container's "
@@ -73,7 +73,7 @@ static enum loop_err setup_failed(int error, struct error *detail)
         why = ": IORING_SETUP_DEFER_TASKRUN needs Linux 6.1";
         err = LOOP_E_UNSUPPORTED;
     } else if (error == ENOMEM) {
-        why = ": see the limit of locked memory (ulimit -l)";
+        why = ": check the locked memory limit (ulimit -l)";
     }
     return FAIL(detail, err, "io_uring_setup: %s%s", strerror(error), why);
 }
@@ -86,7 +86,7 @@ static enum loop_err ring_probe(struct loop *l, struct error *error)
     }
     struct io_uring_probe *probe = io_uring_get_probe_ring(&l->ring->uring);
     if (!probe)
-        return FAIL(error, LOOP_E_UNSUPPORTED, "io_uring cannot be asked for its operations");
+        return FAIL(error, LOOP_E_UNSUPPORTED, "cannot probe io_uring for supported operations");
     enum loop_err err = LOOP_OK;
     for (size_t i = 0; err == LOOP_OK && i < sizeof opcodes / sizeof *opcodes; i++) {
         if (!io_uring_opcode_supported(probe, opcodes[i].opcode)) {
@@ -121,7 +121,7 @@ static enum loop_err ring_open(struct loop *l, struct error *error)
     enum loop_err err = ring_probe(l, error);
     if (err != LOOP_OK)
         return err;
-    IGNORE(io_uring_register_ring_fd(&r->uring) < 0, "it only spares a look-up at each enter");
+    IGNORE(io_uring_register_ring_fd(&r->uring) < 0, "it only saves a lookup per io_uring_enter");
     rc = loop_buffers_open(l);
     if (rc < 0) {
         error_set(error, "provided buffer ring: %s", strerror(-rc));
@@ -145,7 +145,7 @@ static void ring_close(struct loop *l)
 
 /* ---- requests ---- */
 
-/* The user data of cancellations and of handled entries; no op has generation 0. */
+/* The user data of cancellations and already handled entries. No op has generation 0. */
 enum { USER_DATA_NONE = 0 };
 
 static uint64_t op_user_data(const struct loop *l, const struct loop_op *op)
@@ -161,7 +161,7 @@ struct io_uring_sqe *loop_ring_sqe(struct loop *l)
     if (sqe)
         return sqe;
     l->counters.submissions_full++;
-    IGNORE(io_uring_submit(uring), "what it did not take is still queued, and sqe stays NULL");
+    IGNORE(io_uring_submit(uring), "on failure the requests stay queued and we return NULL");
     return io_uring_get_sqe(uring);
 }
 
@@ -189,7 +189,7 @@ static bool ring_cancel(struct loop *l, struct loop_op *op)
 /* ---- completions ---- */
 
 /* Since Linux 6.13, one system call posts only about 20 deferred completions. A turn can cause many
- * more than that, and the rest would pile up in the kernel, ahead of the members' messages. */
+ * more, and the rest would pile up in the kernel ahead of messages from members. */
 static void ring_collect(struct io_uring *uring)
 {
     enum { BUSY_COUNT = 4, CALLS_MAX = 128 };
@@ -201,7 +201,7 @@ static void ring_collect(struct io_uring *uring)
     }
 }
 
-/* Submits the gathered requests and waits for a completion or a timer. */
+/* Submits the queued requests and waits for a completion or a timer. */
 static enum loop_err ring_wait(struct loop *l, uint64_t wait_us)
 {
     struct __kernel_timespec ts = {
@@ -210,20 +210,20 @@ static enum loop_err ring_wait(struct loop *l, uint64_t wait_us)
     };
     struct io_uring *uring = &l->ring->uring;
     struct io_uring_cqe *cqe;
-    /* Completions that the last turn has left would keep the second call from asking the kernel for
-     * others, such as those of members. */
+    /* If completions are left over from the last turn, the waiting call would return without asking
+     * the kernel for new ones, such as those from members. */
     int rc = io_uring_cq_ready(uring) > 0
                  ? io_uring_submit_and_get_events(uring)
                  : io_uring_submit_and_wait_timeout(uring, &cqe, 1,
                                                     wait_us == UINT64_MAX ? NULL : &ts, NULL);
     ring_collect(uring);
-    /* EAGAIN and EBUSY: completions must be taken before the kernel accepts more requests. */
-    bool is_passing = rc >= 0 || rc == -ETIME || loop_is_transient(rc) || rc == -EBUSY;
-    return is_passing ? LOOP_OK : LOOP_E_SYSTEM;
+    /* EAGAIN and EBUSY mean that completions must be reaped before the kernel accepts more. */
+    bool is_ok = rc >= 0 || rc == -ETIME || loop_is_transient(rc) || rc == -EBUSY;
+    return is_ok ? LOOP_OK : LOOP_E_SYSTEM;
 }
 
-/* When buffers are short, a stream gets one at a time until it is empty. Otherwise the streams that
- * have most would take them all each time, and quiet ones would wait until these are done. */
+/* When buffers are scarce, a stream gets one at a time until it is drained. Otherwise the busiest
+ * streams would take all the buffers every time and starve the quiet ones. */
 static void recv_report(struct loop *l, struct loop_op *op, const struct loop_result *result)
 {
     if (result->value > 0 && (uint32_t)result->value < l->options.recv_buffer_bytes)
@@ -232,9 +232,9 @@ static void recv_report(struct loop *l, struct loop_op *op, const struct loop_re
     loop_op_on_result(l, op, result);
 }
 
-/* All buffers hold completions that are not delivered yet. A stream that merely tried again could
- * lose to the same streams each time, so it is read here: once, or until it is empty if it has
- * priority. The kernel has no request for it, so no bytes are reordered. */
+/* All buffers are held by undelivered completions. A stream that simply retried could lose to the
+ * same streams every time, so read it directly: once, or until drained if it has priority. The
+ * kernel has no request for it, so no bytes can be reordered. */
 static void recv_without_buffer(struct loop *l, struct loop_op *op)
 {
     uint8_t *buffer = l->ring->spare_buffer;
@@ -277,7 +277,7 @@ void loop_ring_on_cqe(struct loop *l, const struct io_uring_cqe *cqe)
     loop_buffers_return(l->ring, cqe->flags);
 }
 
-/* Entries are handled in place and blanked; ring_complete frees them when it gets there. */
+/* Entries are handled in place and blanked; ring_complete consumes them later. */
 static void ring_complete_priority(struct loop *l)
 {
     struct io_uring *uring = &l->ring->uring;
@@ -294,12 +294,12 @@ static void ring_complete_priority(struct loop *l)
         if (loop_is_late(l))
             break;
         if (is_send && io_uring_sq_ready(uring) > unsubmitted)
-            IGNORE(io_uring_submit(uring), "what it did not take is still queued");
+            IGNORE(io_uring_submit(uring), "on failure the requests stay queued");
     }
 }
 
-/* Each entry is freed before its callback runs, since the callback may submit requests and need the
- * room. */
+/* Each entry is consumed before its callback runs, since the callback may submit requests that need
+ * the space. */
 static void ring_complete(struct loop *l)
 {
     struct io_uring *uring = &l->ring->uring;
@@ -324,8 +324,8 @@ static void ring_forget(struct loop *l, int fd)
     (void)fd;
 }
 
-/* The sockets stay in blocking mode: with O_NONBLOCK io_uring would fail with EAGAIN where it
- * otherwise waits by itself. */
+/* Sockets stay in blocking mode: with O_NONBLOCK, io_uring would return EAGAIN instead of
+ * waiting. */
 const struct loop_engine loop_ring_engine = {
     .name = "io_uring",
     .open = ring_open,

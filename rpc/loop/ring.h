@@ -1,8 +1,8 @@
-/* ring.h: the engine on io_uring: one ring, and buffers that all receives share.
+/* ring.h: the io_uring engine: one ring, and a buffer pool shared by all receives.
  *
- * A request's user_data carries slot and generation. The completion without F_MORE is the last of a
- * request, so a slot is freed only when the kernel holds nothing of it any more. Should a
- * completion of an older generation come all the same, it is counted and dropped. */
+ * A request's user_data holds its slot and generation. The completion without F_MORE is a request's
+ * last, so a slot is freed only once the kernel is done with it. If a completion for an older
+ * generation arrives anyway, it is counted and dropped. */
 #ifndef RPC_LOOP_RING_H
 #define RPC_LOOP_RING_H
 
@@ -28,13 +28,13 @@ struct loop_ring {
     struct io_uring uring;
     bool is_open;
     struct loop_buffers buffers;
-    uint8_t *spare_buffer; /* recv_buffer_bytes, for a stream that finds all others taken */
+    uint8_t *spare_buffer; /* recv_buffer_bytes, used when the pool is exhausted */
     uint64_t wake_count;   /* the buffer for reads of the jobs' eventfd */
 };
 
 uint32_t loop_ring_cq_entries(const struct loop_options *options);
 
-/* NULL when the kernel accepts no more requests for now. */
+/* Returns NULL if the kernel cannot accept more requests for now. */
 struct io_uring_sqe *loop_ring_sqe(struct loop *l);
 
 void loop_ring_on_cqe(struct loop *l, const struct io_uring_cqe *cqe);
@@ -51,7 +51,7 @@ int loop_buffers_open(struct loop *l);
 void loop_buffers_close(struct loop_ring *r);
 uint64_t loop_buffers_memory_bytes(const struct loop_options *options);
 
-/* The received bytes that a completion refers to; NULL: none. */
+/* Returns the received bytes that a completion refers to, or NULL. */
 const uint8_t *loop_buffers_find(const struct loop_ring *r, uint32_t cqe_flags);
 
 /* Returns the buffer of a completion to the ring, if it has one. */

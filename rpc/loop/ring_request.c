@@ -25,7 +25,7 @@ static void send_prepare(struct loop_op *op, struct io_uring_sqe *sqe)
     io_uring_prep_send(sqe, op->fd, rest.data, rest.size, MSG_NOSIGNAL | MSG_WAITALL);
 }
 
-/* Each part of a short write is durable by itself, so the whole write is. */
+/* Each part of a short write is durable on its own, so the whole write is too. */
 static void write_prepare(struct loop_op *op, struct io_uring_sqe *sqe)
 {
     const struct loop_transfer *t = &op->body.transfer;
@@ -39,7 +39,7 @@ void loop_ring_prepare(struct loop *l, struct loop_op *op, struct io_uring_sqe *
 {
     switch (op->kind) {
     case LOOP_OP_ACCEPT:
-        /* A multishot accept would run ahead of the loop, and of every limit on connections. */
+        /* A multishot accept would run ahead of the loop and bypass the connection limits. */
         io_uring_prep_poll_add(sqe, op->fd, POLLIN);
         break;
     case LOOP_OP_CONNECT:
@@ -55,7 +55,7 @@ void loop_ring_prepare(struct loop *l, struct loop_op *op, struct io_uring_sqe *
         write_prepare(op, sqe);
         break;
     case LOOP_OP_SYNC:
-        /* fdatasync(2) also syncs the size if it changed; it only leaves out timestamps. */
+        /* fdatasync(2) also syncs a changed file size; it omits only timestamps. */
         io_uring_prep_fsync(sqe, op->fd, IORING_FSYNC_DATASYNC);
         break;
     case LOOP_OP_WATCH:

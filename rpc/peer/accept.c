@@ -1,21 +1,21 @@
 /* The listeners, and the limits on accepted connections that do not belong to a member.
  *
- * Such connections are in one of three pools (enum peer_pool), which compete neither for space nor
- * for CPU time. Nothing that a connection sends before it has authenticated affects its place,
- * since an attacker could send the same.
+ * Such connections are in one of three pools (enum peer_pool), which do not compete for slots or
+ * CPU time. Nothing that a connection sends before authenticating affects its placement, since an
+ * attacker could send the same.
  *
- * A familiar host is a member's, or one from which a connection has authenticated. It is matched by
- * its full address, and has slots that are never evicted. All other handshakes are strangers, which
- * are evicted by age alone. One source (addr_source_of) may fill half of their pool, so a stranger
- * survives at least that many arrivals, and a single source cannot evict another.
- */
+ * A known host is a member's host, or one from which a connection has authenticated. It is matched
+ * by its full address and has reserved slots that are never evicted. All other handshakes are
+ * strangers, which are evicted oldest first. One source (addr_source_of) may fill half of their
+ * pool, so a stranger survives at least that many arrivals, and one source alone cannot evict
+ * another. */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "rpc/peer/internal.h"
 
-/* ---- familiar hosts ---- */
+/* ---- known hosts ---- */
 
 static bool is_same_host(struct addr_host a, struct addr_host b)
 {
@@ -43,7 +43,7 @@ static struct peer_familiar *familiar_find(struct peer_net *net, struct addr_hos
     return NULL;
 }
 
-/* The least recent entry that is not a member's. NULL: there is none. */
+/* Returns an empty entry or the least recently used non-member entry, or NULL if there is none. */
 static struct peer_familiar *familiar_to_replace(struct peer_net *net)
 {
     struct peer_familiar *oldest = NULL;
@@ -66,7 +66,7 @@ static void familiar_remember(struct peer_net *net, struct addr_host host)
     f->serial = ++net->familiars.last_serial;
 }
 
-/* NULL: the host is not familiar, or its slots are taken. */
+/* Returns NULL if the host is not known or all its slots are taken. */
 static struct peer_familiar *familiar_with_slot(struct peer_net *net, struct addr_host host)
 {
     if (is_member_host(net, host))
@@ -93,7 +93,7 @@ static void evict(struct peer_conn *c)
     peer_conn_close(c);
 }
 
-/* False: too many evicted connections still have their descriptors. */
+/* Returns false if too many evicted connections still hold their descriptors. */
 static bool strangers_make_space(struct peer_net *net, struct addr_source source)
 {
     uint32_t max = net->options.strangers_max;
@@ -115,7 +115,7 @@ static void strangers_push(struct peer_strangers *s, struct list *link)
     s->count++;
 }
 
-/* False: out of memory. */
+/* Returns false if out of memory. */
 static bool stranger_add(struct peer_conn *c)
 {
     struct peer_net *net = c->net;
@@ -137,7 +137,7 @@ static bool stranger_add(struct peer_conn *c)
 
 /* ---- pools ---- */
 
-/* The connection can no longer be evicted. */
+/* Removes the connection from the eviction lists. */
 static void pool_unlink(struct peer_conn *c)
 {
     if (!list_is_empty(&c->source_link)) {
@@ -207,7 +207,7 @@ void peer_accept_on_up(struct peer_conn *c)
     list_push_back(&c->net->readers, &c->pool_link);
 }
 
-/* The pools count descriptors, so their sockets must hold nothing once they are closed. */
+/* The pools count only descriptors, so a closed socket must not keep any data. */
 void peer_accept_on_close(struct peer_conn *c)
 {
     struct io *io = c->net->options.io;
@@ -222,7 +222,7 @@ void peer_accept_on_free(struct peer_conn *c)
     pool_leave(c);
 }
 
-/* ---- time for decryption ---- */
+/* ---- decryption scheduling ---- */
 
 static bool is_trusted(const struct peer_conn *c)
 {
@@ -241,16 +241,17 @@ static void defer(struct peer_conn *c)
         list_push_back(&c->net->pool_time[c->pool].deferred, &c->deferred_link);
 }
 
-/* A token bucket: a piece costs four times as long as it took. The cap is for a paused machine. */
+/* A token bucket: each chunk is charged four times its run time. The charge is capped in case the
+ * machine was paused. */
 static void decrypt_charged(struct peer_pool_time *t, struct peer_conn *c)
 {
     enum { FACTOR = 4, SPENT_US_MAX = 10 * 1000 };
     struct io *io = t->net->options.io;
-    uint64_t began_us = io->ops->now_us(io);
+    uint64_t start_us = io->ops->now_us(io);
     wire_decrypt(&c->stream);
-    uint64_t spent_us = io->ops->now_us(io) - began_us;
-    if (t->resume_us + FACTOR * PEER_DECRYPT_BURST_US < began_us)
-        t->resume_us = began_us - FACTOR * PEER_DECRYPT_BURST_US;
+    uint64_t spent_us = io->ops->now_us(io) - start_us;
+    if (t->resume_us + FACTOR * PEER_DECRYPT_BURST_US < start_us)
+        t->resume_us = start_us - FACTOR * PEER_DECRYPT_BURST_US;
     t->resume_us += FACTOR * (spent_us < SPENT_US_MAX ? spent_us : SPENT_US_MAX);
 }
 
@@ -269,7 +270,7 @@ static void decrypt_deferred(struct peer_pool_time *t)
     }
 }
 
-/* A connection that has become a reader may have moved to the list of another pool. */
+/* Checks every pool, because a connection that became a reader may have changed lists. */
 static void timers_set(struct peer_net *net)
 {
     struct io *io = net->options.io;
@@ -331,7 +332,7 @@ void peer_accept_done(struct peer_net *net)
 
 /* ---- listeners ---- */
 
-/* False: the connection was closed instead. */
+/* Returns false if the connection was rejected and closed. */
 static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter)
 {
     struct io *io = net->options.io;

@@ -74,8 +74,7 @@ Holdfastpb__PeerMessage *peer_decode(struct slice head, struct arena *a)
                                                       head);
 }
 
-/* protobuf-c's fields point to writable bytes. Ours are read-only, which is fine since packing
- * writes none of them. */
+/* Casts away const for protobuf-c, which is safe because packing does not write to fields. */
 static ProtobufCBinaryData pb_bytes(struct slice bytes)
 {
     union {
@@ -90,7 +89,7 @@ static struct slice pb_slice(ProtobufCBinaryData bytes)
     return slice_of(bytes.data, bytes.len);
 }
 
-/* A text for a protobuf-c string, cut at `max` bytes. */
+/* Copies a slice to a C string, truncating it to `max` bytes. */
 static void text_copy(char *to, size_t max, struct slice text)
 {
     size_t size = text.size < max ? text.size : max;
@@ -101,7 +100,7 @@ static void text_copy(char *to, size_t max, struct slice text)
 
 /* ---- hello ---- */
 
-/* protobuf-c declares its strings writable, but packing writes none of them. */
+/* Like pb_bytes, for strings. */
 static char *pb_text(const char *text)
 {
     union {
@@ -287,7 +286,7 @@ struct peer_out *peer_encode_forward_reach(const struct peer_forward_reach *reac
     return out_of_head(&message);
 }
 
-/* ---- questions ---- */
+/* ---- leader RPCs ---- */
 
 struct peer_out *peer_encode_ask(const struct peer_ask *ask, uint32_t frame_bytes_max)
 {
@@ -317,7 +316,7 @@ struct peer_out *peer_encode_answer(const struct peer_answer *answer, uint32_t f
     return out_with(&message, answer->answer, frame_bytes_max);
 }
 
-/* ---- before it is a member ---- */
+/* ---- joining ---- */
 
 struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
 {
@@ -393,7 +392,7 @@ bool peer_decode_join_answer(const Holdfastpb__JoinAnswer *pb, struct peer_join_
     return true;
 }
 
-/* ---- the log for a standby ---- */
+/* ---- log streaming ---- */
 
 struct peer_out *peer_encode_log_query(const struct peer_log_query *query)
 {
@@ -524,7 +523,7 @@ struct peer_out *peer_encode_snapshot_ack(const struct peer_snapshot_ack *ack)
     return out_of_head(&message);
 }
 
-/* Our values are the ones on the wire. */
+/* Our enum must match the wire values. */
 _Static_assert((int)PEER_SNAPSHOT_OK == HOLDFASTPB__SNAPSHOT_ACK__STATUS__OK &&
                    (int)PEER_SNAPSHOT_INSTALLED == HOLDFASTPB__SNAPSHOT_ACK__STATUS__INSTALLED,
                "statuses agree");

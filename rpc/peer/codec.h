@@ -1,10 +1,11 @@
-/* codec.h: converts between the messages of members and whole frames.
+/* codec.h: converts between peer messages and frames.
  *
- * Encoders return a sealed frame that is ready to be sent and that the caller frees; NULL without
- * memory or above frame_bytes_max. Decoders check everything that a sender could get wrong (I9) and
- * copy nothing: slices point into the frame's block, so a caller that keeps an entry takes a
- * reference on that block.
- * Thread: any; no state. */
+ * Encoders return a sealed frame, ready to send, which the caller frees. They return NULL if out of
+ * memory or if the frame would exceed frame_bytes_max. Decoders validate everything that a sender
+ * could get wrong (I9) and copy nothing: slices point into the frame's block, so a caller that
+ * keeps an entry must take a reference on that block.
+ *
+ * Thread: any; stateless. */
 #ifndef RPC_PEER_CODEC_H
 #define RPC_PEER_CODEC_H
 
@@ -15,30 +16,30 @@
 
 enum { PEER_VERSION_BYTES_MAX = 64 };
 
-/* A frame to be sent. */
+/* An outgoing frame. */
 struct peer_out {
     struct list link;
-    struct list append_link; /* appends only: they may be dropped, Raft sends them again */
+    struct list append_link; /* appends only: they may be dropped, since Raft resends them */
     bool is_append;
     bool is_ping;
-    bool is_bulk; /* a snapshot chunk: sent when nothing else waits */
+    bool is_bulk; /* a snapshot chunk: sent when nothing else is queued */
     size_t size;
     uint8_t bytes[];
 };
 
 struct peer_out *peer_encode_ping(void);
-/* refusal: why we refuse to talk; NULL when we do not refuse. */
+/* `refusal` is the reason for refusing the connection, or NULL to accept it. */
 struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *refusal,
                                    enum peer_unwelcome why);
 struct peer_out *peer_encode_raft(const struct raft_msg *msg, uint32_t frame_bytes_max);
-/* formation: an encoded holdfastpb.Formation; NULL also when it is not valid. */
+/* `formation` is an encoded holdfastpb.Formation. Also returns NULL if it is invalid. */
 struct peer_out *peer_encode_formation(struct slice formation);
 struct peer_out *peer_encode_forward(const struct peer_forward *forward, uint32_t frame_bytes_max);
 struct peer_out *peer_encode_forward_refused(const struct peer_forward_refused *refused);
 struct peer_out *peer_encode_forward_query(const struct peer_forward_query *query);
 struct peer_out *peer_encode_forward_reach(const struct peer_forward_reach *reach);
 struct peer_out *peer_encode_ask(const struct peer_ask *ask, uint32_t frame_bytes_max);
-/* NULL also when the error is too long. */
+/* Also returns NULL if the error text is too long. */
 struct peer_out *peer_encode_answer(const struct peer_answer *answer, uint32_t frame_bytes_max);
 struct peer_out *peer_encode_join_query(const struct peer_join_query *query);
 struct peer_out *peer_encode_join_answer(const struct peer_join_answer *answer);
@@ -51,15 +52,15 @@ struct peer_out *peer_encode_snapshot_chunk(const struct peer_snapshot_chunk *ch
                                             uint32_t frame_bytes_max);
 struct peer_out *peer_encode_snapshot_ack(const struct peer_snapshot_ack *ack);
 
-/* NULL: malformed, or larger than the arena. */
+/* Returns NULL if the message is malformed or does not fit in the arena. */
 Holdfastpb__PeerMessage *peer_decode(struct slice head, struct arena *a);
 
-/* False: malformed. */
+/* Returns false if the message is malformed. */
 bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello);
 
-/* Fills in all fields but from and to, which the connection knows. The block holds the attachment;
- * the entries of an append point into it, and each is verified. False: malformed, or larger than
- * the arena. */
+/* Fills in all fields except `from` and `to`, which the connection supplies. `block` holds the
+ * attachment; an append's entries point into it, and each is verified. Returns false if the message
+ * is malformed or does not fit in the arena. */
 bool peer_decode_raft(const Holdfastpb__RaftMessage *pb, struct block *block,
                       struct slice attachment, struct arena *a, struct raft_msg *ret_msg);
 

@@ -4,13 +4,12 @@
 
 #include "rpc/peer/codec.h"
 
-/* Creates a frame with its head packed and room for the attachment at *ret_attachment. The frame is
- * not sealed yet.
- * NULL: no memory, or too large. */
+/* Allocates an unsealed frame with its head packed and space for the attachment at *ret_attachment.
+ * Returns NULL if out of memory or if the frame is too large. */
 struct peer_out *peer_out_new(const Holdfastpb__PeerMessage *message, size_t attachment_bytes,
                               uint32_t frame_bytes_max, uint8_t **ret_attachment);
 
-/* Seals the frame. The attachment is where peer_out_new said. */
+/* Seals the frame. `attachment` is the pointer that peer_out_new returned. */
 void peer_out_seal(struct peer_out *out, const uint8_t *attachment, size_t attachment_bytes);
 
 #endif

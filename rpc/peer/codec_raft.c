@@ -1,9 +1,9 @@
-/* Encodes and decodes Raft's messages, and the entries that appends carry in the log's format. */
+/* Encodes and decodes Raft messages. Appends carry their entries in the log format. */
 #include "proto/config.h"
 #include "proto/entry.h"
 #include "rpc/peer/codec_internal.h"
 
-/* ---- sent ---- */
+/* ---- encoding ---- */
 
 /* One message and everything that it may point to. */
 struct raft_pb {
@@ -31,7 +31,7 @@ static Holdfastpb__Position *position_to_pb(struct raft_pb *pb, struct raft_pos 
     return &pb->position;
 }
 
-/* proto3 writers may leave out fields that are zero. */
+/* proto3 encoders may omit fields that are zero. */
 static struct raft_pos position_of_pb(const Holdfastpb__Position *pb)
 {
     return pb ? (struct raft_pos){ pb->term, pb->index } : (struct raft_pos){ 0 };
@@ -50,7 +50,7 @@ static struct raft_state_hash state_of_pb(const Holdfastpb__StateHash *pb)
     return pb ? (struct raft_state_hash){ pb->index, pb->hash } : (struct raft_state_hash){ 0 };
 }
 
-/* The oneof's case and pointer, and the body behind it, for one kind of message. */
+/* Selects one message type in the oneof and initializes its body. */
 #define PB_BODY(KIND, field)                                    \
     pb->raft.body_case = HOLDFASTPB__RAFT_MESSAGE__BODY_##KIND; \
     pb->raft.field = &pb->field;                                \
@@ -168,10 +168,10 @@ struct peer_out *peer_encode_raft(const struct raft_msg *msg, uint32_t frame_byt
     return out;
 }
 
-/* Reads one more entry, which must follow `before` and be within the sender's term. False: it
- * cannot follow. */
+/* ---- decoding ---- */
 
-/* One more entry after `before` and within the sender's term; false: it cannot follow. */
+/* Reads the next entry. Returns false unless it is valid, directly follows `before`, and has a term
+ * no higher than the sender's. */
 static bool entry_of_attachment(struct slice *rest, struct raft_pos before, uint64_t term,
                                 struct block *block, struct raft_entry *ret_entry)
 {
@@ -193,8 +193,7 @@ static bool entry_of_attachment(struct slice *rest, struct raft_pos before, uint
     return true;
 }
 
-/* The core does not decode entries, so the contents of configuration entries are passed beside
- * them. */
+/* The Raft core does not decode entries, so configuration entries are also passed decoded. */
 static bool configs_of_entries(struct raft_msg_append *append, struct arena *a)
 {
     uint32_t count = 0;
@@ -222,8 +221,7 @@ static bool append_of_pb(const Holdfastpb__RaftMessage *raft, struct block *bloc
                          struct slice attachment, struct arena *a, struct raft_msg *msg)
 {
     const Holdfastpb__Append *pb = raft->append;
-    /* Check that the bytes can hold that many entries before the count decides the size of an
-     * allocation. */
+    /* Check the count against the attachment's size before using it to size an allocation. */
     if (pb->entry_count > attachment.size / ENTRY_HEADER_BYTES_MIN)
         return false;
     struct raft_pos before = position_of_pb(pb->prev);
@@ -275,7 +273,7 @@ static void append_result_of_pb(const Holdfastpb__AppendResult *pb, struct raft_
     };
 }
 
-/* False: the message has no kind, or one that this version does not know. */
+/* Returns false if the message type is missing or unknown to this version. */
 static bool small_of_pb(const Holdfastpb__RaftMessage *pb, struct raft_msg *msg)
 {
     switch (pb->body_case) {

@@ -1,4 +1,4 @@
-/* One connection: receives and sends frames, and watches for silence. */
+/* A single peer connection: sends and receives frames, and detects timeouts. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -7,10 +7,10 @@
 
 static void conn_on_recv(void *owner, struct slice bytes, int32_t result);
 
-static const char text_of_hang_up[] = "it has closed the connection: it has stopped, has an older "
-                                      "version, or does not accept the certificate";
+static const char closed_by_peer[] = "the member closed the connection: it has stopped, runs an "
+                                     "older version, or rejected the certificate";
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static bool conn_timer_set(struct peer_conn *c, uint32_t after_ms)
 {
@@ -23,18 +23,18 @@ static bool is_to_source(const struct peer_conn *c)
     return c->member && c->member->is_source;
 }
 
-/* True when the connection has to be given up. */
+/* Returns true if the connection has timed out. */
 static bool conn_tick_is_silent(struct peer_conn *c)
 {
     if (c->sending && ++c->send_ticks > PEER_SEND_TICKS_MAX)
         return true;
-    if (is_to_source(c)) { /* it has no pings: a member answers each query soon */
+    if (is_to_source(c)) { /* no pings here: a member responds promptly to each query */
         c->quiet_ticks = c->heard || !c->awaits_log ? 0 : c->quiet_ticks + 1;
-        c->bad_why = c->quiet_ticks >= PEER_PING_TICKS_MAX ? "it does not answer" : NULL;
+        c->bad_why = c->quiet_ticks >= PEER_PING_TICKS_MAX ? "the member is not responding" : NULL;
         return c->bad_why;
     }
-    /* This connection's pings may wait behind a large frame; those of the second connection do
-     * not. */
+    /* This connection's pings may be stuck behind a large frame, so rely on those of the urgent
+     * connection. */
     if (c->is_dialled && !c->is_urgent && c->member->urgent &&
         c->member->urgent->state == PEER_CONN_UP)
         return false;
@@ -44,15 +44,15 @@ static bool conn_tick_is_silent(struct peer_conn *c)
     return c->quiet_ticks >= PEER_QUIET_TICKS_MAX;
 }
 
-/* Marks the connection as having something to send at the next flush. */
+/* Marks the connection as having output for the next flush. */
 static void conn_dirty(struct peer_conn *c)
 {
     if (list_is_empty(&c->dirty))
         list_push_back(&c->net->dirty, &c->dirty);
 }
 
-/* The ping goes in front of all waiting frames: its answer must show whether the other side is
- * alive, not how long our queue is. */
+/* The ping goes ahead of all queued frames, because its reply must show whether the peer is alive,
+ * not how long our queue is. */
 static void conn_ping(struct peer_conn *c)
 {
     struct peer_out *ping = peer_encode_ping();
@@ -215,7 +215,7 @@ void peer_conn_lose(struct peer_conn *c)
     bool was_link = m && m->dial.conn == c;
     peer_conn_close(c);
     if (was_link && m->is_source)
-        peer_log_on_lost(m, c->bad_why ? c->bad_why : text_of_hang_up);
+        peer_log_on_lost(m, c->bad_why ? c->bad_why : closed_by_peer);
     else if (was_link)
         peer_link_on_lost(m, was_up);
 }
@@ -243,9 +243,9 @@ void peer_conn_up(struct peer_conn *c)
         peer_conn_lose(c);
 }
 
-/* ---- out ---- */
+/* ---- sending ---- */
 
-/* A full queue loses nothing, since the sender of a snapshot sends the chunk again. */
+/* Nothing is lost if the queue is full, since the snapshot sender retries the chunk. */
 static bool bulk_queue(struct peer_conn *c, struct peer_out *out)
 {
     if (c->bulk_bytes + out->size > PEER_BULK_BYTES_MAX) {
@@ -285,8 +285,8 @@ bool peer_conn_queue(struct peer_conn *c, struct peer_out *out)
     return true;
 }
 
-/* Takes the next frame off the queue to send it. From here on only the end of the connection stops
- * it. */
+/* Dequeues the next frame for sending. From here on, it is dropped only if the connection
+ * closes. */
 static struct peer_out *out_take(struct peer_conn *c)
 {
     struct list *from = list_is_empty(&c->waiting) ? &c->bulk : &c->waiting;
@@ -314,8 +314,8 @@ static bool out_fits(const struct peer_conn *c, size_t gathered_bytes)
     return next->size <= PEER_GATHER_BYTES - gathered_bytes;
 }
 
-/* Chooses what the next send sends. A single frame is sent as it is; many small ones are copied
- * together, since each send costs a system call. */
+/* Prepares the next send. A single frame is sent as is; several small ones are coalesced, since
+ * each send costs a system call. */
 static void out_load(struct peer_conn *c)
 {
     c->out_frames = 0;
@@ -337,8 +337,8 @@ static void out_load(struct peer_conn *c)
     c->out = slice_of(c->gather, gathered_bytes);
 }
 
-/* Closing discards what is unacknowledged, so there is time to retransmit the last message. */
-static void last_words_sent(struct peer_conn *c)
+/* Closing discards unacknowledged data, so linger to let TCP retransmit the final frame. */
+static void final_frame_sent(struct peer_conn *c)
 {
     enum { LINGER_MS = 500 };
     struct io *io = c->net->options.io;
@@ -347,12 +347,12 @@ static void last_words_sent(struct peer_conn *c)
         peer_conn_lose(c);
 }
 
-/* A backlog is not left for the end of the turn, since clients decide how long a turn takes. */
+/* Continues with any backlog now, since client load determines how late the turn ends. */
 static void out_sent(struct peer_conn *c, size_t size)
 {
     c->net->counters.sent_bytes += size;
     c->send_ticks = 0;
-    c->heard |= c->reader != 0; /* it is silent while it takes an answer */
+    c->heard |= c->reader != 0; /* a reader is silent while it receives a response */
     if (size < c->out.size) {
         c->out = slice_of(c->out.data + size, c->out.size - size);
         peer_conn_flush(c);
@@ -365,7 +365,7 @@ static void out_sent(struct peer_conn *c, size_t size)
     if (!out_is_empty(c))
         peer_conn_flush(c);
     else if (c->state == PEER_CONN_LAST_WORDS)
-        last_words_sent(c);
+        final_frame_sent(c);
 }
 
 static void conn_on_sent(void *owner, int32_t result)
@@ -388,7 +388,7 @@ void peer_conn_flush(struct peer_conn *c)
 {
     list_remove(&c->dirty);
     if (c->sending || c->state == PEER_CONN_CLOSED)
-        return; /* the end of this send flushes again */
+        return; /* the send's completion flushes again */
     if (c->out.size == 0) {
         if (out_is_empty(c))
             return;
@@ -400,7 +400,7 @@ void peer_conn_flush(struct peer_conn *c)
     if (rc == 0)
         c->sending = true;
     else if (rc == -EAGAIN)
-        conn_dirty(c); /* no free operation: try at the next flush */
+        conn_dirty(c); /* no free operation slot: retry at the next flush */
     else
         peer_conn_lose(c);
 }
@@ -424,7 +424,7 @@ void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum p
 {
     peer_complain(c->net, to, text);
     c->net->counters.hellos_refused++;
-    /* Only a final refusal has to say whose it is, and only an authenticated sender gets one. */
+    /* Only a final refusal needs to identify us, and only an authenticated sender gets one. */
     static const struct peer_hello anonymous = { .lane = PEER_LANE_COMMON };
     peer_conn_end_with(c, why == PEER_UNWELCOME_NOW ? peer_encode_hello(&anonymous, text, why)
                                                     : hello_to(c, to, text, why));
@@ -438,15 +438,16 @@ void peer_conn_end_with(struct peer_conn *c, struct peer_out *out)
         peer_conn_lose(c);
 }
 
-/* ---- in ---- */
+/* ---- receiving ---- */
 
-/* Handles a ping, or the answer to ours. */
+/* Handles a ping, or the reply to ours. */
 static bool on_ping(struct peer_conn *c)
 {
     if (c->state != PEER_CONN_UP || c->reader != 0 || is_to_source(c))
         return false;
     if (!c->is_dialled) {
-        IGNORE(peer_conn_queue(c, peer_encode_ping()), "at the cap the next ping will do");
+        IGNORE(peer_conn_queue(c, peer_encode_ping()),
+               "if the queue is full, the next ping will do");
         return true;
     }
     if (c->ping_sent) {
@@ -475,7 +476,7 @@ static bool on_message(struct peer_conn *c, const Holdfastpb__PeerMessage *messa
     return peer_dispatch(c, message, block, attachment);
 }
 
-/* Handles a complete frame. False: it is bad. */
+/* Handles a complete frame. Returns false if it is invalid. */
 static bool on_frame(struct peer_conn *c, struct block *body)
 {
     size_t body_bytes = (size_t)c->frame.head_bytes + c->frame.attachment_bytes;
@@ -495,14 +496,15 @@ static bool on_frame(struct peer_conn *c, struct block *body)
     return message && on_message(c, message, body, attachment);
 }
 
-/* Before its Hello, the other side may not claim more memory than a Hello takes. */
+/* Until its Hello arrives, the peer may not make us allocate more than a Hello needs. */
 static uint32_t frame_cap(const struct peer_conn *c)
 {
     bool is_stranger = c->state == PEER_CONN_HELLO || c->reader != 0;
     return is_stranger ? PEER_FIRST_FRAME_BYTES_MAX : c->net->options.frame_bytes_max;
 }
 
-/* Takes the header's missing bytes off *bytes. False: a bad frame, or no memory for it. */
+/* Consumes the rest of the header from *bytes. Returns false if it is invalid or memory runs
+ * out. */
 static bool conn_take_header(struct peer_conn *c, struct slice *bytes)
 {
     size_t want = PEER_FRAME_HEADER_BYTES - c->header_have_bytes;
@@ -522,7 +524,7 @@ static bool conn_take_header(struct peer_conn *c, struct slice *bytes)
     if (body_bytes == 0)
         return true;
     c->body = block_new(body_bytes);
-    c->bad_why = c->body ? NULL : "no memory for a frame";
+    c->bad_why = c->body ? NULL : "out of memory for a frame";
     return c->body != NULL;
 }
 
@@ -535,13 +537,13 @@ static void conn_take_body(struct peer_conn *c, struct slice *bytes)
     *bytes = slice_of(bytes->data + take, bytes->size - take);
 }
 
-static bool frame_is_whole(const struct peer_conn *c)
+static bool frame_is_complete(const struct peer_conn *c)
 {
     return c->header_have_bytes == PEER_FRAME_HEADER_BYTES &&
            (!c->body || c->body_have_bytes == c->body->capacity_bytes);
 }
 
-/* False: a bad frame. */
+/* Returns false on an invalid frame. */
 static bool conn_feed(struct peer_conn *c, struct slice bytes)
 {
     while (bytes.size > 0 && (c->state == PEER_CONN_HELLO || c->state == PEER_CONN_UP)) {
@@ -551,30 +553,31 @@ static bool conn_feed(struct peer_conn *c, struct slice bytes)
         } else {
             conn_take_body(c, &bytes);
         }
-        if (!frame_is_whole(c))
+        if (!frame_is_complete(c))
             continue;
         struct block *body = c->body;
         c->body = NULL;
         c->header_have_bytes = 0;
-        bool is_good = on_frame(c, body);
+        bool is_valid = on_frame(c, body);
         block_unref(body);
-        if (!is_good)
+        if (!is_valid)
             return false;
     }
     return true;
 }
 
-/* The other side sent something bad. A handler may have closed the connection already. */
-static void conn_spoilt(struct peer_conn *c)
+/* Handles invalid input from the peer. A handler may already have closed the connection. */
+static void conn_on_protocol_error(struct peer_conn *c)
 {
     struct peer_net *net = c->net;
     net->counters.frames_bad++;
-    if (c->state != PEER_CONN_CLOSED && !net->closing && !is_to_source(c)) /* its asker is told */
+    /* a log request gets the error instead */
+    if (c->state != PEER_CONN_CLOSED && !net->closing && !is_to_source(c))
         peer_complain(net, c->member ? c->member->id : 0,
-                      c->bad_why ? c->bad_why : "a message that is malformed or out of place");
-    /* Whatever the member's process sends is now in doubt, on both of its connections. */
-    bool is_second = c->is_urgent && c->member && !c->is_dialled;
-    peer_conn_lose(is_second ? c->member->accepted : c);
+                      c->bad_why ? c->bad_why : "malformed or unexpected message");
+    /* Everything from this process is now suspect, so close both of its connections. */
+    bool is_accepted_urgent = c->is_urgent && c->member && !c->is_dialled;
+    peer_conn_lose(is_accepted_urgent ? c->member->accepted : c);
 }
 
 static void conn_on_recv(void *owner, struct slice bytes, int32_t result)
@@ -591,7 +594,7 @@ static void conn_on_recv(void *owner, struct slice bytes, int32_t result)
         net->counters.received_bytes += bytes.size;
         c->heard = true;
         if (!conn_feed(c, bytes))
-            conn_spoilt(c);
+            conn_on_protocol_error(c);
     }
     conn_retire_if_done(c);
     peer_net_leave(net);

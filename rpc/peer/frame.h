@@ -1,20 +1,20 @@
-/* frame.h: the header in front of every frame between members.
+/* frame.h: the header of every frame sent between members.
  *
  *   offset size
  *        0    4  magic "HFPF"
  *        4    2  protocol version, PEER_PROTOCOL_VERSION
  *        6    2  zero
  *        8    4  head_bytes: an encoded holdfastpb.PeerMessage
- *       12    4  attachment_bytes: log entries or a command, as they stand in the log
+ *       12    4  attachment_bytes: log entries or a command, in the log format
  *       16    8  checksum of bytes 0-15
- *       24    8  checksum of head and attachment, seeded with the one before
+ *       24    8  checksum of head and attachment, seeded with the header checksum
  *       32    -  head, then attachment
  *
- * Little-endian. The header has a checksum of its own, so that no length is believed, and no
- * memory taken for it, before it verifies. A frame with neither head nor attachment is a ping,
- * and so is its answer.
- * Thread: any; no state.
- */
+ * Integers are little-endian. The header has its own checksum so that lengths are verified before
+ * any memory is allocated for them. A frame with neither head nor attachment is a ping or a ping
+ * reply.
+ *
+ * Thread: any; stateless. */
 #ifndef RPC_PEER_FRAME_H
 #define RPC_PEER_FRAME_H
 
@@ -30,13 +30,13 @@ struct peer_frame {
     uint64_t header_sum;
 };
 
-#define PEER_FRAME_ERRORS(X)                                                          \
-    X(PEER_FRAME_OK, "ok")                                                            \
-    X(PEER_FRAME_E_MAGIC, "not a member's frame")                                     \
-    X(PEER_FRAME_E_VERSION,                                                           \
-      "frame of an unknown protocol version; do both nodes run compatible releases?") \
-    X(PEER_FRAME_E_CHECKSUM, "frame fails its checksum")                              \
-    X(PEER_FRAME_E_BOUNDS, "frame with a length out of bounds")
+#define PEER_FRAME_ERRORS(X)                                                   \
+    X(PEER_FRAME_OK, "ok")                                                     \
+    X(PEER_FRAME_E_MAGIC, "not a peer protocol frame")                         \
+    X(PEER_FRAME_E_VERSION,                                                    \
+      "unknown peer protocol version; do both nodes run compatible releases?") \
+    X(PEER_FRAME_E_CHECKSUM, "frame checksum mismatch")                        \
+    X(PEER_FRAME_E_BOUNDS, "frame length out of bounds")
 
 #define PEER_FRAME_ENUM_ENTRY(name, text) name,
 enum peer_frame_err { PEER_FRAME_ERRORS(PEER_FRAME_ENUM_ENTRY) };
@@ -44,14 +44,14 @@ enum peer_frame_err { PEER_FRAME_ERRORS(PEER_FRAME_ENUM_ENTRY) };
 
 const char *peer_frame_strerror(enum peer_frame_err err);
 
-/* Writes the header of a frame whose head and attachment are already in place behind it. */
+/* Writes the header of a frame whose head and attachment are already in place. */
 void peer_frame_seal(uint8_t *frame, uint32_t head_bytes, uint32_t attachment_bytes);
 
-/* header: PEER_FRAME_HEADER_BYTES bytes. frame_bytes_max limits the whole frame. */
+/* Decodes the PEER_FRAME_HEADER_BYTES at `header`. frame_bytes_max limits the whole frame. */
 enum peer_frame_err peer_frame_decode(const uint8_t *header, uint32_t frame_bytes_max,
                                       struct peer_frame *ret_frame) MUST_USE;
 
-/* body: head and attachment. */
+/* `body` is the head followed by the attachment. */
 bool peer_frame_body_is_intact(const struct peer_frame *frame, struct slice body);
 
 #endif

@@ -1,13 +1,13 @@
-/* The first frame of a connection: who the sender claims to be, and whether that is proven.
+/* Handles the first frame of a connection, and verifies the sender's claimed identity.
  *
- * peer_handshake_on_message is the only way from an accepted connection to a handler, a member or
- * the log. It decodes the request, authenticates it, and only then dispatches it. The other end of
- * a dialled connection was authenticated by the TLS handshake, against the host in its URL. */
+ * peer_handshake_on_message is the only path from an accepted connection to a handler, a member or
+ * the log. It decodes the request, authenticates it, and only then dispatches it. On a dialled
+ * connection, the TLS handshake has already authenticated the peer against the host in its URL. */
 #include <stdio.h>
 
 #include "rpc/peer/internal.h"
 
-/* A decoded first frame. Its texts belong to the frame. */
+/* A decoded first frame. Its strings point into the frame. */
 struct request {
     enum { REQUEST_HELLO, REQUEST_JOIN, REQUEST_LOG } type;
     const Holdfastpb__PeerMessage *message;
@@ -19,9 +19,9 @@ struct request {
 };
 
 static const char needs_tls[] = "this member accepts only peers that use https";
-static const char wrong_member_host[] = "the certificate is not for this member's host";
+static const char wrong_member_host[] = "the certificate is not valid for this member's host";
 static const char wrong_url_host[] =
-    "the certificate of this node is not for the host of its peer URL";
+    "this node's certificate is not valid for the host of its peer URL";
 
 /* ---- authentication ---- */
 
@@ -31,8 +31,8 @@ static bool url_parse(const char *text, struct addr_url *ret_url)
     return addr_parse_url(slice_of_text(text), ret_url, &why);
 }
 
-/* Whether peers are configured to reach this node over TLS only. A node that advertises https but
- * has no TLS listener is in the middle of a migration, or behind a proxy that terminates TLS. */
+/* Returns whether peers are configured to reach this node only over TLS. A node that advertises
+ * https but has no TLS listener is either migrating or behind a proxy that terminates TLS. */
 static bool requires_tls(const struct peer_net *net)
 {
     const struct peer_hello *self = &net->options.self;
@@ -59,8 +59,9 @@ static bool proves_url(const struct peer_conn *c, const char *text)
     return url_parse(text, &url) && wire_proves_host(&c->stream, url.host);
 }
 
-/* NULL: the URL may be dialled on the sender's word. A plaintext connection proves nothing and is
- * accepted only where nothing has to be proven; malformed URLs are then the owner's to refuse. */
+/* Returns why a URL announced by the sender must not be dialled, or NULL. A plaintext connection
+ * proves nothing and is accepted only where no proof is required; rejecting malformed URLs is then
+ * up to the owner. */
 static const char *url_refusal(const struct peer_conn *c, const char *text)
 {
     struct addr_url url;
@@ -87,8 +88,8 @@ static const char *hello_authenticate(const struct peer_conn *c, const struct pe
     return wrong_member_host;
 }
 
-/* Every URL counts: the cluster will dial each of them, and any one can select an existing member
- * or standby whose place the sender takes. */
+/* Checks every URL, because the cluster will dial each of them, and any one can select an existing
+ * member or standby for the sender to replace. */
 static const char *join_authenticate(const struct peer_conn *c, const struct peer_join_query *query)
 {
     const char *refusal = NULL;
@@ -97,7 +98,7 @@ static const char *join_authenticate(const struct peer_conn *c, const struct pee
     return refusal;
 }
 
-/* NULL: the sender is who it claims to be. Changes nothing. */
+/* Returns NULL if the sender is who it claims to be, or else the reason. Has no side effects. */
 static const char *authenticate(const struct peer_conn *c, const struct request *request)
 {
     if (!is_tls(c))
@@ -113,7 +114,7 @@ static const char *authenticate(const struct peer_conn *c, const struct request 
     return proves_url(c, request->log.peer_url) ? NULL : wrong_url_host;
 }
 
-/* Sends the reason and nothing else, then closes. */
+/* Sends only the reason, then closes the connection. */
 static void reject(struct peer_conn *c, const struct request *request, const char *why)
 {
     struct peer_net *net = c->net;
@@ -140,8 +141,8 @@ static void reject(struct peer_conn *c, const struct request *request, const cha
 const char *peer_hello_decode(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello)
 {
     if (pb->protocol_version != PEER_PROTOCOL_VERSION)
-        return "it speaks another version of the protocol between members";
-    return peer_decode_hello(pb, ret_hello) ? NULL : "its introduction is malformed";
+        return "the peer uses a different protocol version";
+    return peer_decode_hello(pb, ret_hello) ? NULL : "the peer sent a malformed Hello";
 }
 
 const char *peer_hello_judge(const struct peer_conn *c, const struct peer_hello *hello,
@@ -150,13 +151,13 @@ const char *peer_hello_judge(const struct peer_conn *c, const struct peer_hello 
     const struct peer_hello *self = &c->net->options.self;
     const struct peer_handlers *h = &c->net->options.handlers;
     if (hello->cluster_id != self->cluster_id)
-        return "it belongs to another cluster";
+        return "the peer belongs to another cluster";
     if (hello->to_member_id != self->member_id)
-        return "it is looking for another member; do the URLs of two members point here?";
+        return "the peer expected a different member; do two members have the same peer URL?";
     if (hello->member_id == self->member_id)
-        return "it has the id of this very member";
+        return "the peer has the same ID as this member";
     if (c->is_dialled && hello->member_id != c->member->id)
-        return "another member answers at its URL";
+        return "a different member responded at the peer's URL";
     struct peer_hello proven = *hello;
     proven.peer_url_count = 0;
     for (uint32_t i = 0; i < hello->peer_url_count; i++) {
@@ -182,7 +183,7 @@ enum peer_unwelcome peer_refusal_kind(const struct peer_conn *c, const Holdfastp
         return PEER_UNWELCOME_NOW;
     if (pb->cluster_id != self->cluster_id || pb->member_id != c->member->id ||
         pb->to_member_id != self->member_id)
-        return PEER_UNWELCOME_NOW; /* another process answers there */
+        return PEER_UNWELCOME_NOW; /* the response is from a different process */
     if (pb->refusal_is_removal)
         return pb->refusal_is_fence ? PEER_UNWELCOME_FENCED : PEER_UNWELCOME_REMOVED;
     return pb->refusal_is_final ? PEER_UNWELCOME_DISK : PEER_UNWELCOME_NOW;
@@ -190,7 +191,7 @@ enum peer_unwelcome peer_refusal_kind(const struct peer_conn *c, const Holdfastp
 
 /* ---- authenticated requests ---- */
 
-/* Accepts the second connection of a member, beside the first one from the same process. */
+/* Accepts a member's urgent connection, if its main connection is from the same process. */
 static void accept_urgent(struct peer_conn *c, const struct peer_hello *hello)
 {
     const struct peer_hello *self = &c->net->options.self;
@@ -221,13 +222,13 @@ static void accept_member(struct peer_conn *c, const struct peer_hello *hello)
         return; /* the handler has closed the net */
     struct peer_member *m = peer_net_find(c->net, hello->member_id);
     if (!text && !m)
-        text = "this member does not know you, or not yet";
+        text = "this member does not know the sender yet";
     if (text) {
         peer_conn_refuse(c, hello->member_id, text, why);
         return;
     }
-    /* Only the newest connection counts: the member may have lost the older one without our
-     * noticing (see also peer.h, Disks). */
+    /* Keep only the newest connection: the member may have lost the older one without our noticing
+     * (see Disks in peer.h). */
     if (m->accepted)
         peer_conn_close(m->accepted);
     c->member = m;
@@ -240,19 +241,19 @@ static void accept_member(struct peer_conn *c, const struct peer_hello *hello)
         peer_member_met(m, c);
 }
 
-static void answer_join(struct peer_conn *c, const struct request *request)
+static void serve_join(struct peer_conn *c, const struct request *request)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_join_answer answer = { .member_id = 0 };
-    h->on_join(h->owner, &request->join, &answer);
+    struct peer_join_answer response = { .member_id = 0 };
+    h->on_join(h->owner, &request->join, &response);
     enum peer_outcome outcome =
-        answer.member_id != 0 ? PEER_OUTCOME_ACCEPTED : PEER_OUTCOME_PENDING;
-    peer_observe(c, request->message, answer.refusal[0] != '\0' ? PEER_OUTCOME_REFUSED : outcome);
+        response.member_id != 0 ? PEER_OUTCOME_ACCEPTED : PEER_OUTCOME_PENDING;
+    peer_observe(c, request->message, response.refusal[0] != '\0' ? PEER_OUTCOME_REFUSED : outcome);
     if (c->state == PEER_CONN_HELLO)
-        peer_conn_end_with(c, peer_encode_join_answer(&answer));
+        peer_conn_end_with(c, peer_encode_join_answer(&response));
 }
 
-static bool answer_reader(struct peer_conn *c, const struct request *request)
+static bool serve_reader(struct peer_conn *c, const struct request *request)
 {
     if (c->state == PEER_CONN_HELLO)
         peer_observe(c, request->message,
@@ -260,7 +261,7 @@ static bool answer_reader(struct peer_conn *c, const struct request *request)
     return peer_log_on_query(c, &request->log);
 }
 
-/* False: the request is out of place. */
+/* Returns false if the request is unexpected. */
 static bool serve(struct peer_conn *c, const struct request *request)
 {
     const char *refusal = authenticate(c, request);
@@ -270,9 +271,9 @@ static bool serve(struct peer_conn *c, const struct request *request)
     }
     peer_accept_on_authenticated(c);
     if (request->type == REQUEST_LOG)
-        return answer_reader(c, request);
+        return serve_reader(c, request);
     if (request->type == REQUEST_JOIN)
-        answer_join(c, request);
+        serve_join(c, request);
     else if (request->hello.lane == PEER_LANE_URGENT)
         accept_urgent(c, &request->hello);
     else
@@ -288,7 +289,7 @@ bool peer_handshake_on_message(struct peer_conn *c, const Holdfastpb__PeerMessag
         return peer_decode_log_query(message->log_query, &request.log) && serve(c, &request);
     }
     if (c->state != PEER_CONN_HELLO)
-        return false; /* a reader of the log may only send further queries */
+        return false; /* a log reader may send only further queries */
     if (message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY) {
         request.type = REQUEST_JOIN;
         return peer_decode_join_query(message->join_query, &request.join) && serve(c, &request);

@@ -1,13 +1,13 @@
-/* internal.h: shared by the files of the peer links.
+/* internal.h: declarations shared within rpc/peer.
  *
- * peer.c has the set of members, link.c the dialling side of a member, accept.c the listeners,
- * handshake.c the authentication of first frames, conn.c one framed connection of either kind, and
- * log.c those over which a standby reads the log.
+ * peer.c manages the set of members, link.c dials them, accept.c listens, and handshake.c
+ * authenticates first frames. conn.c implements one framed connection in either direction, and
+ * log.c the connections over which a standby reads the log.
  *
- * Freeing:  a connection is freed once it is closed and its operations have completed, a removed
- *           member once no operation of its link is under way. Only peer_net_leave frees them.
- *           Every callback from the loop runs between peer_net_enter and peer_net_leave, so nothing
- *           is freed under a function that still uses it, whatever the handlers do. */
+ * Freeing:  a connection is freed once it is closed and its operations have completed, and a
+ *           removed member once its link has no operation in flight. Only peer_net_leave frees
+ *           them. Every event loop callback runs between peer_net_enter and peer_net_leave, so
+ *           nothing is freed while still in use, whatever the handlers do. */
 #ifndef RPC_PEER_INTERNAL_H
 #define RPC_PEER_INTERNAL_H
 
@@ -22,49 +22,49 @@
 
 enum {
     PEER_TICK_MS = 1000,
-    PEER_PING_TICKS_MAX = 3,     /* ticks without an answer */
-    PEER_QUIET_TICKS_MAX = 5,    /* ticks without a byte on an accepted connection */
+    PEER_PING_TICKS_MAX = 3,     /* ticks without a ping reply */
+    PEER_QUIET_TICKS_MAX = 5,    /* ticks without input on an accepted connection */
     PEER_SEND_TICKS_MAX = 10,    /* ticks that one send may take */
-    PEER_GATHER_BYTES = 1 << 17, /* small frames are sent together */
+    PEER_GATHER_BYTES = 1 << 17, /* small frames are coalesced up to this size */
     PEER_LISTENERS_MAX = 16,
     PEER_FAMILIAR_HOSTS_MAX = 64,
-    PEER_HOST_SLOTS = 4,          /* handshakes that are reserved for each familiar host */
-    PEER_DECRYPT_BURST_US = 1000, /* per pool; beyond it, decryption gets a quarter of the time */
+    PEER_HOST_SLOTS = 4,          /* handshake slots reserved for each known host */
+    PEER_DECRYPT_BURST_US = 1000, /* per pool; beyond this, decryption gets a quarter of the time */
     PEER_READERS_MAX = 16,
-    PEER_FIRST_FRAME_BYTES_MAX = 16 << 10, /* the largest Hello has less than 6 KiB */
+    PEER_FIRST_FRAME_BYTES_MAX = 16 << 10, /* the largest Hello is under 6 KiB */
     PEER_CONNS_PER_MEMBER = 5,
-    PEER_SEND_BYTES_MAX = 1 << 18, /* per send: a large frame's progress is seen in such steps */
+    PEER_SEND_BYTES_MAX = 1 << 18, /* per send, so that a large frame shows progress */
 };
 
 enum peer_conn_state {
-    PEER_CONN_HELLO, /* waits for the other side's Hello */
+    PEER_CONN_HELLO, /* waiting for the peer's Hello */
     PEER_CONN_UP,
-    PEER_CONN_LAST_WORDS, /* a refusal is being sent */
-    PEER_CONN_CLOSED,     /* waits for its operations to complete */
+    PEER_CONN_LAST_WORDS, /* sending a final frame, such as a refusal */
+    PEER_CONN_CLOSED,     /* waiting for its operations to complete */
 };
 
 /* Which limit an accepted connection counts against. */
 enum peer_pool {
     PEER_POOL_NONE,      /* dialled, or a member's */
-    PEER_POOL_FAMILIAR,  /* in its handshake, in a slot that is reserved for its host */
-    PEER_POOL_STRANGERS, /* in its handshake, without such a slot */
-    PEER_POOL_READERS,   /* an authenticated standby that reads the log */
+    PEER_POOL_FAMILIAR,  /* handshaking, in a slot reserved for its host */
+    PEER_POOL_STRANGERS, /* handshaking, without a reserved slot */
+    PEER_POOL_READERS,   /* an authenticated standby reading the log */
     PEER_POOL_COUNT,
 };
 
-/* Divides CPU time among the connections of one pool, until they belong to a member. */
+/* Divides CPU time among one pool's connections, until they belong to a member. */
 struct peer_pool_time {
     struct peer_net *net;
     struct handshake_queue handshakes;
     struct list deferred; /* connections with ciphertext, in round-robin order */
-    uint64_t resume_us;   /* none is decrypted before */
+    uint64_t resume_us;   /* decryption is throttled until this time */
     struct timer timer;
 };
 
-/* A member's host, or one from which a connection has authenticated. */
+/* A known host: a member's, or one from which a connection has authenticated. */
 struct peer_familiar {
     struct addr_host host;
-    uint32_t slots_used; /* until freed; a host that replaces this one inherits them */
+    uint32_t slots_used; /* held until the connection is freed; inherited if the entry is reused */
     uint64_t serial;     /* lower is less recent; 0: the entry is empty */
 };
 
@@ -73,11 +73,11 @@ struct peer_familiars {
     uint64_t last_serial;
 };
 
-/* The strangers of all sources, or of one. */
+/* Unauthenticated connections from unknown hosts: all of them, or those of one source. */
 struct peer_strangers {
-    struct list open; /* the oldest first */
+    struct list open; /* oldest first */
     uint32_t open_count;
-    uint32_t count; /* with those that are closed but not yet freed */
+    uint32_t count; /* includes connections that are closed but not yet freed */
 };
 
 struct peer_member;
@@ -92,21 +92,21 @@ struct peer_conn {
     struct addr_host host;
     struct list done_link;      /* net->done */
     struct list link;           /* net->conns */
-    struct peer_member *member; /* NULL: not introduced yet, or closed */
-    struct io_addr from;        /* of an accepted connection: the other end */
+    struct peer_member *member; /* NULL: before the Hello, or after closing */
+    struct io_addr from;        /* remote address of an accepted connection */
     enum peer_pool pool;
     bool is_dialled;
-    bool is_urgent;  /* the second connection of the member */
-    uint64_t reader; /* not 0: an accepted one, over which a standby reads the log */
-    bool awaits_log; /* on either side: a query of the log has no answer yet */
+    bool is_urgent;  /* the member's urgent connection */
+    uint64_t reader; /* nonzero: the ID of an accepted log reader */
+    bool awaits_log; /* on either side: a log query is awaiting its response */
     enum peer_conn_state state;
     struct wire_stream stream;
-    uint8_t process[PEER_INCARNATION_BYTES]; /* of the other side; set by its Hello */
-    struct timer timer;                      /* the handshake's time-out, then ticks */
+    uint8_t process[PEER_INCARNATION_BYTES]; /* the peer's, from its Hello */
+    struct timer timer;                      /* the handshake timeout, then periodic ticks */
     bool receiving;
     bool sending;
 
-    /* The frame that is being received. */
+    /* The frame being received. */
     uint8_t header[PEER_FRAME_HEADER_BYTES];
     size_t header_have_bytes;
     struct peer_frame frame;
@@ -114,20 +114,20 @@ struct peer_conn {
     size_t body_have_bytes;
     const char *bad_why; /* details about a bad frame, or NULL */
 
-    /* The waiting frames, then the bytes being sent: one frame as it is, or several gathered. */
+    /* The queued frames, and the bytes being sent: one frame, or several coalesced. */
     struct list waiting;
-    struct list appends; /* the appends among the waiting frames, oldest first */
+    struct list appends; /* the appends among the queued frames, oldest first */
     uint64_t waiting_bytes;
-    struct list bulk; /* snapshot chunks: sent while nothing else waits */
+    struct list bulk; /* snapshot chunks: sent only when `waiting` is empty */
     uint64_t bulk_bytes;
-    struct list dirty; /* net->dirty: has something to send */
+    struct list dirty; /* on net->dirty while there is output to send */
     struct peer_out *out_frame;
     uint8_t *gather; /* PEER_GATHER_BYTES, allocated when first needed */
     struct slice out;
     uint32_t out_frames;
 
-    bool heard;        /* bytes came since the last tick */
-    bool ping_waiting; /* queued, or sent and not answered */
+    bool heard;        /* input has arrived since the last tick */
+    bool ping_waiting; /* queued, or sent and awaiting a reply */
     bool ping_sent;
     uint64_t ping_us; /* when the ping was sent */
     uint32_t ping_ticks;
@@ -136,7 +136,7 @@ struct peer_conn {
 };
 
 enum peer_link_state {
-    PEER_LINK_WAITING, /* until the back-off ends */
+    PEER_LINK_WAITING, /* until the backoff expires */
     PEER_LINK_RESOLVING,
     PEER_LINK_CONNECTING,
     PEER_LINK_CONNECTED, /* conn is set */
@@ -144,9 +144,9 @@ enum peer_link_state {
 
 struct peer_link {
     enum peer_link_state state;
-    struct timer timer; /* for the back-off, or the connect's time-out */
+    struct timer timer; /* the backoff, or the connect timeout */
     uint32_t backoff_ms;
-    uint64_t hurried_ms; /* when a lost link was last dialled at once */
+    uint64_t hurried_ms; /* when a lost link was last redialled immediately */
     bool hurried_ever;
     uint32_t url_i;
     struct io_job job;
@@ -156,9 +156,9 @@ struct peer_link {
     bool resolving;
     bool connecting;
     struct io_ref connect_ref;
-    struct io_addr addr;    /* the address dialled last */
+    struct io_addr addr;    /* the most recently dialled address */
     struct io_addr up_addr; /* the address of the last established link */
-    bool was_up;            /* was up, and nothing since shows that its process is gone */
+    bool was_up;            /* the link was up, and the process is not known to have died */
     struct peer_conn *conn;
 };
 
@@ -167,18 +167,18 @@ struct peer_member {
     struct list link; /* net->members or net->removed */
     uint64_t id;
     bool is_removed;
-    bool is_source;   /* no member of this net: it has no id, and only its log is read (log.h) */
-    uint32_t channel; /* of a source */
+    bool is_source;   /* not a member of this net: has no ID, only serves its log (log.h) */
+    uint32_t channel; /* if is_source */
     uint32_t url_count;
     struct addr_url urls[PEER_URLS_MAX];
     bool process_known;
     uint8_t process[PEER_INCARNATION_BYTES];
     struct peer_link dial;
     struct addr_host host;      /* of its last accepted connection */
-    struct peer_conn *accepted; /* NULL: none that has introduced itself */
-    /* The second connections, one beside each of the two above and never outliving it. On a slow
-     * link a large entry takes seconds; heartbeats, votes and read rounds overtake it here.
-     * Messages that are lost with such a connection are sent again, so its end is not reported. */
+    struct peer_conn *accepted; /* NULL until one has completed its Hello */
+    /* The urgent connections, which accompany the two above and never outlive them. On a slow link
+     * a large entry takes seconds, and these let heartbeats, votes and read rounds overtake it.
+     * Their messages are resent if lost, so their failure is not reported. */
     struct peer_conn *urgent;
     struct peer_conn *accepted_urgent;
     bool urgent_connecting;
@@ -195,9 +195,9 @@ struct peer_listener {
 };
 
 struct peer_log_channel {
-    struct peer_member *source; /* NULL: none; without an ask it is connected */
+    struct peer_member *source; /* NULL: none; always connected when no request is pending */
     char url[PEER_URL_BYTES_MAX + 1];
-    struct peer_log_ask *ask; /* NULL: none is under way */
+    struct peer_log_ask *ask; /* the pending request, or NULL */
 };
 
 struct peer_log {
@@ -214,11 +214,11 @@ struct peer_observer {
         uint64_t hash;
         uint64_t expires_ms;
     } recent[PEER_OBSERVE_RECENT];
-    uint32_t next; /* the slot that is replaced next */
+    uint32_t next; /* the next slot to replace */
 };
 
 struct peer_net {
-    struct peer_options options; /* its slices and texts point to the buffers below */
+    struct peer_options options; /* its slices and strings point to the buffers below */
     uint8_t cluster_hash[PEER_CLUSTER_HASH_BYTES_MAX];
     uint8_t server_version[PEER_VERSION_BYTES_MAX];
     char own_urls[PEER_URLS_MAX][PEER_URL_BYTES_MAX + 1];
@@ -228,21 +228,21 @@ struct peer_net {
     struct list removed;
     struct list conns;
     struct list done;    /* connections that peer_net_leave will free */
-    struct list readers; /* open ones, the oldest first */
+    struct list readers; /* open reader connections, oldest first */
     struct peer_familiars familiars;
     struct peer_strangers strangers;
     struct map strangers_by_source; /* struct peer_strangers */
     struct peer_pool_time pool_time[PEER_POOL_COUNT];
     struct list dirty;
-    bool timer_refused; /* a link waits without a timer: the flush tries again */
-    struct arena arena; /* for the message that is being handled */
+    bool timer_refused; /* a link could not set its timer: retry at the next flush */
+    struct arena arena; /* for the message being handled */
     struct peer_listener listeners[PEER_LISTENERS_MAX];
     uint32_t listener_count;
     struct peer_log log;
     struct peer_observer observer;
     struct peer_counters counters;
     struct log_limit complaints; /* about strangers */
-    uint32_t depth;              /* of nested callbacks */
+    uint32_t depth;              /* callback nesting depth */
     bool closing;
     void (*on_closed)(void *owner);
     void *on_closed_owner;
@@ -254,42 +254,42 @@ void peer_net_enter(struct peer_net *net);
 void peer_net_leave(struct peer_net *net);
 struct peer_member *peer_net_find(const struct peer_net *net, uint64_t member);
 
-/* Sets the URLs of a member. False: one cannot be dialled. */
+/* Sets a member's URLs. Returns false if any of them cannot be dialled. */
 bool peer_urls_parse(const struct peer_net *net, struct peer_member *m, const char *const *urls,
                      size_t url_count);
-/* Takes over a member that has its URLs, and dials it. */
+/* Takes ownership of a member whose URLs are set, and dials it. */
 void peer_member_begin(struct peer_net *net, struct peer_member *m);
 void peer_member_remove(struct peer_member *m);
 
-/* A member has introduced itself on c, from the process c->process. Connections with any other
- * process no longer lead to the member, and are closed. */
+/* Records that the member has sent its Hello on `c`, from process c->process. Closes the member's
+ * connections to any other process, which are now stale. */
 void peer_member_met(struct peer_member *m, struct peer_conn *c);
 
-/* The member's process has died; reported once. */
+/* Reports, once, that the member's process has died. */
 void peer_member_died(struct peer_member *m);
 
-/* Reports why a connection ends through the other side's fault; member: the other side, if
- * known. */
+/* Reports a peer error that closes a connection. `member` is the peer's ID, if known. */
 void peer_complain(struct peer_net *net, uint64_t member, const char *why);
 
-/* Handles a frame on an established accepted connection. False: it is bad. */
+/* Handles a frame on an established accepted connection. Returns false if it is invalid. */
 bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, struct block *block,
                    struct slice attachment);
 
 /* ---- conn.c ---- */
 
-/* Takes over fd, also on failure. member: NULL for an accepted connection. host: the one that was
- * dialled. NULL: no memory, operation or timer left. */
+/* Takes ownership of fd, even on failure. `member` is NULL for an accepted connection, and `host`
+ * is the dialled host. Returns NULL if out of memory, operation slots or timers. */
 struct peer_conn *peer_conn_new(struct peer_net *net, int fd, struct wire_filter *filter,
                                 struct peer_member *member, const char *host);
 
-/* False: the frame was dropped (cap, no memory), counted and freed. out may be NULL. */
+/* Returns false if the frame was dropped, in which case it is counted and freed. `out` may be NULL,
+ * which means that encoding failed. */
 bool peer_conn_queue(struct peer_conn *c, struct peer_out *out);
 
 void peer_conn_flush(struct peer_conn *c);
 void peer_conn_say_hello(struct peer_conn *c, uint64_t to);
 
-/* The handshake is complete. */
+/* Marks the handshake complete. */
 void peer_conn_up(struct peer_conn *c);
 
 /* Sends the reason, then closes. */
@@ -298,10 +298,10 @@ void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum p
 /* Sends one frame, then closes. */
 void peer_conn_end_with(struct peer_conn *c, struct peer_out *out);
 
-/* Closes quietly: neither the link nor the member is told. */
+/* Closes the connection without notifying the link or the member. */
 void peer_conn_close(struct peer_conn *c);
 
-/* Closes, and tells the link if it dialled this connection. */
+/* Closes the connection, and notifies the link that dialled it, if any. */
 void peer_conn_lose(struct peer_conn *c);
 
 void peer_conn_free(struct peer_conn *c);
@@ -316,18 +316,18 @@ void peer_link_stop(struct peer_member *m);
 bool peer_link_is_idle(const struct peer_member *m);
 bool peer_link_is_up(const struct peer_member *m);
 
-/* Dials the second connection if there is none. */
+/* Dials the urgent connection if there is none. */
 void peer_urgent_dial(struct peer_member *m);
 
-/* Handles the answer to our Hello. False: a bad frame. */
+/* Handles the response to our Hello. Returns false if the frame is invalid. */
 bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb);
 void peer_link_on_lost(struct peer_member *m, bool was_up);
 
 /* ---- accept.c ---- */
 
-/* The sender has proven who it is, which makes its host familiar. */
+/* Records the sender's host as known, now that it has authenticated. */
 void peer_accept_on_authenticated(struct peer_conn *c);
-/* The accepted connection has become a member's or a reader's. */
+/* Called when an accepted connection becomes a member's or a reader's. */
 void peer_accept_on_up(struct peer_conn *c);
 void peer_accept_on_close(struct peer_conn *c);
 void peer_accept_on_free(struct peer_conn *c);
@@ -339,34 +339,34 @@ bool peer_accept_is_idle(const struct peer_net *net);
 
 /* ---- handshake.c ---- */
 
-/* Handles a frame on an accepted connection that has no member. False: a bad frame. */
+/* Handles a frame on an accepted connection with no member. Returns false if it is invalid. */
 bool peer_handshake_on_message(struct peer_conn *c, const Holdfastpb__PeerMessage *message);
 
-/* Returns why the Hello cannot be read, or NULL. */
+/* Returns why the Hello cannot be decoded, or NULL on success. */
 const char *peer_hello_decode(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello);
 
-/* Returns why the Hello of an authenticated sender is refused: first the checks that apply to any
- * sender, then the owner's verdict. NULL: it is accepted. */
+/* Checks an authenticated sender's Hello, first against the generic rules and then with the owner's
+ * on_hello. Returns the reason for refusing it, or NULL to accept it. */
 const char *peer_hello_judge(const struct peer_conn *c, const struct peer_hello *hello,
                              enum peer_unwelcome *ret_why);
 
-/* How far to believe a refusal on the connection c, which we dialled. */
+/* Decides how far to trust a refusal received on the dialled connection `c`. */
 enum peer_unwelcome peer_refusal_kind(const struct peer_conn *c, const Holdfastpb__Hello *pb);
 
 /* ---- observe.c ---- */
 
-/* message: a Hello, a join query or a log query. */
+/* `message` is a Hello, a join query or a log query. */
 void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *message,
                   enum peer_outcome outcome);
 
 /* ---- log.c ---- */
 
-/* Handles the query of an authenticated reader. False: a bad frame. */
+/* Handles an authenticated reader's query. Returns false if the frame is invalid. */
 bool peer_log_on_query(struct peer_conn *c, const struct peer_log_query *query);
 bool peer_log_on_answer(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
                         struct slice segment);
 void peer_log_on_connected(struct peer_conn *c);
-/* The source is not dialled again. */
+/* Fails the pending request and removes the source, without redialling. */
 void peer_log_on_lost(struct peer_member *source, const char *why);
 
 #endif

@@ -12,37 +12,37 @@
 #include "rpc/wire/addr.h"
 #include "rpc/wire/filter.h"
 
-enum { ANSWER_BYTES_MAX = 64 << 10 };
+enum { RESPONSE_BYTES_MAX = 64 << 10 };
 
-/* A socket that blocks, and what stands before it. */
-struct line {
+/* A blocking socket with an optional filter. */
+struct channel {
     int fd;
     const struct wire_filter_ops *ops;
-    void *state; /* of the filter; NULL: there is none */
+    void *state; /* the filter's state, or NULL */
 };
 
-static void line_close(struct line *l)
+static void channel_close(struct channel *ch)
 {
-    if (l->state)
-        l->ops->close(l->state);
-    if (l->fd >= 0)
-        close(l->fd);
+    if (ch->state)
+        ch->ops->close(ch->state);
+    if (ch->fd >= 0)
+        close(ch->fd);
 }
 
-static bool socket_open(struct line *l, const struct addr_url *url, uint32_t timeout_ms,
+static bool socket_open(struct channel *ch, const struct addr_url *url, uint32_t timeout_ms,
                         struct error *error)
 {
     struct io_addr addr;
     int err = addr_resolve(url, &addr);
     if (err != 0)
-        return error_set(error, "cannot resolve it: %s", gai_strerror(err));
-    l->fd = socket(addr.sa.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (l->fd < 0)
-        return error_set(error, "no socket: %s", strerror(errno));
+        return error_set(error, "cannot resolve the host: %s", gai_strerror(err));
+    ch->fd = socket(addr.sa.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (ch->fd < 0)
+        return error_set(error, "cannot create a socket: %s", strerror(errno));
     struct timeval timeout = { timeout_ms / 1000, (suseconds_t)(timeout_ms % 1000) * 1000 };
-    if (setsockopt(l->fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0 &&
-        setsockopt(l->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) == 0 &&
-        connect(l->fd, (const struct sockaddr *)&addr.sa, addr.sa_size) == 0)
+    if (setsockopt(ch->fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0 &&
+        setsockopt(ch->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) == 0 &&
+        connect(ch->fd, (const struct sockaddr *)&addr.sa, addr.sa_size) == 0)
         return true;
     return error_set(error, "cannot connect: %s", strerror(errno));
 }
@@ -59,81 +59,81 @@ static bool socket_send(int fd, const uint8_t *bytes, size_t size)
     return true;
 }
 
-/* ---- through the filter ---- */
+/* ---- filtered I/O ---- */
 
-static bool line_flush(struct line *l)
+static bool channel_flush(struct channel *ch)
 {
     struct buffer out = buffer_growable(BUFFER_UNCAPPED);
-    bool is_good = l->ops->drain(l->state, &out) && socket_send(l->fd, out.data, out.size);
+    bool is_ok = ch->ops->drain(ch->state, &out) && socket_send(ch->fd, out.data, out.size);
     buffer_done(&out);
-    return is_good;
+    return is_ok;
 }
 
-static bool line_fill(struct line *l)
+static bool channel_fill(struct channel *ch)
 {
     uint8_t bytes[4096];
     ssize_t n;
     do
-        n = recv(l->fd, bytes, sizeof bytes, 0);
+        n = recv(ch->fd, bytes, sizeof bytes, 0);
     while (n < 0 && errno == EINTR);
-    return n > 0 && l->ops->take(l->state, slice_of(bytes, (size_t)n));
+    return n > 0 && ch->ops->take(ch->state, slice_of(bytes, (size_t)n));
 }
 
-static bool line_greet(struct line *l, struct wire_filter *filter, const char *host,
-                       struct error *error)
+static bool channel_handshake(struct channel *ch, struct wire_filter *filter, const char *host,
+                              struct error *error)
 {
-    l->ops = filter->ops;
-    l->state = l->ops->open(filter, WIRE_DIALLED, host);
-    if (!l->state)
+    ch->ops = filter->ops;
+    ch->state = ch->ops->open(filter, WIRE_DIALLED, host);
+    if (!ch->state)
         return error_set(error, "out of memory");
-    enum wire_greeting greeting;
-    bool is_good;
+    enum wire_greeting result;
+    bool is_ok;
     do {
-        greeting = l->ops->greet(l->state);
-        is_good = line_flush(l);
-    } while (greeting == WIRE_GREETING_GOES_ON && is_good && line_fill(l));
-    if (greeting == WIRE_GREETING_DONE && is_good)
+        result = ch->ops->greet(ch->state);
+        is_ok = channel_flush(ch);
+    } while (result == WIRE_GREETING_GOES_ON && is_ok && channel_fill(ch));
+    if (result == WIRE_GREETING_DONE && is_ok)
         return true;
-    const char *reason = l->ops->why(l->state);
+    const char *reason = ch->ops->why(ch->state);
     return error_set(error, "the TLS handshake failed%s%s", reason[0] ? ": " : "", reason);
 }
 
-static bool line_open(struct line *l, const char *text, struct wire_filter *filter,
-                      uint32_t timeout_ms, struct error *error)
+static bool channel_open(struct channel *ch, const char *text, struct wire_filter *filter,
+                         uint32_t timeout_ms, struct error *error)
 {
     struct addr_url url;
     const char *reason = "";
     if (!addr_parse_url(slice_of_text(text), &url, &reason))
-        return error_set(error, "not a member's URL: %s", reason);
+        return error_set(error, "invalid peer URL: %s", reason);
     if (url.tls && !filter)
-        return error_set(error, "its URL has TLS, and we have no --peer-cert-file");
-    return socket_open(l, &url, timeout_ms, error) &&
-           (!url.tls || line_greet(l, filter, url.host, error));
+        return error_set(error, "the URL uses TLS, but --peer-cert-file is not set");
+    return socket_open(ch, &url, timeout_ms, error) &&
+           (!url.tls || channel_handshake(ch, filter, url.host, error));
 }
 
-static bool line_send(struct line *l, const uint8_t *bytes, size_t size)
+static bool channel_send(struct channel *ch, const uint8_t *bytes, size_t size)
 {
-    if (!l->state)
-        return socket_send(l->fd, bytes, size);
-    return l->ops->write(l->state, slice_of(bytes, size)) && line_flush(l);
+    if (!ch->state)
+        return socket_send(ch->fd, bytes, size);
+    return ch->ops->write(ch->state, slice_of(bytes, size)) && channel_flush(ch);
 }
 
-/* As recv: 0 at the end. */
-static int64_t line_receive_some(struct line *l, uint8_t *bytes, size_t size)
+/* Like recv(2), returns 0 at end of stream. */
+static int64_t channel_receive_some(struct channel *ch, uint8_t *bytes, size_t size)
 {
-    if (!l->state)
-        return recv(l->fd, bytes, size, 0);
+    if (!ch->state)
+        return recv(ch->fd, bytes, size, 0);
     int64_t n;
     do
-        n = l->ops->read(l->state, bytes, size);
-    while (n == 0 && line_fill(l));
+        n = ch->ops->read(ch->state, bytes, size);
+    while (n == 0 && channel_fill(ch));
     return n > 0 ? n : 0;
 }
 
-static bool line_receive(struct line *l, uint8_t *bytes, size_t size)
+static bool channel_receive(struct channel *ch, uint8_t *bytes, size_t size)
 {
     while (size > 0) {
-        int64_t n = line_receive_some(l, bytes, size);
+        int64_t n = channel_receive_some(ch, bytes, size);
         if (n == 0 || (n < 0 && errno != EINTR))
             return false;
         bytes += n > 0 ? n : 0;
@@ -142,49 +142,51 @@ static bool line_receive(struct line *l, uint8_t *bytes, size_t size)
     return true;
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
-static bool answer_decode(struct slice head, struct peer_join_answer *ret_answer)
+static bool response_decode(struct slice head, struct peer_join_answer *ret_answer)
 {
     struct arena a;
-    arena_init(&a, 2 * (size_t)ANSWER_BYTES_MAX);
+    arena_init(&a, 2 * (size_t)RESPONSE_BYTES_MAX);
     const Holdfastpb__PeerMessage *message = peer_decode(head, &a);
-    bool is_good = message &&
-                   message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER &&
-                   peer_decode_join_answer(message->join_answer, ret_answer);
+    bool is_ok = message &&
+                 message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER &&
+                 peer_decode_join_answer(message->join_answer, ret_answer);
     arena_done(&a);
-    return is_good;
+    return is_ok;
 }
 
-static bool receive_answer(struct line *l, struct peer_join_answer *ret_answer, struct error *error)
+static bool receive_response(struct channel *ch, struct peer_join_answer *ret_answer,
+                             struct error *error)
 {
     uint8_t header[PEER_FRAME_HEADER_BYTES];
     struct peer_frame frame;
-    if (!line_receive(l, header, sizeof header))
-        return error_set(error, "no answer; --join takes a peer URL, not a client URL");
-    enum peer_frame_err err = peer_frame_decode(header, ANSWER_BYTES_MAX, &frame);
+    if (!channel_receive(ch, header, sizeof header))
+        return error_set(error, "no response; --join takes a peer URL, not a client URL");
+    enum peer_frame_err err = peer_frame_decode(header, RESPONSE_BYTES_MAX, &frame);
     if (err != PEER_FRAME_OK)
-        return error_set(error, "it is no member's peer URL: %s", peer_frame_strerror(err));
+        return error_set(error, "not a peer URL: %s", peer_frame_strerror(err));
     uint8_t *body = malloc((size_t)frame.head_bytes + frame.attachment_bytes + 1);
     struct slice bytes = slice_of(body, (size_t)frame.head_bytes + frame.attachment_bytes);
-    bool is_good = body && line_receive(l, body, bytes.size) &&
-                   peer_frame_body_is_intact(&frame, bytes) &&
-                   answer_decode(slice_of(body, frame.head_bytes), ret_answer);
+    bool is_ok = body && channel_receive(ch, body, bytes.size) &&
+                 peer_frame_body_is_intact(&frame, bytes) &&
+                 response_decode(slice_of(body, frame.head_bytes), ret_answer);
     free(body);
-    return is_good || error_set(error, "an answer that cannot be read");
+    return is_ok || error_set(error, "cannot read the response");
 }
 
 bool peer_join_ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
                    uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *error)
 {
-    struct line line = { .fd = -1 };
+    struct channel channel = { .fd = -1 };
     struct peer_out *out = peer_encode_join_query(query);
-    bool is_good =
-        out ? line_open(&line, url, filter, timeout_ms, error) : error_set(error, "out of memory");
-    if (is_good)
-        is_good = line_send(&line, out->bytes, out->size) ? receive_answer(&line, ret_answer, error)
-                                                          : error_set(error, "cannot ask it");
+    bool is_ok = out ? channel_open(&channel, url, filter, timeout_ms, error)
+                     : error_set(error, "out of memory");
+    if (is_ok)
+        is_ok = channel_send(&channel, out->bytes, out->size)
+                    ? receive_response(&channel, ret_answer, error)
+                    : error_set(error, "cannot send the request");
     free(out);
-    line_close(&line);
-    return is_good;
+    channel_close(&channel);
+    return is_ok;
 }

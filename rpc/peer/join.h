@@ -1,14 +1,14 @@
-/* join.h: a process that is not a member yet asks a member which member it will be.
+/* join.h: the request with which a joining process obtains its member ID from a member.
  *
- * The call blocks, so it is made before the loop runs or in a job. Thread: any. Errors: false, and
- * the reason in one line. */
+ * Thread: any. The call blocks, so make it before the loop runs or in a job.
+ * Errors: returns false with a one-line reason. */
 #ifndef RPC_PEER_JOIN_H
 #define RPC_PEER_JOIN_H
 
 #include "base/error.h"
 #include "rpc/peer/peer.h"
 
-/* url: a member's peer URL. filter: for one with TLS, or NULL. */
+/* `url` is a member's peer URL. `filter` is used for https, and may be NULL. */
 bool peer_join_ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
                    uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *error)
     MUST_USE;

@@ -1,5 +1,5 @@
-/* The dialling side: resolve the URL, connect, send our Hello, and start again when the connection
- * ends. */
+/* The dialling side: resolves the URL, connects, sends our Hello, and redials when the connection
+ * is lost. */
 #include <errno.h>
 #include <netdb.h>
 
@@ -27,7 +27,7 @@ bool peer_link_is_up(const struct peer_member *m)
     return m->dial.conn && m->dial.conn->state == PEER_CONN_UP;
 }
 
-/* ---- waiting ---- */
+/* ---- backoff ---- */
 
 static void link_timer_set(struct peer_member *m, uint32_t after_ms)
 {
@@ -36,7 +36,7 @@ static void link_timer_set(struct peer_member *m, uint32_t after_ms)
         m->net->timer_refused = true;
 }
 
-/* Half of the back-off is jitter, so that members that lost each other do not dial in step. */
+/* Half of the backoff is jitter, so that disconnected members do not redial in lockstep. */
 static void link_wait(struct peer_member *m)
 {
     struct peer_link *l = &m->dial;
@@ -109,8 +109,7 @@ static void link_resolve(struct io_job *job)
 void peer_link_dial(struct peer_member *m)
 {
     struct peer_link *l = &m->dial;
-    /* The second connection may still be connecting: it closes itself when it finds that there is
-     * no link. */
+    /* The urgent connection may still be connecting; it closes itself if it finds no link. */
     ASSERT(l->state == PEER_LINK_WAITING && !l->resolving && !l->connecting && !l->conn);
     l->state = PEER_LINK_RESOLVING;
     l->resolving = true;
@@ -159,8 +158,8 @@ static bool addr_equal(const struct io_addr *a, const struct io_addr *b)
     return strcmp(addr_format(a, a_text), addr_format(b, b_text)) == 0;
 }
 
-/* When a host refuses the connection where the member used to listen, the member's process no
- * longer exists. A reset, a time-out or a refusal at another address proves nothing. */
+/* A refused connection at the address where the member used to listen means that its process is
+ * gone. A reset, a timeout or a refusal at another address proves nothing. */
 static void link_not_connected(struct peer_member *m, int32_t result)
 {
     struct peer_link *l = &m->dial;
@@ -170,7 +169,7 @@ static void link_not_connected(struct peer_member *m, int32_t result)
         peer_member_died(m);
 }
 
-/* job_url is the URL that the link is connected to, or is about to be. */
+/* job_url is the URL that the link is connected or connecting to. */
 static struct peer_conn *dialled_conn_new(struct peer_member *m, int fd)
 {
     const struct addr_url *url = &m->dial.job_url;
@@ -205,7 +204,7 @@ static void link_on_connected(void *owner, int32_t result)
     peer_net_leave(net);
 }
 
-/* ---- the second connection ---- */
+/* ---- the urgent connection ---- */
 
 static void urgent_on_connected(void *owner, int32_t result)
 {
@@ -226,8 +225,8 @@ static void urgent_on_connected(void *owner, int32_t result)
     peer_net_leave(net);
 }
 
-/* Dials the address that the link is connected to. Without a second connection all messages go over
- * the link; the link's next tick tries again. */
+/* Dials the address that the link is connected to. On failure, all messages use the main
+ * connection, and its next tick retries. */
 void peer_urgent_dial(struct peer_member *m)
 {
     struct io *io = m->net->options.io;
@@ -237,7 +236,7 @@ void peer_urgent_dial(struct peer_member *m)
         io->ops->connect(io, &m->dial.up_addr, urgent_on_connected, m, &m->urgent_ref) == 0;
 }
 
-/* The second connection must lead to the same process as the link; otherwise it is closed. */
+/* Closes the urgent connection unless it reaches the same process as the main one. */
 static bool urgent_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
 {
     const struct peer_member *m = c->member;
@@ -296,9 +295,9 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
     return true;
 }
 
-/* After an established link is lost, the first dial goes out at once and to the same address:
- * whether it is refused tells a dead leader from a lost packet (design: fail-over). This happens
- * rarely, so that a member that drops us after each handshake is not dialled in a tight loop. */
+/* When an established link is lost, the same address is redialled immediately: a refused connection
+ * distinguishes a dead leader from a lost packet, which speeds up failover. This is rate-limited,
+ * so that a member that drops us after each handshake is not dialled in a tight loop. */
 static bool link_may_hurry(struct peer_member *m, uint64_t now_ms)
 {
     struct peer_link *l = &m->dial;

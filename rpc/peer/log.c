@@ -23,7 +23,7 @@ static struct peer_conn *reader_find(const struct peer_net *net, uint64_t reader
     return NULL;
 }
 
-void peer_log_answer(struct peer_net *net, uint64_t reader, const struct peer_log_answer *answer)
+void peer_log_answer(struct peer_net *net, uint64_t reader, const struct peer_log_answer *response)
 {
     ASSERT(reader != 0);
     struct peer_conn *c = reader_find(net, reader);
@@ -32,14 +32,14 @@ void peer_log_answer(struct peer_net *net, uint64_t reader, const struct peer_lo
     ASSERT(c->awaits_log);
     peer_net_enter(net);
     c->awaits_log = false;
-    if (!peer_conn_queue(c, peer_encode_log_answer(answer, net->options.frame_bytes_max)))
+    if (!peer_conn_queue(c, peer_encode_log_answer(response, net->options.frame_bytes_max)))
         peer_conn_close(c);
     peer_net_leave(net);
 }
 
-/* A reader that asks again and again without reading would fill the queue. The answer before may
- * still count as being sent, although the reader has all of it. */
-static bool has_had_answer(const struct peer_conn *c)
+/* A reader that kept sending queries without reading would fill the queue. An in-flight send is
+ * allowed, since its completion may lag behind the reader's next query. */
+static bool is_ready_for_query(const struct peer_conn *c)
 {
     return !c->awaits_log && list_is_empty(&c->waiting);
 }
@@ -47,10 +47,10 @@ static bool has_had_answer(const struct peer_conn *c)
 bool peer_log_on_query(struct peer_conn *c, const struct peer_log_query *query)
 {
     static const struct peer_log_answer not_served = {
-        .refusal = "it is a standby, has no --backup-repository, or stops"
+        .refusal = "the node is a standby, has no --backup-repository, or is shutting down"
     };
     struct peer_net *net = c->net;
-    if (!has_had_answer(c))
+    if (!is_ready_for_query(c))
         return false;
     if (c->state == PEER_CONN_HELLO) {
         c->reader = ++net->log.last_reader;
@@ -77,7 +77,7 @@ void peer_log_hang_up(struct peer_net *net, uint32_t channel)
 {
     struct peer_member *source = net->log.channels[channel].source;
     net->log.channels[channel].source = NULL;
-    net->log.channels[channel].ask = NULL;
+    net->log.channels[channel].request = NULL;
     if (!source)
         return;
     peer_net_enter(net);
@@ -85,12 +85,12 @@ void peer_log_hang_up(struct peer_net *net, uint32_t channel)
     peer_net_leave(net);
 }
 
-static void ask_end(struct peer_log_channel *channel, const struct peer_log_answer *answer)
+static void request_finish(struct peer_log_channel *channel, const struct peer_log_answer *response)
 {
-    struct peer_log_ask *ask = channel->ask;
-    channel->ask = NULL;
-    if (ask)
-        ask->done(ask, answer);
+    struct peer_log_ask *request = channel->request;
+    channel->request = NULL;
+    if (request)
+        request->done(request, response);
 }
 
 void peer_log_on_lost(struct peer_member *source, const char *why)
@@ -98,7 +98,7 @@ void peer_log_on_lost(struct peer_member *source, const char *why)
     struct peer_log_channel *channel = channel_of(source);
     channel->source = NULL;
     peer_member_remove(source);
-    ask_end(channel, &(struct peer_log_answer){ .refusal = why });
+    request_finish(channel, &(struct peer_log_answer){ .refusal = why });
 }
 
 static bool query_send(struct peer_conn *c, const struct peer_log_query *query)
@@ -111,7 +111,7 @@ static bool query_send(struct peer_conn *c, const struct peer_log_query *query)
 void peer_log_on_connected(struct peer_conn *c)
 {
     peer_conn_up(c);
-    if (c->state == PEER_CONN_UP && !query_send(c, &channel_of(c->member)->ask->query))
+    if (c->state == PEER_CONN_UP && !query_send(c, &channel_of(c->member)->request->query))
         peer_conn_lose(c);
 }
 
@@ -121,16 +121,16 @@ bool peer_log_on_answer(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, st
     if (!c->awaits_log || !c->member || !c->member->is_source)
         return false;
     c->awaits_log = false;
-    struct peer_log_answer answer = { .refusal = pb->refusal,
-                                      .is_level = pb->is_level,
-                                      .segment = segment,
-                                      .block = block,
-                                      .history = slice_of(pb->history.data, pb->history.len),
-                                      .auth_epoch = pb->auth_epoch };
+    struct peer_log_answer response = { .refusal = pb->refusal,
+                                        .is_level = pb->is_level,
+                                        .segment = segment,
+                                        .block = block,
+                                        .history = slice_of(pb->history.data, pb->history.len),
+                                        .auth_epoch = pb->auth_epoch };
     if (pb->applied)
-        answer.applied =
+        response.applied =
             (struct raft_pos){ .term = pb->applied->term, .index = pb->applied->index };
-    ask_end(channel_of(c->member), &answer);
+    request_finish(channel_of(c->member), &response);
     return true;
 }
 
@@ -151,23 +151,23 @@ static enum peer_err source_dial(struct peer_net *net, uint32_t channel, const c
     return PEER_OK;
 }
 
-enum peer_err peer_log_ask(struct peer_net *net, struct peer_log_ask *ask)
+enum peer_err peer_log_ask(struct peer_net *net, struct peer_log_ask *request)
 {
     ASSERT(!net->closing);
-    ASSERT(ask->channel < PEER_LOG_CHANNELS);
-    struct peer_log_channel *channel = &net->log.channels[ask->channel];
-    ASSERT(!channel->ask);
-    if (strcmp(channel->url, ask->url) != 0)
-        peer_log_hang_up(net, ask->channel);
+    ASSERT(request->channel < PEER_LOG_CHANNELS);
+    struct peer_log_channel *channel = &net->log.channels[request->channel];
+    ASSERT(!channel->request);
+    if (strcmp(channel->url, request->url) != 0)
+        peer_log_hang_up(net, request->channel);
     enum peer_err err = PEER_OK;
-    ask->query.peer_url = net->own_urls[0];
+    request->query.peer_url = net->own_urls[0];
     if (!channel->source)
-        err = source_dial(net, ask->channel, ask->url);
-    else if (!query_send(channel->source->dial.conn, &ask->query))
+        err = source_dial(net, request->channel, request->url);
+    else if (!query_send(channel->source->dial.conn, &request->query))
         err = PEER_E_NOMEM;
     if (err == PEER_OK)
-        channel->ask = ask;
+        channel->request = request;
     else
-        peer_log_hang_up(net, ask->channel);
+        peer_log_hang_up(net, request->channel);
     return err;
 }

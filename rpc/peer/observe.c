@@ -15,26 +15,26 @@ static const char *method_of_join(const Holdfastpb__JoinQuery *query)
     return wish == PEER_WISH_SPARE ? "Spare" : wish >= PEER_WISH_FOUND ? "Promote" : "Join";
 }
 
-static uint64_t hash_texts(uint64_t hash, char *const *texts, size_t count)
+static uint64_t hash_strings(uint64_t hash, char *const *texts, size_t count)
 {
     for (size_t i = 0; i < count; i++)
         hash = checksum(slice_of_text(texts[i]), hash);
     return hash;
 }
 
-/* Sets the event's method and request. Returns `hash`, extended by whom the request names. */
+/* Sets the event's method and request. Returns `hash` combined with the claimed identity. */
 static uint64_t describe(const Holdfastpb__PeerMessage *m, uint64_t hash, struct peer_event *event)
 {
     if (m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY) {
         event->method = method_of_join(m->join_query);
         event->request = &m->join_query->base;
-        hash = hash_texts(hash, &m->join_query->name, 1);
-        return hash_texts(hash, m->join_query->peer_urls, m->join_query->n_peer_urls);
+        hash = hash_strings(hash, &m->join_query->name, 1);
+        return hash_strings(hash, m->join_query->peer_urls, m->join_query->n_peer_urls);
     }
     if (m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY) {
         event->method = "ReadLog";
         event->request = &m->log_query->base;
-        return hash_texts(hash, &m->log_query->peer_url, 1);
+        return hash_strings(hash, &m->log_query->peer_url, 1);
     }
     event->method = "Hello";
     event->request = &m->hello->base;
@@ -66,7 +66,7 @@ void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *mess
         return;
     const char *user = wire_user(&c->stream);
     struct peer_event event = { .from = &c->from, .user = user ? user : "", .outcome = outcome };
-    /* The random process ID seeds the hash, so that a sender cannot prepare collisions. */
+    /* Seed the hash with the random process ID, so that a sender cannot craft collisions. */
     uint64_t hash = checksum(slice_of(net->options.self.process, PEER_INCARNATION_BYTES), outcome);
     hash = checksum(slice_of(c->host.source.bytes, sizeof c->host.source.bytes), hash);
     hash = describe(message, checksum(slice_of_text(event.user), hash), &event);

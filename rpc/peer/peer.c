@@ -19,9 +19,9 @@ const char *peer_strerror(enum peer_err err)
     return "unknown error";
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
-static struct slice slice_kept(struct slice from, uint8_t *to, size_t max)
+static struct slice slice_copy_truncated(struct slice from, uint8_t *to, size_t max)
 {
     size_t size = from.size < max ? from.size : max;
     if (size > 0)
@@ -32,7 +32,7 @@ static struct slice slice_kept(struct slice from, uint8_t *to, size_t max)
 void peer_net_set_cluster_hash(struct peer_net *net, struct slice initial_cluster_hash)
 {
     net->options.self.initial_cluster_hash =
-        slice_kept(initial_cluster_hash, net->cluster_hash, sizeof net->cluster_hash);
+        slice_copy_truncated(initial_cluster_hash, net->cluster_hash, sizeof net->cluster_hash);
 }
 
 void peer_net_set_era(struct peer_net *net, uint64_t era)
@@ -54,7 +54,7 @@ void peer_net_set_own_urls(struct peer_net *net, const char *const *urls, size_t
     }
 }
 
-/* Room for an unpacked head, and for an array of the smallest entries that a frame can hold. */
+/* Space for an unpacked head, plus an entry array for a frame full of the smallest entries. */
 static size_t arena_bytes_max(const struct peer_options *options)
 {
     return 16 * (size_t)PEER_FRAME_HEAD_BYTES_MAX + 2 * (size_t)options->frame_bytes_max;
@@ -66,12 +66,12 @@ uint64_t peer_memory_bytes(const struct peer_options *options)
     uint64_t conns = members * PEER_CONNS_PER_MEMBER + PEER_READERS_MAX;
     uint64_t handshakes =
         PEER_FAMILIAR_HOSTS_MAX * PEER_HOST_SLOTS + peer_stranger_files(options->strangers_max);
-    /* A member's accepted connection receives one frame at a time; its link has a queue, and one
-     * frame being sent. */
+    /* A member's accepted connection receives one frame at a time. Its link has a queue and one
+     * frame in flight. */
     uint64_t member_bytes = sizeof(struct peer_member) + options->out_bytes_max +
                             PEER_BULK_BYTES_MAX + 2 * (uint64_t)options->frame_bytes_max +
                             2 * PEER_GATHER_BYTES;
-    /* An answer to each reader of the log, and one from the source. */
+    /* One response to each log reader, and one from the source. */
     uint64_t log_bytes = (PEER_READERS_MAX + 1) * (uint64_t)options->frame_bytes_max;
     return sizeof(struct peer_net) + arena_bytes_max(options) + members * member_bytes + log_bytes +
            conns * (sizeof(struct peer_conn) + PEER_FRAME_BYTES_MIN) +
@@ -90,8 +90,8 @@ enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options
         return PEER_E_NOMEM;
     net->options = *options;
     peer_net_set_cluster_hash(net, options->self.initial_cluster_hash);
-    net->options.self.server_version =
-        slice_kept(options->self.server_version, net->server_version, sizeof net->server_version);
+    net->options.self.server_version = slice_copy_truncated(
+        options->self.server_version, net->server_version, sizeof net->server_version);
     peer_net_set_own_urls(net, options->self.peer_urls, options->self.peer_url_count);
     net->prng = prng_seeded(options->io->ops->random(options->io));
     map_init(&net->by_id, hash_seed_random(options->io), options->members_max);
@@ -101,8 +101,9 @@ enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options
     list_init(&net->done);
     peer_accept_init(net);
     list_init(&net->dirty);
-    /* Room for an unpacked head, and for an array of the smallest entries that a frame can hold. */
-    _Static_assert(sizeof(struct raft_entry) <= 2 * ENTRY_HEADER_BYTES_MIN, "of each");
+    /* arena_bytes_max relies on this. */
+    _Static_assert(sizeof(struct raft_entry) <= 2 * ENTRY_HEADER_BYTES_MIN,
+                   "an entry array is at most twice the size of its frame");
     arena_init(&net->arena,
                16 * (size_t)PEER_FRAME_HEAD_BYTES_MAX + 2 * (size_t)options->frame_bytes_max);
     *ret_net = net;
@@ -146,7 +147,8 @@ static void members_reap(struct peer_net *net)
     }
 }
 
-/* Few members are ever waiting to be freed, so walking over them in each callback is cheap. */
+/* Only a few members are ever waiting to be freed, so scanning them after each callback is
+ * cheap. */
 void peer_net_leave(struct peer_net *net)
 {
     if (--net->depth > 0)
@@ -162,7 +164,8 @@ void peer_member_remove(struct peer_member *m)
 {
     struct peer_net *net = m->net;
     if (!m->is_source)
-        IGNORE(map_remove(&net->by_id, m->id) == NULL, "it is there, and lives on until reaped");
+        IGNORE(map_remove(&net->by_id, m->id) == NULL,
+               "the member is in the map, and is freed when reaped");
     m->is_removed = true;
     list_remove(&m->link);
     list_push_back(&net->removed, &m->link);
@@ -210,7 +213,7 @@ bool peer_urls_parse(const struct peer_net *net, struct peer_member *m, const ch
     return true;
 }
 
-/* Sets new URLs for a known member; an established link is left alone. */
+/* Replaces an existing member's URLs, without disturbing an established link. */
 static void urls_replace(struct peer_member *m, const struct peer_member *from)
 {
     m->url_count = from->url_count;
@@ -306,14 +309,14 @@ void peer_member_met(struct peer_member *m, struct peer_conn *c)
         peer_conn_lose(m->dial.conn);
 }
 
-/* ---- received ---- */
+/* ---- receiving ---- */
 
 void peer_complain(struct peer_net *net, uint64_t member, const char *why)
 {
     const struct peer_handlers *h = &net->options.handlers;
     struct peer_member *m = peer_net_find(net, member);
-    /* Any host can connect as a stranger and cause one fault after another, so all faults of
-     * strangers count as the same one. */
+    /* Any host can connect and cause an endless series of different errors, so all errors from
+     * unknown senders share one rate limit. */
     struct slice text = m ? slice_of_text(why) : (struct slice){ 0 };
     struct log_limit *limit = m ? &m->complaints : &net->complaints;
     if (log_limit_passes(limit, text, io_now_ms(net->options.io)))
@@ -329,7 +332,7 @@ static bool dispatch_raft(struct peer_conn *c, const Holdfastpb__RaftMessage *pb
         return false;
     msg.from = c->member->id;
     msg.to = c->net->options.self.member_id;
-    c->bad_why = "an impossible message of the consensus";
+    c->bad_why = "invalid Raft message";
     return h->on_raft(h->owner, &msg);
 }
 
@@ -339,7 +342,7 @@ static bool dispatch_formation(struct peer_conn *c, const Holdfastpb__Formation 
     struct slice bytes;
     if (!pb_arena_pack(&c->net->arena, &pb->base, &bytes))
         return false;
-    c->bad_why = "an impossible announcement of its disk";
+    c->bad_why = "invalid bootstrap announcement";
     return h->on_formation(h->owner, c->member->id, bytes);
 }
 
@@ -434,8 +437,9 @@ static bool dispatch_snapshot_ack(struct peer_conn *c, const Holdfastpb__Snapsho
     return true;
 }
 
-/* The last frame of a member that dialled us and does not accept our answer. We did not choose the
- * other end of this connection, so the refusal is never final (peer_refusal_kind). */
+/* Handles the final frame from a member that dialled us and refused our Hello. We did not choose
+ * the other end of this connection, so the refusal is never treated as final
+ * (peer_refusal_kind). */
 static bool dispatch_refusal(struct peer_conn *c, const Holdfastpb__Hello *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
@@ -487,21 +491,21 @@ bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, 
     case _HOLDFASTPB__PEER_MESSAGE__MESSAGE__CASE_IS_INT_SIZE:
         break;
     }
-    c->bad_why = "a message of an unknown type; is this node too old?";
+    c->bad_why = "unknown message type; is this node too old?";
     return false;
 }
 
-/* ---- sent ---- */
+/* ---- sending ---- */
 
-/* NULL while the link is down. */
+/* Returns NULL while the link is down. */
 static struct peer_conn *conn_to(const struct peer_net *net, uint64_t member)
 {
     const struct peer_member *m = peer_net_find(net, member);
     return m && peer_link_is_up(m) ? m->dial.conn : NULL;
 }
 
-/* Urgent are the small messages that show members whether the others are alive, and those that
- * answer reads. Appends and their answers are not: they keep their order. */
+/* The small messages for liveness and reads are urgent. Appends and their results are not, because
+ * they must stay in order. */
 static bool is_urgent(enum raft_msg_type type)
 {
     return type != RAFT_MSG_APPEND && type != RAFT_MSG_APPEND_RESULT;
@@ -519,7 +523,7 @@ void peer_net_send_raft(struct peer_net *net, const struct raft_msg *msg)
     struct peer_conn *c = conn_for(net, msg);
     if (c)
         IGNORE(peer_conn_queue(c, peer_encode_raft(msg, net->options.frame_bytes_max)),
-               "counted; Raft sends again what matters");
+               "counted; Raft resends as needed");
 }
 
 void peer_net_send_formation(struct peer_net *net, uint64_t member, struct slice formation)
@@ -527,7 +531,7 @@ void peer_net_send_formation(struct peer_net *net, uint64_t member, struct slice
     struct peer_conn *c = conn_to(net, member);
     if (c)
         IGNORE(peer_conn_queue(c, peer_encode_formation(formation)),
-               "counted; announced again when the link comes up again");
+               "counted; announced again when the link comes back up");
 }
 
 bool peer_net_send_forward(struct peer_net *net, uint64_t member,
@@ -544,7 +548,7 @@ void peer_net_send_forward_refused(struct peer_net *net, uint64_t member,
     struct peer_conn *c = conn_to(net, member);
     if (c)
         IGNORE(peer_conn_queue(c, peer_encode_forward_refused(refused)),
-               "counted; the client's deadline passes instead");
+               "counted; the client's request times out instead");
 }
 
 void peer_net_send_forward_query(struct peer_net *net, uint64_t member,
@@ -553,7 +557,7 @@ void peer_net_send_forward_query(struct peer_net *net, uint64_t member,
     struct peer_conn *c = conn_to(net, member);
     if (c)
         IGNORE(peer_conn_queue(c, peer_encode_forward_query(query)),
-               "counted; the time-outs of the requests remain");
+               "counted; the requests will time out");
 }
 
 void peer_net_send_forward_reach(struct peer_net *net, uint64_t member,
@@ -562,7 +566,7 @@ void peer_net_send_forward_reach(struct peer_net *net, uint64_t member,
     struct peer_conn *c = conn_to(net, member);
     if (c)
         IGNORE(peer_conn_queue(c, peer_encode_forward_reach(reach)),
-               "counted; the time-outs of the requests remain");
+               "counted; the requests will time out");
 }
 
 bool peer_net_send_ask(struct peer_net *net, uint64_t member, const struct peer_ask *ask)
@@ -590,7 +594,7 @@ void peer_net_send_lease_answer(struct peer_net *net, uint64_t member,
     struct peer_conn *c = conn_to(net, member);
     if (c)
         IGNORE(peer_conn_queue(c, peer_encode_lease_answer(answer)),
-               "counted; the other member's time-out remains");
+               "counted; the requester will time out");
 }
 
 bool peer_net_send_snapshot_chunk(struct peer_net *net, uint64_t member,
@@ -605,14 +609,13 @@ void peer_net_send_snapshot_ack(struct peer_net *net, uint64_t member,
 {
     struct peer_conn *c = conn_to(net, member);
     if (c)
-        IGNORE(peer_conn_queue(c, peer_encode_snapshot_ack(ack)),
-               "counted; the sender tries again after a while");
+        IGNORE(peer_conn_queue(c, peer_encode_snapshot_ack(ack)), "counted; the sender will retry");
 }
 
 void peer_net_flush(struct peer_net *net)
 {
     peer_net_enter(net);
-    /* Flush only the connections that are on the list now: one that cannot send goes back on it. */
+    /* Flush only the connections on the list now, since one that cannot send is put back on it. */
     size_t count = 0;
     for (struct list *at = net->dirty.next; at != &net->dirty; at = at->next)
         count++;

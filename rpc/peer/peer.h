@@ -1,38 +1,39 @@
-/* peer.h: the links between members: framed messages, one connection in each direction.
+/* peer.h: the transport between members: framed messages, over one link in each direction.
  *
- * Each node dials every other member and sends on the connections that it dialled. On those that it
- * accepted it receives (and answers the handshake). A frame is a fixed header with version, lengths
- * and an XXH3 checksum (rpc/peer/frame.h), a holdfastpb.PeerMessage, and for appends and forwards
- * an attachment: bytes in the log's format.
+ * Each node dials every other member and sends on the connections that it dialled. It receives, and
+ * responds to the handshake, on those that it accepted. A frame consists of a fixed header with the
+ * version, lengths and an XXH3 checksum (rpc/peer/frame.h), a holdfastpb.PeerMessage and, for
+ * appends and forwards, an attachment in the log format.
  *
- * The first frame in each direction is a Hello: protocol version, cluster, both members,
- * incarnation of the disk (I7a), process. The owner accepts or refuses it in on_hello; a refusal is
- * sent back as text.
+ * The first frame in each direction is a Hello, with the protocol version, cluster ID, both member
+ * IDs, data directory incarnation (I7a) and process ID. The owner accepts or refuses it in
+ * on_hello; the reason for a refusal is sent back as text.
  *
- * Trust:    no handler runs for a sender that is not authenticated, and its refusal names no IDs.
- *           With TLS, a member's certificate must be valid for a host at which we dial it, and that
- *           of any other sender for the hosts that it announces. A node that listens with TLS and
- *           advertises only https URLs refuses plaintext. Elsewhere plaintext is trusted as it is.
- * Owner:    the caller. Received messages and their entries are valid during the callback; entries'
- *           blocks may be referenced to keep them (no copy).
- * Thread:   the loop's. Frames gather during a turn and are sent at peer_net_flush.
- * Bounds:   per member, out_bytes_max of waiting frames and one send in flight. At the cap the
- *           oldest append is dropped (Raft sends it again), then the new message. Snapshot chunks
- *           wait in a queue of their own, up to PEER_BULK_BYTES_MAX, and are sent one by one while
- *           nothing else waits, so that they delay other frames by one chunk at most.
- *           frame_bytes_max per frame. The back-off between reconnects is backoff_min_ms ..
- *           backoff_max_ms, doubled each time, with jitter; the first dial after an established
- *           link was lost goes out at once, though not more than once in backoff_max_ms.
- *           Connections: four per member. Until it has authenticated, a connection takes a slot
- * that is reserved for its host, or else one of strangers_max (rpc/peer/accept.c). Silence:  the
- * dialling side pings each second. It gives the connection up when three seconds pass without an
- * answer, or when a send takes longer than ten; the accepting side does when five seconds pass
- * without a byte. So a partition or a dead host shows as a lost link. Disks:    formation (I7a)
- * relies on this: a member has at most one accepted connection, the newest; a Hello of another
- * process closes all connections with the previous one; and nothing but the Hello is sent on a
- * dialled connection before it was answered. Errors:   anything malformed, impossible, or of
- * another cluster or version is dropped, counted and reported once (on_complaint), and the
- * connection is closed. The side that dialled dials again after a back-off. */
+ * Trust:    no handler runs for an unauthenticated sender, and the refusal it gets contains no IDs.
+ *           With TLS, a member's certificate must be valid for a host at which we dial it, and any
+ *           other sender's for the hosts that it announces. A node that listens with TLS and
+ *           advertises only https URLs refuses plaintext. Otherwise plaintext is trusted.
+ * Owner:    the caller. Received messages and their entries are valid during the callback. To keep
+ *           entries without copying them, take a reference on their block.
+ * Thread:   the event loop. Frames are queued during a turn and sent at peer_net_flush.
+ * Bounds:   frame_bytes_max per frame. Per member, out_bytes_max of queued frames and one send in
+ *           flight. At the cap, the oldest appends are dropped first (Raft resends them), and then
+ *           the new message. Snapshot chunks have their own queue of PEER_BULK_BYTES_MAX and are
+ *           sent singly when nothing else is queued, so they delay other frames by at most one
+ *           chunk. There are four connections per member. Until it authenticates, a connection uses
+ *           a slot reserved for its host, or else one of strangers_max (rpc/peer/accept.c).
+ * Backoff:  exponential with jitter, from backoff_min_ms to backoff_max_ms. An established link
+ *           that is lost is redialled immediately, at most once per backoff_max_ms.
+ * Timeouts: the dialling side pings every second, and drops the connection after three seconds
+ *           without a reply or if a send takes more than ten. The accepting side drops it after
+ *           five seconds without input. A partition or a dead host thus appears as a lost link.
+ * Disks:    bootstrap (I7a) relies on three guarantees. A member has at most one accepted
+ *           connection, the newest. A Hello from a new process closes all connections to the
+ *           previous one. A dialled connection carries nothing but the Hello until it gets a
+ *           response.
+ * Errors:   a frame that is malformed, invalid, or from another cluster or version is dropped,
+ *           counted and reported once (on_complaint), and the connection is closed. The dialling
+ *           side redials after a backoff. */
 #ifndef RPC_PEER_PEER_H
 #define RPC_PEER_PEER_H
 
@@ -48,7 +49,7 @@ enum {
     PEER_CLUSTER_HASH_BYTES_MAX = 64,
     PEER_URLS_MAX = 16,
     PEER_URL_BYTES_MAX = 300,
-    PEER_BULK_BYTES_MAX = 8 << 20, /* of snapshot frames waiting for a member */
+    PEER_BULK_BYTES_MAX = 8 << 20, /* queued snapshot frames per member */
     PEER_FORWARD_QUEUE_BYTES = 1 << 20,
     PEER_FRAME_BYTES_MIN = 1 << 17,
     PEER_STRANGERS_MIN = 32,
@@ -57,8 +58,7 @@ enum {
 
 struct peer_net;
 
-/* What a Hello says about its sender. */
-/* The numbers of holdfastpb.Lane. */
+/* The values of holdfastpb.Lane. */
 enum peer_lane { PEER_LANE_COMMON, PEER_LANE_URGENT };
 
 struct peer_hello {
@@ -71,25 +71,25 @@ struct peer_hello {
     uint32_t feature_level_max;
     struct slice server_version;
     enum peer_lane lane;
-    uint64_t era; /* rises when a cluster is restarted without a quorum of its members */
-    /* Where to dial the sender, which a lagging member may not know. on_hello sees only URLs that
-     * the sender's certificate is valid for, and no http URL if this node refuses plaintext. */
+    uint64_t era; /* incremented when a cluster is restarted without a quorum */
+    /* Where to dial the sender, which a lagging member may not know. on_hello sees only URLs for
+     * which the sender's certificate is valid, and no http URL if this node refuses plaintext. */
     uint32_t peer_url_count;
     const char *peer_urls[PEER_URLS_MAX];
 };
 
-/* Why a member refuses to talk to another one. */
+/* Why a member refuses another's Hello. */
 enum peer_unwelcome {
-    PEER_UNWELCOME_NOW,     /* perhaps later */
-    PEER_UNWELCOME_DISK,    /* not while the sender's disk lives (I7a) */
-    PEER_UNWELCOME_REMOVED, /* it was removed from the cluster */
-    PEER_UNWELCOME_FENCED,  /* it was removed, and the cluster is in a later era than the sender */
+    PEER_UNWELCOME_NOW,     /* temporary; a retry may succeed */
+    PEER_UNWELCOME_DISK,    /* permanent for the sender's data directory (I7a) */
+    PEER_UNWELCOME_REMOVED, /* the sender was removed from the cluster */
+    PEER_UNWELCOME_FENCED,  /* removed, and the cluster is in a later era than the sender */
 };
 
-/* A write on its way from a follower to the leader. */
+/* A write that a follower forwards to the leader. */
 struct peer_forward {
     uint64_t request_id;
-    uint64_t term; /* the only term in which the leader may take it */
+    uint64_t term; /* the only term in which the leader may accept it */
     uint64_t auth_revision;
     uint64_t password_epoch;
     struct slice user;
@@ -99,22 +99,22 @@ struct peer_forward {
 enum peer_refusal {
     PEER_REFUSED_NOT_LEADER = 1,
     PEER_REFUSED_BUSY = 2,
-    PEER_REFUSED_LEVEL = 3, /* the cluster's feature level does not have this command */
+    PEER_REFUSED_LEVEL = 3, /* the cluster's feature level does not support this command */
 };
 
-/* The answer to a forward that was not taken; id and term are those of the forward. */
+/* The response to a rejected forward, with that forward's ID and term. */
 struct peer_forward_refused {
     uint64_t request_id;
     uint64_t term;
     enum peer_refusal why;
 };
 
-/* After its link was lost, a member asks how far the leader's log goes. What the member had
- * forwarded before is in the log up to that index, or nowhere, since a connection is dead once a
- * newer one of the same member is accepted. */
+/* After losing its link, a member asks for the leader's last index. Any write that it forwarded
+ * earlier is either in the log up to that index or lost, because accepting a member's new
+ * connection closes its old one. */
 struct peer_forward_query {
     uint64_t term;
-    uint64_t context; /* the asking member's own number */
+    uint64_t context; /* chosen by the requester */
 };
 
 struct peer_forward_reach {
@@ -123,110 +123,111 @@ struct peer_forward_reach {
     uint64_t last_index; /* of the leader's log, in that term */
 };
 
-/* A question to the leader, and its answer. This layer looks at neither. */
+/* A leader RPC and its response. Both payloads are opaque to this layer. */
 struct peer_ask {
-    uint64_t id; /* the asking member's own number */
+    uint64_t id; /* chosen by the requester */
     struct slice question;
 };
 
 struct peer_answer {
     uint64_t id;
     struct slice error; /* empty: none */
-    uint64_t index;     /* the answer holds once this index is applied */
+    uint64_t index;     /* the response is valid once this index is applied */
     struct slice answer;
 };
 
-/* A question to the leader about a lease, since the leader has the leases' clock. */
+/* A lease request. It goes to the leader, which keeps the lease clock. */
 struct peer_lease_rpc {
-    uint64_t context; /* the asking member's own number */
+    uint64_t context; /* chosen by the requester */
     int64_t id;
     bool renews;
 };
 
 struct peer_lease_answer {
     uint64_t context;
-    bool refused; /* the other fields mean nothing: ask again */
+    bool refused; /* retry; the other fields are meaningless */
     bool found;
     int64_t ttl_s;
     int64_t remaining_s;
 };
 
-/* A part of a snapshot, for a member that needs entries that the log no longer has. */
+/* Part of a snapshot, for a member that needs entries no longer in the log. */
 struct peer_snapshot_chunk {
     uint64_t snapshot_id;
-    uint64_t term;       /* the term in which the sender leads */
-    uint64_t seq;        /* the first chunk is 0 */
+    uint64_t term;       /* the sender's term as leader */
+    uint64_t seq;        /* starts at 0 */
     struct raft_pos pos; /* the position of the whole snapshot */
     bool last;
     struct slice bytes;
-    struct block *block; /* received: holds the bytes, may be referenced; sent: unused */
+    struct block *block; /* on receipt, holds the bytes and may be referenced */
 };
 
 enum peer_snapshot_status {
     PEER_SNAPSHOT_OK = 1,
-    PEER_SNAPSHOT_RESUME_AT = 2, /* the chunk came out of order: go on with next_seq */
-    PEER_SNAPSHOT_BUSY = 3,      /* busy with another snapshot: try later */
-    PEER_SNAPSHOT_FAILED = 4,    /* this snapshot is of no use: send another from the start */
-    PEER_SNAPSHOT_INSTALLED = 5, /* the whole snapshot is there, durably */
+    PEER_SNAPSHOT_RESUME_AT = 2, /* out of order: continue from next_seq */
+    PEER_SNAPSHOT_BUSY = 3,      /* busy with another snapshot: retry later */
+    PEER_SNAPSHOT_FAILED = 4,    /* this snapshot is unusable: start a new one */
+    PEER_SNAPSHOT_INSTALLED = 5, /* the whole snapshot is durably installed */
 };
 
 struct peer_snapshot_ack {
     uint64_t snapshot_id;
-    uint64_t next_seq; /* all chunks before it have been taken */
+    uint64_t next_seq; /* all earlier chunks have been accepted */
     enum peer_snapshot_status status;
 };
 
-/* What a process that is not a member yet wants to be (join.h). */
+/* The role that a joining process requests (join.h). */
 enum peer_wish {
     PEER_WISH_KNOWN, /* a member that was already added */
     PEER_WISH_ADD,
-    PEER_WISH_SPARE,        /* to take a lost member's place */
-    PEER_WISH_FOUND,        /* it was a standby, and founds a cluster with the one that it asks */
-    PEER_WISH_FOUND_HIGHER, /* the same, and revisions begin higher */
+    PEER_WISH_SPARE,        /* a spare, to replace a failed member */
+    PEER_WISH_FOUND,        /* a standby being promoted together with the recipient */
+    PEER_WISH_FOUND_HIGHER, /* the same, with a revision bump */
 };
 
 struct peer_join_query {
     const char *name;
     const char *zone;        /* "": none */
-    uint32_t peer_url_count; /* where members will dial it */
+    uint32_t peer_url_count; /* the URLs at which members will dial the sender */
     const char *peer_urls[PEER_URLS_MAX];
     enum peer_wish wish;
-    uint64_t first_term; /* of the cluster that it founds */
+    uint64_t first_term; /* of the promoted cluster */
     struct promotion_point point;
 };
 
 struct peer_join_answer {
     uint64_t cluster_id;
     uint64_t member_id;                       /* 0: none yet */
-    char refusal[PEER_REFUSAL_BYTES_MAX + 1]; /* not empty: asking again is of no use */
+    char refusal[PEER_REFUSAL_BYTES_MAX + 1]; /* if not empty, retrying is pointless */
 };
 
 struct peer_handlers {
     void *owner;
-    /* A member introduces itself on a connection that either side dialled. NULL accepts it (the
-     * handler may add the member with its URLs first). Otherwise the text is sent back as the
-     * refusal and the connection closes. *ret_why is PEER_UNWELCOME_NOW before the call. */
+    /* Handles a member's Hello, on a connection dialled by either side. Returns NULL to accept it
+     * (after adding the member and its URLs, if necessary), or a reason, which is sent back before
+     * the connection closes. *ret_why is preset to PEER_UNWELCOME_NOW. */
     const char *(*on_hello)(void *owner, const struct peer_hello *hello,
                             enum peer_unwelcome *ret_why);
-    /* The member refused us, and says why. The link dials again after a back-off. A reason stronger
-     * than PEER_UNWELCOME_NOW is passed on only from the very member that was dialled, and only
-     * over TLS if that member has an https URL. */
+    /* The member refused our Hello. The link redials after a backoff. A reason stronger than
+     * PEER_UNWELCOME_NOW is reported only if it came from the member that we dialled, and over TLS
+     * if that member has an https URL. */
     void (*on_refused)(void *owner, uint64_t member, struct slice text, enum peer_unwelcome why);
-    /* The connection that we dialled to the member has completed its handshake, or was lost. */
+    /* Our dialled connection to the member has completed its handshake, or was lost. */
     void (*on_link)(void *owner, uint64_t member, bool up);
-    /* The member's process has died: its host refused the connection, or another process answers
-     * than before. Never called after a mere reset or time-out. */
+    /* The member's process has died: its host refused the connection, or a different process
+     * responded. Never called for a mere reset or timeout. */
     void (*on_process_dead)(void *owner, uint64_t member);
-    /* False: the message is impossible. The connection then closes, as after a malformed one. */
+    /* Returns false if the message is invalid, which closes the connection. */
     bool (*on_raft)(void *owner, const struct raft_msg *msg);
-    /* An encoded holdfastpb.Formation (I7a). False: it is impossible, and the connection closes. */
+    /* Handles an encoded holdfastpb.Formation (I7a). Returns false if it is invalid, which closes
+     * the connection. */
     bool (*on_formation)(void *owner, uint64_t member, struct slice formation);
     void (*on_forward)(void *owner, uint64_t member, const struct peer_forward *forward);
     void (*on_forward_refused)(void *owner, uint64_t member,
                                const struct peer_forward_refused *refused);
-    /* For the log: a member (0: an unknown sender) sent something bad or its Hello is refused, and
-     *              that ends the connection. base/log_limit.h limits how often this is called; all
-     *              strangers count as one. */
+    /* For logging: a connection is closing because a member (0 if unknown) sent invalid data or its
+     * Hello was refused. Rate-limited by base/log_limit.h, with one limit for all unknown
+     * senders. */
     void (*on_complaint)(void *owner, uint64_t member, const char *why);
     void (*on_forward_query)(void *owner, uint64_t member, const struct peer_forward_query *query);
     void (*on_forward_reach)(void *owner, uint64_t member, const struct peer_forward_reach *reach);
@@ -243,19 +244,19 @@ struct peer_handlers {
 
 struct peer_options {
     struct io *io;
-    struct wire_filter *filter;    /* for https URLs; NULL: there are none. It outlives the net */
-    struct peer_hello self;        /* to_member_id is filled in per member; all is copied */
-    struct peer_handlers handlers; /* all but owner must be set */
+    struct wire_filter *filter;    /* for https URLs, or NULL; must outlive the net */
+    struct peer_hello self;        /* copied; to_member_id is filled in per member */
+    struct peer_handlers handlers; /* all except owner are required */
     uint32_t members_max;
     uint32_t strangers_max;   /* handshakes without a reserved slot; at least PEER_STRANGERS_MIN */
     uint64_t out_bytes_max;   /* per member; at least frame_bytes_max */
     uint32_t frame_bytes_max; /* at least PEER_FRAME_BYTES_MIN */
     uint32_t backoff_min_ms;  /* > 0 */
     uint32_t backoff_max_ms;
-    uint32_t handshake_timeout_ms; /* includes the connect before it */
+    uint32_t handshake_timeout_ms; /* includes the time to connect */
 };
 
-/* An evicted connection keeps its descriptor until its operations have ended. */
+/* An evicted connection keeps its descriptor until its operations complete. */
 static inline uint32_t peer_stranger_files(uint32_t strangers_max)
 {
     return strangers_max + strangers_max / 4;
@@ -266,14 +267,14 @@ struct peer_counters {
     uint64_t frames_received;
     uint64_t sent_bytes;
     uint64_t received_bytes;
-    uint64_t frames_dropped;         /* over out_bytes_max or frame_bytes_max, or no memory */
-    uint64_t frames_bad;             /* malformed, checksum, unknown version or type, impossible */
+    uint64_t frames_dropped;         /* over out_bytes_max or frame_bytes_max, or out of memory */
+    uint64_t frames_bad;             /* malformed, corrupt, invalid, or unknown version or type */
     uint64_t hellos_refused;         /* by on_hello, or from another cluster */
-    uint64_t authentications_failed; /* Hellos, joins and log queries without proof of identity */
+    uint64_t authentications_failed; /* unauthenticated Hellos, joins and log queries */
     uint64_t connects;               /* dialled connections that completed the handshake */
     uint64_t dials_failed;           /* refused, timed out, unresolved */
-    uint64_t accepts_refused;        /* at the cap of connections */
-    uint64_t connections_silent;     /* given up: no answer, no byte, or a send that does not end */
+    uint64_t accepts_refused;        /* over the connection limit */
+    uint64_t connections_silent;     /* timed out: no reply, no input, or a stalled send */
     struct histogram round_trips;    /* of pings, to all members */
 };
 
@@ -282,7 +283,7 @@ struct peer_counters {
     X(PEER_E_NOMEM, "out of memory")           \
     X(PEER_E_OPTIONS, "options out of bounds") \
     X(PEER_E_FULL, "too many members")         \
-    X(PEER_E_ADDRESS, "not a member's URL; http://host:port is supported")
+    X(PEER_E_ADDRESS, "invalid peer URL; expected http://host:port")
 
 #define PEER_ENUM_ENTRY(name, text) name,
 enum peer_err { PEER_ERRORS(PEER_ENUM_ENTRY) };
@@ -290,45 +291,45 @@ enum peer_err { PEER_ERRORS(PEER_ENUM_ENTRY) };
 
 const char *peer_strerror(enum peer_err err);
 
-/* The most memory that a net with these options takes, for the total at start-up (I8). Entries that
- * the owner keeps come on top. */
+/* Returns the maximum memory use of a net with these options, for the startup total (I8). Entries
+ * that the owner retains are not included. */
 uint64_t peer_memory_bytes(const struct peer_options *options);
 
 enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options *options) MUST_USE;
 
-/* Listens on one more address (a few at most: -ENOSPC). 0 or -errno. */
+/* Adds a listener. Returns 0 or -errno; -ENOSPC if there are too many listeners. */
 int peer_net_listen(struct peer_net *net, const struct io_addr *addr, bool is_tls,
                     struct io_addr *ret_bound);
 
-/* Sets the hash that Hellos carry from now on; it is empty once the cluster has formed. Copied, cut
- * at PEER_CLUSTER_HASH_BYTES_MAX. */
+/* Sets the hash sent in future Hellos, which is empty after bootstrap. It is copied, and truncated
+ * to PEER_CLUSTER_HASH_BYTES_MAX. */
 void peer_net_set_cluster_hash(struct peer_net *net, struct slice initial_cluster_hash);
 
-/* Sets the era that Hellos carry from now on. */
+/* Sets the era sent in future Hellos. */
 void peer_net_set_era(struct peer_net *net, uint64_t era);
 
-/* Sets the URLs that Hellos carry from now on. Copied; texts beyond the bounds are left out. */
+/* Sets the URLs sent in future Hellos. They are copied; any that exceed the limits are omitted. */
 void peer_net_set_own_urls(struct peer_net *net, const char *const *urls, size_t url_count);
 
-/* Starts dialling a member. urls: "http://host:port", tried in turn; copied. For a known member
- * they replace its URLs, and an established link stays. */
+/* Starts dialling a member, trying its URLs ("http://host:port"; copied) in turn. For an existing
+ * member, replaces the URLs but keeps an established link. */
 enum peer_err peer_net_add(struct peer_net *net, uint64_t member, const char *const *urls,
                            size_t url_count) MUST_USE;
 
-/* Closes the member's connections; no handler runs for it any more. */
+/* Closes the member's connections. No further handlers run for it. */
 void peer_net_remove(struct peer_net *net, uint64_t member);
 
 bool peer_net_is_up(const struct peer_net *net, uint64_t member);
 
-/* Dials the member now rather than after the back-off. */
+/* Dials the member now, skipping the backoff. */
 void peer_net_hurry(struct peer_net *net, uint64_t member);
 
-/* Queues a message for msg->to; everything is copied. Silently dropped while the link is down. */
+/* Queues a copy of the message for msg->to. It is silently dropped if the link is down. */
 void peer_net_send_raft(struct peer_net *net, const struct raft_msg *msg);
 void peer_net_send_formation(struct peer_net *net, uint64_t member, struct slice formation);
-/* False: it was not queued; try again later. That includes any time at which
- * PEER_FORWARD_QUEUE_BYTES are waiting, so that the acknowledgements which let the leader commit
- * never queue behind more. */
+/* Returns false if the write was not queued; retry later. That also happens whenever
+ * PEER_FORWARD_QUEUE_BYTES are already queued, which bounds the delay of the acknowledgements that
+ * the leader needs in order to commit. */
 bool peer_net_send_forward(struct peer_net *net, uint64_t member,
                            const struct peer_forward *forward);
 void peer_net_send_forward_refused(struct peer_net *net, uint64_t member,
@@ -338,16 +339,16 @@ void peer_net_send_forward_query(struct peer_net *net, uint64_t member,
                                  const struct peer_forward_query *query);
 void peer_net_send_forward_reach(struct peer_net *net, uint64_t member,
                                  const struct peer_forward_reach *reach);
-/* False when it could not be queued. */
+/* These two return false if the message could not be queued. */
 bool peer_net_send_ask(struct peer_net *net, uint64_t member, const struct peer_ask *ask);
 bool peer_net_send_answer(struct peer_net *net, uint64_t member, const struct peer_answer *answer);
-/* False when the link is down or too many chunks wait: try again later. */
+/* Returns false if the link is down or too many chunks are queued; retry later. */
 bool peer_net_send_snapshot_chunk(struct peer_net *net, uint64_t member,
                                   const struct peer_snapshot_chunk *chunk);
 void peer_net_send_snapshot_ack(struct peer_net *net, uint64_t member,
                                 const struct peer_snapshot_ack *ack);
 
-/* False when it could not be queued. */
+/* Returns false if the message could not be queued. */
 bool peer_net_send_lease_rpc(struct peer_net *net, uint64_t member,
                              const struct peer_lease_rpc *ask);
 void peer_net_send_lease_answer(struct peer_net *net, uint64_t member,
@@ -357,8 +358,8 @@ void peer_net_flush(struct peer_net *net);
 
 const struct peer_counters *peer_net_counters(const struct peer_net *net);
 
-/* No handler runs any more. `fn` runs when all connections and the net are gone. That may be inside
- * this call, unless a handler makes it. */
+/* Closes the net; no further handlers run. `fn` is called once the net and all its connections are
+ * freed. That may happen within this call, unless it is made from a handler. */
 void peer_net_close(struct peer_net *net, void (*fn)(void *owner), void *owner);
 
 #endif

@@ -48,9 +48,9 @@ static bool is_all_digits(const char *text)
     return text[strspn(text, "0123456789")] == '\0';
 }
 
-/* A host of only digits and dots is meant as an IPv4 address. Short forms such as "127.1" are
- * refused, since resolvers do not agree on them. */
-static bool host_name_is_good(const char *host)
+/* A host that consists of digits and dots must be an IPv4 address. Short forms such as "127.1" are
+ * rejected because resolvers disagree about them. */
+static bool host_name_is_valid(const char *host)
 {
     for (const char *c = host; *c; c++) {
         if (!is_alnum((uint8_t)*c) && *c != '.' && *c != '-' && *c != '_')
@@ -60,8 +60,8 @@ static bool host_name_is_good(const char *host)
     return host[strspn(host, "0123456789.")] != '\0' || inet_pton(AF_INET, host, &ipv4) == 1;
 }
 
-/* RFC 6874: a zone may follow the address; getaddrinfo knows the interfaces. */
-static bool host_ipv6_is_good(const char *host)
+/* A zone may follow the address (RFC 6874); getaddrinfo checks the interface name. */
+static bool host_ipv6_is_valid(const char *host)
 {
     char bare[INET6_ADDRSTRLEN];
     size_t size = strcspn(host, "%");
@@ -78,7 +78,7 @@ static bool host_ipv6_is_good(const char *host)
     return !zone_is_empty && inet_pton(AF_INET6, bare, &ipv6) == 1;
 }
 
-static bool keep_text(struct slice text, char *to, size_t to_bytes)
+static bool copy_text(struct slice text, char *to, size_t to_bytes)
 {
     if (text.size >= to_bytes || (text.size > 0 && memchr(text.data, '\0', text.size)))
         return false;
@@ -91,14 +91,14 @@ static bool keep_text(struct slice text, char *to, size_t to_bytes)
 static const char *parse_host(struct slice host, bool in_brackets, struct addr_url *url)
 {
     if (host.size == 0)
-        return "the URL names no host";
-    if (!keep_text(host, url->host, sizeof url->host))
-        return "the host is too long or holds a NUL";
+        return "the URL has no host";
+    if (!copy_text(host, url->host, sizeof url->host))
+        return "the host is too long or contains a NUL byte";
     if (in_brackets)
-        return host_ipv6_is_good(url->host) ? NULL : "this is no IPv6 address in the brackets";
+        return host_ipv6_is_valid(url->host) ? NULL : "invalid IPv6 address in brackets";
     if (strchr(url->host, ':'))
         return "an IPv6 address needs brackets: http://[::1]:2379";
-    return host_name_is_good(url->host) ? NULL : "the host is neither a name nor an address";
+    return host_name_is_valid(url->host) ? NULL : "invalid host name or address";
 }
 
 static const char *parse_port(struct slice port, struct addr_url *url)
@@ -106,13 +106,13 @@ static const char *parse_port(struct slice port, struct addr_url *url)
     char text[6];
     if (port.size == 0)
         return "the port is empty";
-    if (!keep_text(port, text, sizeof text) || !is_all_digits(text))
-        return "the port is no number up to 65535";
+    if (!copy_text(port, text, sizeof text) || !is_all_digits(text))
+        return "the port must be a number from 0 to 65535";
     uint32_t number = 0;
     for (const char *c = text; *c; c++)
         number = number * 10 + (uint32_t)(*c - '0');
     if (number > UINT16_MAX)
-        return "the port is no number up to 65535";
+        return "the port must be a number from 0 to 65535";
     url->port = (uint16_t)number;
     return NULL;
 }
@@ -124,7 +124,7 @@ static const char *parse_host_and_port(struct slice text, struct addr_url *url)
     if (in_brackets) {
         const uint8_t *end = memchr(text.data, ']', text.size);
         if (!end)
-            return "the bracket of the IPv6 address is not closed";
+            return "missing ']' after the IPv6 address";
         host = slice_of(text.data + 1, (size_t)(end - text.data) - 1);
         port = slice_of(end + 1, text.size - host.size - 2);
     } else {
@@ -134,7 +134,7 @@ static const char *parse_host_and_port(struct slice text, struct addr_url *url)
         port = slice_of(text.data + host_size, text.size - host_size);
     }
     if (port.size == 0 || port.data[0] != ':')
-        return "the URL must name a port: http://host:2379";
+        return "the URL must include a port: http://host:2379";
     const char *why = parse_host(host, in_brackets, url);
     return why ? why : parse_port(slice_of(port.data + 1, port.size - 1), url);
 }
@@ -143,13 +143,13 @@ static const char *parse_path(struct slice path, struct addr_url *url)
 {
     enum { PATH_BYTES_MAX = sizeof(((struct sockaddr_un *)0)->sun_path) };
     if (path.size == 0)
-        return "the URL names no path of a socket";
-    return keep_text(path, url->host, PATH_BYTES_MAX)
+        return "the URL has no socket path";
+    return copy_text(path, url->host, PATH_BYTES_MAX)
                ? NULL
-               : "the path of a socket is too long (107 bytes at most) or holds a NUL";
+               : "the socket path is longer than 107 bytes or contains a NUL byte";
 }
 
-/* Accepts and refuses the same forms as etcd (pkg/types/urls.go). */
+/* Accepts and rejects the same forms as etcd (pkg/types/urls.go). */
 static const char *parse(struct slice text, struct addr_url *url)
 {
     const char *why = take_scheme(&text, url);
@@ -157,9 +157,9 @@ static const char *parse(struct slice text, struct addr_url *url)
         return why ? why : parse_path(text, url);
     for (size_t i = 0; i < text.size; i++) {
         if (memchr("/?#", text.data[i], 3))
-            return "the URL must not go on after the port: no path, query or fragment";
+            return "the URL must not contain a path, query or fragment";
         if (text.data[i] == '@')
-            return "the URL must not name a user";
+            return "the URL must not contain a user name";
     }
     return parse_host_and_port(text, url);
 }
@@ -205,7 +205,7 @@ int addr_resolve(const struct addr_url *url, struct io_addr *ret_addr)
 {
     if (url->is_unix) {
         bool fits = addr_of_path(url->host, ret_addr);
-        ASSERT(fits); /* addr_parse_url has checked it */
+        ASSERT(fits); /* checked by addr_parse_url */
         return 0;
     }
     char port[8];

@@ -17,7 +17,7 @@ struct addr_url {
     uint16_t port;
 };
 
-/* False: not a valid URL; *ret_why then says what is wrong, in static text. */
+/* Returns false if the URL is invalid, and sets *ret_why to a static string with the reason. */
 bool addr_parse_url(struct slice text, struct addr_url *ret_url, const char **ret_why);
 
 /* An address to listen on. */
@@ -26,35 +26,35 @@ struct addr_listen {
     bool is_tls;
 };
 
-/* host is a name or an address. Chooses the first IPv4 address that the system resolves it to, else
- * the first IPv6 one, as Go does for etcd. 0, or an EAI_ code for gai_strerror. */
+/* Resolves a host name or address, preferring IPv4 to IPv6 as etcd does. Returns 0, or an EAI_ code
+ * for gai_strerror. */
 int addr_resolve(const struct addr_url *url, struct io_addr *ret_addr);
 
-/* The address of a unix socket. False: the path is too long for one. */
+/* Builds the address of a Unix socket. Returns false if the path is too long. */
 bool addr_of_path(const char *path, struct io_addr *ret_addr);
 
-/* Writes the form "127.0.0.1:2379" or "[::1]:2379". Returns text. */
+/* Formats the address as "127.0.0.1:2379" or "[::1]:2379". Returns `text`. */
 char *addr_format(const struct io_addr *addr, char text[ADDR_TEXT_BYTES_MAX]);
 
 uint16_t addr_port(const struct io_addr *addr);
 
-/* 127.0.0.0/8, ::1, or a unix socket. */
+/* Returns true for 127.0.0.0/8, ::1 and Unix sockets. */
 bool addr_is_loopback(const struct io_addr *addr);
 
-/* Identifies a client for limits that apply per source. Compare it as bytes. */
+/* Identifies a client for per-source limits. Can be compared with memcmp. */
 struct addr_source {
     uint8_t bytes[9];
 };
 
-/* The source is an IPv4 address, the /64 prefix of an IPv6 address (one host may use all of it), or
- * the user ID of a process on a unix socket. All unknown remotes share one source. */
+/* Returns the source: an IPv4 address, the /64 prefix of an IPv6 address (one host may use all of
+ * it), or the user ID of a process on a Unix socket. Unidentified remotes share one source. */
 struct addr_source addr_source_of(const struct io_remote *remote);
 
-/* Identifies a single host. A source groups hosts to limit them together, so a privilege that is
- * granted to a source would extend to the whole /64. Compare it as bytes. */
+/* Identifies a single host. Use this to grant privileges: one granted to a source would extend to
+ * the whole /64. Can be compared with memcmp. */
 struct addr_host {
     struct addr_source source;
-    uint8_t interface_id[8]; /* the rest of an IPv6 address */
+    uint8_t interface_id[8]; /* the low 64 bits of an IPv6 address */
 };
 
 struct addr_host addr_host_of(const struct io_remote *remote);

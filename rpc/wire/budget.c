@@ -5,21 +5,21 @@
 #include "base/assert.h"
 
 enum {
-    /* A holder leaves one part free for every so many parts that it holds. */
+    /* A holder must leave one unit free for every PARTS_* units that it holds. */
     PARTS_HALF = 1,
     PARTS_MOST = 8,
     VICTIM_SAMPLE = 16,
 };
 
-/* The most that can be taken of `available` by a holder of `held`, so that at least one part in
- * `parts` of its new total remains. That part is rounded down, so small limits can be used up. */
+/* Returns how much of `available` a holder of `held` may take while leaving 1/`parts` of its new
+ * total free. That fraction is rounded down, so small limits can be used in full. */
 static uint64_t threshold(uint64_t available, uint64_t held, uint64_t parts)
 {
     uint64_t scaled = available * parts + parts - 1;
     return scaled > held ? (scaled - held) / (parts + 1) : 0;
 }
 
-/* How the connections of one principal divide its share. */
+/* Divides a principal's share among its connections. */
 static uint64_t connection_share(enum budget_resource r, uint64_t available, uint64_t held)
 {
     switch (r) {
@@ -28,10 +28,10 @@ static uint64_t connection_share(enum budget_resource r, uint64_t available, uin
     case BUDGET_REQUEST_BYTES:
     case BUDGET_LONG_READ_WAITS:
         return threshold(available, held, PARTS_HALF);
-    /* There are too few threads to halve them again, so a connection leaves one. */
+    /* There are too few threads to halve the share again, so just leave one free. */
     case BUDGET_LONG_READS:
         return available > 0 ? available - 1 : 0;
-    /* One connection is often the only client of these. */
+    /* A single connection is often the only user of these. */
     case BUDGET_WRITES:
     case BUDGET_READS:
     case BUDGET_LEASE_RPCS:
@@ -40,7 +40,7 @@ static uint64_t connection_share(enum budget_resource r, uint64_t available, uin
     case BUDGET_WATCH_KEY_BYTES:
     case BUDGET_AUDIT_BYTES:
         return threshold(available, held, PARTS_MOST);
-    /* Flow control limits what one connection holds of these. */
+    /* Flow control already limits these per connection. */
     case BUDGET_CONNECTIONS:
     case BUDGET_HANDSHAKES:
     case BUDGET_SESSION_BYTES:
@@ -105,7 +105,7 @@ void budget_set_limit(struct budget *b, enum budget_resource r, struct budget_li
     ASSERT(limit.max < UINT64_MAX / (2 * PARTS_MOST));
     ASSERT(limit.anonymous_max < UINT64_MAX / (2 * PARTS_MOST));
     b->ceilings[BUDGET_ANONYMOUS][r] = limit.anonymous_max;
-    /* A fraction of a few threads would be none, so root and the control socket get one each. */
+    /* There are too few threads to reserve a fraction: root and the control socket get one each. */
     bool is_threads = r == BUDGET_LONG_READS;
     ASSERT(!is_threads || limit.max > 2);
     b->ceilings[BUDGET_USER][r] = limit.max - (is_threads ? 2 : limit.max / 16);
@@ -115,7 +115,7 @@ void budget_set_limit(struct budget *b, enum budget_resource r, struct budget_li
 
 /* ---- principals ---- */
 
-/* NULL: out of memory. */
+/* Returns NULL if out of memory. */
 static struct budget_principal *principal_ref(struct budget *b, struct budget_identity identity)
 {
     struct budget_principal *p = map_get(&b->principals[identity.tier], identity.id);
@@ -162,8 +162,8 @@ static void principal_unref(struct budget *b, struct budget_principal *p)
     principal_retire_if_unused(b, p);
 }
 
-/* What the pool has in use, except that a lower tier counts only up to its ceiling. Unfamiliar
- * addresses likewise leave familiar ones a quarter. */
+/* Returns the pool's usage, counting each lower tier only up to its ceiling. Similarly, a quarter
+ * of the anonymous pool is reserved for known addresses. */
 static uint64_t used_seen_by(const struct budget_principal *p, enum budget_resource r)
 {
     if (p->is_familiar) {
@@ -189,7 +189,7 @@ static uint64_t principal_available(const struct budget_principal *p, enum budge
     uint64_t unused = ceiling - used;
     if (r != BUDGET_LONG_READS)
         return threshold(unused, p->held[r], PARTS_MOST);
-    /* A thread may be held for minutes. The last ones go to principals that have none. */
+    /* A thread may be held for minutes, so the last ones go to principals that have none. */
     return unused == 1 && p->held[r] == 0 ? 1 : threshold(unused, p->held[r], PARTS_HALF);
 }
 
@@ -287,8 +287,8 @@ bool budget_move(struct budget_account *a, struct budget_identity identity)
     struct budget_principal *from = a->principal;
     if (from->identity.tier == identity.tier && from->identity.id == identity.id)
         return true;
-    /* Only a name shows that credentials were verified. A principal without one is an address, even
-     * in a higher tier: authentication is disabled, or its state is not known yet. */
+    /* Only a name proves that credentials were verified. A nameless principal is an address, even
+     * in a higher tier (authentication is disabled, or its state is not known yet). */
     if (from->identity.name.size == 0 && identity.name.size > 0)
         address_make_familiar(a->budget, from->identity.id);
     struct budget_principal *to = principal_ref(a->budget, identity);
@@ -304,7 +304,7 @@ bool budget_move(struct budget_account *a, struct budget_identity identity)
     return fits;
 }
 
-/* A connection that holds nothing yet may take all that its principal may, so that a single large
+/* A connection that holds nothing yet may take its principal's entire share, so that a single large
  * request fits. */
 uint64_t budget_available(const struct budget_account *a, enum budget_resource r)
 {
@@ -396,8 +396,8 @@ void budget_detached_release(struct budget_detached *d, uint64_t amount)
 
 /* ---- eviction ---- */
 
-/* Those that hold at least half of the average hold at least half of the total. So either the
- * candidates are many and the sample is soon complete, or closing one frees a lot. */
+/* Holders with at least half the average account for at least half the total. So either there are
+ * many candidates and the sample fills quickly, or evicting one frees a lot. */
 static bool is_candidate(const struct budget_account *a, enum budget_resource r)
 {
     const struct budget_principal *p = a->principal;
@@ -422,7 +422,7 @@ struct budget_account *budget_victim(struct budget *b, enum budget_resource r)
     struct budget_pool *pool = &b->pools[BUDGET_POOL_ANONYMOUS];
     struct budget_account *victim = NULL;
     size_t sampled = 0;
-    /* Accounts that were looked at go to the back, so the next sample is a different one. */
+    /* Rotate inspected accounts to the back, so that the next sample is different. */
     for (uint64_t left = pool->used[BUDGET_CONNECTIONS]; left > 0 && sampled < VICTIM_SAMPLE;
          left--) {
         struct list *link = list_pop_front(&pool->accounts);
@@ -439,7 +439,7 @@ struct budget_account *budget_victim(struct budget *b, enum budget_resource r)
 
 /* ---- queues ---- */
 
-/* Level 0 is reserved for familiar addresses. */
+/* Level 0 is reserved for known addresses. */
 static struct list *level_of(const struct budget *b, struct budget_principal *p,
                              enum budget_queue q)
 {

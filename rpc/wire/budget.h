@@ -1,24 +1,22 @@
-/* budget.h: divides the server's resources among principals, so that opening more connections does
- * not get a client a larger share (I8).
+/* budget.h: divides the server's resources among principals, so that a client cannot get a larger
+ * share by opening more connections (I8).
  *
- * A principal is a user, or a source address if the caller has no name. Every connection has an
- * account, which belongs to one principal at a time.
+ * A principal is a user, or a source address if the caller is unauthenticated. Every connection has
+ * an account, which belongs to one principal at a time.
  *
  * Authenticated principals draw on one pool with dynamic thresholds (Choudhury and Hahne, 1998):
- * each must leave an eighth of what it holds free for the others, and the connections of a
- * principal divide its share by the same rule. The end of the pool is reserved for the higher
- * tiers.
+ * each must leave free an eighth as much as it holds, and its connections divide its share by the
+ * same rule. The last part of the pool is reserved for the higher tiers.
  *
- * Anonymous principals draw on a small pool of their own. Refusing them when it is full would let
- * an attacker keep everyone from logging in, so the owner closes connections instead
- * (budget_victim).
+ * Anonymous principals draw on a small pool of their own. Rejecting them when it is full would let
+ * an attacker block all logins, so the owner evicts connections instead (budget_victim).
  *
- * Owner:    the caller, in place, of the budget and the accounts. A principal without accounts or
- *           detached charges is idle. It is kept, so that reconnecting does not clear its record.
- * Thread:   the loop's.
- * Bounds:   struct budget_limit. There are at most as many principals as accounts and detached
- *           charges, plus the BUDGET_IDLE_MAX most recent idle ones of each pool, and as many
- *           familiar ones. */
+ * Owner:    the caller, which embeds the budget and the accounts. A principal with no accounts or
+ *           detached charges is idle, but is kept so that reconnecting does not clear its history.
+ * Thread:   the event loop.
+ * Bounds:   struct budget_limit. There is at most one principal per account or detached charge,
+ *           plus the BUDGET_IDLE_MAX most recently idle ones in each pool and as many idle known
+ *           addresses. */
 #ifndef RPC_WIRE_BUDGET_H
 #define RPC_WIRE_BUDGET_H
 
@@ -32,22 +30,22 @@ enum {
     /* Longer than it takes to serve a few hundred expensive requests. */
     BUDGET_HALF_LIFE_MS = 60 * 1000,
     BUDGET_LIGHT_US = 1000,
-    /* A familiar address precedes all others until it has used 2^this times as much. */
+    /* A known address has top priority until it has used BUDGET_LIGHT_US << this much time. */
     BUDGET_FAMILIAR_LEVELS = 12,
 };
 
 enum budget_resource {
     BUDGET_CONNECTIONS,
-    BUDGET_HANDSHAKES, /* TLS handshakes that have begun and wait for the client */
+    BUDGET_HANDSHAKES, /* TLS handshakes in progress that are waiting for the client */
     BUDGET_CALLS,
     BUDGET_SESSION_BYTES,  /* HTTP/2 state: streams, partial headers, queued frames */
     BUDGET_HEADER_BYTES,   /* metadata of open calls */
     BUDGET_BACKLOG_BYTES,  /* received, but not processed yet */
-    BUDGET_REQUEST_BYTES,  /* being received, or waiting for a response */
+    BUDGET_REQUEST_BYTES,  /* being received, or awaiting a response */
     BUDGET_RESPONSE_BYTES, /* buffers that the client has yet to read */
     BUDGET_SEND_BUFFERS,   /* permits to autotune a socket buffer (conn_socket.c) */
     BUDGET_RECEIVE_BUFFERS,
-    /* The services set the limits of these, and charge them. */
+    /* The services set the limits for the remaining resources and charge for them. */
     BUDGET_WRITES,      /* waiting to be applied */
     BUDGET_READS,       /* waiting for a ReadIndex */
     BUDGET_LEASE_RPCS,  /* keepalives and TimeToLive requests waiting for the leader */
@@ -61,8 +59,8 @@ enum budget_resource {
 };
 
 enum budget_tier {
-    BUDGET_ANONYMOUS, /* has not shown who it is */
-    BUDGET_USER,      /* may fill 15/16 of the pool; also every client while there is no RBAC */
+    BUDGET_ANONYMOUS, /* unauthenticated */
+    BUDGET_USER,      /* may fill 15/16 of the pool; every client if authentication is disabled */
     BUDGET_ROOT,      /* 63/64 */
     BUDGET_CONTROL,   /* all of it: the control socket */
     BUDGET_TIER_COUNT
@@ -70,7 +68,7 @@ enum budget_tier {
 
 enum budget_pool_id { BUDGET_POOL_ANONYMOUS, BUDGET_POOL_AUTHENTICATED, BUDGET_POOL_COUNT };
 
-/* Work that waits for time on the event loop, or for a thread. */
+/* Work that is waiting for event loop time or for a thread. */
 enum budget_queue {
     BUDGET_QUEUE_INPUT,
     BUDGET_QUEUE_READS,
@@ -81,35 +79,36 @@ enum budget_queue {
 struct budget_identity {
     enum budget_tier tier;
     uint64_t id;       /* unique within the tier */
-    struct slice name; /* of the user, or empty; the principal keeps a copy */
+    struct slice name; /* user name, or empty; the principal keeps a copy */
 };
 
 struct budget_limit {
-    uint64_t max;           /* for authenticated principals together */
-    uint64_t anonymous_max; /* in addition */
+    uint64_t max;           /* total for all authenticated principals */
+    uint64_t anonymous_max; /* in addition to `max` */
 };
 
-/* Every waiting principal is on two of these lists. */
+/* Every waiting principal is on `round_robin` and on one of the levels. */
 struct budget_waiting {
     struct list round_robin;
     struct list levels[1 + RECENT_TIME_LEVEL_COUNT];
-    int64_t lead_us;  /* how much more time round-robin order has had than the levels */
+    int64_t lead_us;  /* time served round-robin minus time served by level */
     bool is_by_level; /* how the last principal was chosen */
 };
 
 struct budget_idle {
-    struct list principals; /* the oldest first */
+    struct list principals; /* oldest first */
     size_t count;
 };
 
 struct budget_pool {
     uint64_t used[BUDGET_RESOURCE_COUNT];
     uint64_t tier_used[BUDGET_TIER_COUNT][BUDGET_RESOURCE_COUNT];
-    uint64_t familiar_used[BUDGET_RESOURCE_COUNT]; /* the part that familiar addresses hold */
-    uint32_t holders[BUDGET_RESOURCE_COUNT];       /* principals that hold any */
+    uint64_t familiar_used[BUDGET_RESOURCE_COUNT]; /* the portion held by known addresses */
+    uint32_t holders[BUDGET_RESOURCE_COUNT];       /* number of principals holding any */
     struct list accounts;
     struct budget_waiting queues[BUDGET_QUEUE_COUNT];
-    struct budget_idle idle[2]; /* by is_familiar, so that a flood cannot displace those */
+    /* indexed by is_familiar, so a flood cannot displace known addresses */
+    struct budget_idle idle[2];
 };
 
 struct budget {
@@ -127,14 +126,14 @@ struct budget_principal {
     const struct budget *budget;
     uint32_t account_count;
     uint32_t detached_count;
-    bool is_familiar;   /* an anonymous address from which a connection has authenticated */
-    uint64_t resume_ms; /* its input waits until then (conn_input.c) */
+    bool is_familiar;   /* an anonymous address from which a client has authenticated */
+    uint64_t resume_ms; /* input is throttled until this time (conn_input.c) */
     uint64_t held[BUDGET_RESOURCE_COUNT];
     struct list queues[BUDGET_QUEUE_COUNT]; /* of accounts */
     struct list queue_links[BUDGET_QUEUE_COUNT];
     struct list level_links[BUDGET_QUEUE_COUNT];
     struct list idle_link;
-    struct recent_time used; /* on the loop */
+    struct recent_time used; /* event loop time */
 };
 
 struct budget_account {
@@ -146,7 +145,7 @@ struct budget_account {
     struct list queue_links[BUDGET_QUEUE_COUNT];
 };
 
-/* A charge for work that outlives its call, and perhaps its connection. All zeros: empty. */
+/* A charge for work that outlives its call, and possibly its connection. Empty when zeroed. */
 struct budget_detached {
     struct budget *budget;
     struct budget_principal *principal; /* NULL: empty */
@@ -155,12 +154,12 @@ struct budget_detached {
     struct list link;
 };
 
-/* All limits are zero at first. */
+/* All limits start at zero. */
 void budget_init(struct budget *b, struct hash_seed seed);
-void budget_done(struct budget *b); /* all accounts must be closed; empties detached charges */
+void budget_done(struct budget *b); /* all accounts must be closed; releases detached charges */
 void budget_set_limit(struct budget *b, enum budget_resource r, struct budget_limit limit);
 
-/* The ID of a user name or a source address. Clients cannot make two collide. */
+/* Returns the ID of a user name or source address. Clients cannot force a collision. */
 static inline uint64_t budget_id_of(const struct budget *b, struct slice name)
 {
     return map_key_of(&b->principals[0], name);
@@ -173,15 +172,16 @@ static inline uint64_t budget_used(const struct budget *b, enum budget_resource 
 
 /* ---- accounts ---- */
 
-/* Charges one of BUDGET_CONNECTIONS, regardless of the limit. False: out of memory. */
+/* Opens an account and charges one BUDGET_CONNECTIONS, ignoring the limit. Returns false if out of
+ * memory. */
 bool budget_open(struct budget_account *a, struct budget *b, struct budget_identity identity)
     MUST_USE;
 
-/* Everything but that connection must have been released. */
+/* Everything except the connection itself must already have been released. */
 void budget_close(struct budget_account *a);
 
-/* Transfers the account, with all that it holds, to another principal. False: that does not fit
- * into the principal's share, or there is no memory; nothing has changed. */
+/* Transfers the account and its charges to another principal. Returns false, changing nothing, if
+ * they do not fit in that principal's share or if out of memory. */
 bool budget_move(struct budget_account *a, struct budget_identity identity) MUST_USE;
 
 static inline bool budget_is_anonymous(const struct budget_account *a)
@@ -189,72 +189,71 @@ static inline bool budget_is_anonymous(const struct budget_account *a)
     return a->principal->identity.tier == BUDGET_ANONYMOUS;
 }
 
-/* How much more the account may take. */
+/* Returns how much more the account may take. */
 uint64_t budget_available(const struct budget_account *a, enum budget_resource r);
 
-/* False: more than is available; nothing was charged. */
+/* Returns false, charging nothing, if the amount is not available. */
 bool budget_take(struct budget_account *a, enum budget_resource r, uint64_t amount) MUST_USE;
 
 void budget_release(struct budget_account *a, enum budget_resource r, uint64_t amount);
 
-/* Changes *charged, which is part of what the account holds, to `amount`. False: the increase is
- * more than is available; nothing has changed. */
+/* Changes *charged, which is part of the account's total, to `amount`. Returns false, changing
+ * nothing, if the increase is not available. */
 bool budget_resize(struct budget_account *a, enum budget_resource r, uint64_t *charged,
                    uint64_t amount) MUST_USE;
 
-/* The same regardless of the limit, for memory that is already allocated. The caller must bound the
- * overdraft. It takes nothing from the reserves of higher tiers. */
+/* Like budget_resize, but ignores the limit, for memory that is already allocated. The caller must
+ * bound the overdraft, which does not reduce the reserves of higher tiers. */
 void budget_adjust(struct budget_account *a, enum budget_resource r, uint64_t *charged,
                    uint64_t amount);
 
-/* Whether the account's principal holds at least an equal share of what is in use. */
+/* Returns whether the account's principal holds at least the average amount. */
 bool budget_is_heavy(const struct budget_account *a, enum budget_resource r);
 
-/* The anonymous account to close in order to reclaim the resource: of a sample of the accounts at
- * the heavier addresses, the one that holds most, and of equals the oldest. Familiar addresses are
- * exempt while together they hold less than half. NULL: none holds any. Sampling, as in Redis'
- * eviction, keeps the cost independent of the number of connections. */
+/* Picks an anonymous account to evict in order to reclaim the resource, or returns NULL if none
+ * holds any. It samples the accounts of the heavier addresses and picks the largest holder, or the
+ * oldest in a tie. Known addresses are exempt while they hold less than half in total. As in Redis,
+ * sampling keeps the cost independent of the number of connections. */
 struct budget_account *budget_victim(struct budget *b, enum budget_resource r);
 
 /* ---- detached charges ---- */
 
-/* Moves an amount that the account holds to `d`, which must be empty and stay at its address until
- * it is empty again. The account's current principal remains charged, even if it reconnects. */
+/* Moves part of the account's charge to `d`, which must be empty and must not move in memory until
+ * it is empty again. The account's current principal stays charged, even if it reconnects. */
 void budget_detach(struct budget_detached *d, struct budget_account *a, enum budget_resource r,
                    uint64_t amount);
 
-/* Releases a part of the charge, or all of it. Does nothing if `d` is empty, so it may be called
- * after budget_done. */
+/* Releases some or all of the charge. Does nothing if `d` is empty, so it is safe to call after
+ * budget_done. */
 void budget_detached_release(struct budget_detached *d, uint64_t amount);
 
 /* ---- fair queues ----
  *
- * Half of a queue's time goes to the principal that has recently used the least, so a light one
- * does not wait for heavy ones. The other half goes round-robin, so a busy one is never starved by
- * lighter ones. A queue whose time is not reported to budget_spend is purely round-robin. The
- * accounts of a principal take turns.
+ * Half of a queue's time goes to the principal with the least recent usage, so light principals do
+ * not wait for heavy ones. The other half is served round-robin, so heavy principals never starve.
+ * A queue whose time is not reported to budget_spend is purely round-robin. Within a principal,
+ * accounts are served round-robin.
  *
- * An attacker's fresh address has used no time either. Familiar addresses therefore come first,
- * since only valid credentials make an address familiar. */
+ * An attacker's fresh address has no recent usage either. Known addresses therefore come first,
+ * since an address becomes known only by presenting valid credentials. */
 
-/* Records time that was used for work of the queue's kind, whether or not it had to wait. */
+/* Records time spent on this queue's kind of work, whether or not the work was queued. */
 void budget_spend(struct budget *b, struct budget_identity identity, enum budget_queue q,
                   uint64_t spent_us, uint64_t now_ms);
 
 enum budget_position { BUDGET_BACK, BUDGET_FRONT };
 
-/* The position is among the accounts of the same principal. Does nothing if the account is queued.
- */
+/* Queues the account at `position` among its principal's accounts, unless already queued. */
 void budget_enqueue(struct budget_account *a, enum budget_queue q, enum budget_position position);
 
-/* Does nothing unless it is queued. */
+/* Does nothing if the account is not queued. */
 void budget_dequeue(struct budget_account *a, enum budget_queue q);
 
-/* Dequeues the account that is next. NULL: the queue is empty. */
+/* Dequeues the next account. Returns NULL if the queue is empty. */
 struct budget_account *budget_next(struct budget *b, enum budget_pool_id pool, enum budget_queue q);
 
-/* Puts back an account that budget_next has returned, and moves its principal from the queue to the
- * caller's list `skipped`. budget_unskip returns those principals to the queue. */
+/* Requeues an account returned by budget_next, and moves its principal from the queue to the
+ * caller's `skipped` list. budget_unskip returns those principals to the queue. */
 void budget_skip(struct budget_account *a, enum budget_queue q, struct list *skipped);
 void budget_unskip(struct budget *b, enum budget_queue q, struct list *skipped);
 
@@ -264,7 +263,7 @@ static inline bool budget_has_queued(const struct budget *b, enum budget_pool_id
     return !list_is_empty(&b->pools[pool].queues[q].round_robin);
 }
 
-/* Whether any account of the same principal is queued. */
+/* Returns whether any account of the same principal is queued. */
 static inline bool budget_principal_is_queued(const struct budget_account *a, enum budget_queue q)
 {
     return !list_is_empty(&a->principal->queues[q]);

@@ -6,15 +6,15 @@
 #include "rpc/wire/addr.h"
 #include "rpc/wire/conn_internal.h"
 
-/* One turn receives a megabyte at most, so this is what builds up over many overloaded turns. */
+/* A turn receives at most a megabyte, so it takes many overloaded turns to reach this. */
 enum { BACKLOG_BYTES_MAX = 64 << 20 };
 
-/* The first bytes of an unused out buffer. */
+/* Free list link, stored at the start of an unused output buffer. */
 struct conn_spare {
     struct conn_spare *next;
 };
 
-/* ---- out buffers ---- */
+/* ---- output buffers ---- */
 
 static void out_release(struct conn *c)
 {
@@ -68,12 +68,12 @@ uint8_t *conn_out_room(struct conn *c, size_t size)
         return NULL;
     if (size > c->out.capacity - c->out.size && !out_grow(c, c->out.size + size))
         return NULL;
-    uint8_t *room = c->out.data + c->out.size;
+    uint8_t *space = c->out.data + c->out.size;
     c->out.size += size;
-    return room;
+    return space;
 }
 
-/* ---- end ---- */
+/* ---- teardown ---- */
 
 static void conn_count(struct conn_counters *counters, enum conn_end end)
 {
@@ -130,30 +130,31 @@ static void conn_free(struct conn *c)
     set->options.counters->open--;
 }
 
-/* After its teardown a connection only waits for its operations; each completion calls this. */
+/* Called on each completion after teardown, when only in-flight operations remain. */
 void conn_free_if_idle(struct conn *c)
 {
     if (!c->reading && !c->sending)
         conn_free(c);
 }
 
-/* Whether there is more to deliver. If so, on_timer asks again. */
+/* Returns whether output is still being delivered. If so, on_timer checks again later. */
 static bool conn_drain_continues(struct conn *c)
 {
     return !c->set->is_closing && conn_socket_is_delivering(c) &&
            io_timer_set(c->set->options.io, &c->timer, conn_now_ms(c) + CONN_SOCKET_CHECK_MS);
 }
 
-/* A closed socket would keep its data outside of every limit. So a connection with unacknowledged
- * output keeps its descriptor and its account, can still be evicted, and comes here again. */
-static void conn_bury(struct conn *c)
+/* The data in a closed socket would escape every limit. A connection with unacknowledged output
+ * therefore keeps its descriptor and account, can still be evicted, and is torn down again
+ * later. */
+static void conn_teardown(struct conn *c)
 {
     struct io *io = c->set->options.io;
     if (c->session)
         c->set->options.events->close(c);
     c->session = NULL;
     conn_backlog_free(c);
-    if (!c->sending) /* else the cancelled send does it */
+    if (!c->sending) /* otherwise the cancelled send releases it */
         out_release(c);
     budget_adjust(conn_account(c), BUDGET_RESPONSE_BYTES, &c->out_charged_bytes, 0);
     budget_adjust(conn_account(c), BUDGET_HANDSHAKES, &c->handshake_charged, 0);
@@ -207,20 +208,20 @@ static void conn_send(struct conn *c)
     }
     c->sending = true;
     conn_socket_on_bytes(c, IO_SEND, bytes.size);
-    uint64_t copies = c->stream.filtered ? 2 : 1; /* TLS keeps the ciphertext, too */
+    uint64_t copies = c->stream.filtered ? 2 : 1; /* TLS also keeps the ciphertext */
     budget_adjust(conn_account(c), BUDGET_RESPONSE_BYTES, &c->out_charged_bytes,
                   copies * conn_chargeable_bytes(c, c->out.capacity));
     conn_wake_by(c, c->sending_ms + c->set->options.write_stall_ms);
 }
 
-/* The answer has been sent. Closing now could reset the connection before the client has read it,
- * if bytes from the client are still on their way. So the client gets a moment to close first. */
+/* Starts a lingering close after the last response. If input is still in transit, closing now could
+ * reset the connection before the client reads the response, so let the client close first. */
 static void conn_linger(struct conn *c)
 {
     if (c->linger_ms != 0)
         return;
-    /* A filter's farewell is sent without a send of ours. The receive ends after it, so the stream
-     * is not closed before. */
+    /* A filter sends its close_notify without a send of ours. The receive completes only after
+     * that, which keeps the stream open long enough. */
     if (!c->reading && !conn_read(c)) {
         conn_fail(c, CONN_END_CLOSED);
         return;
@@ -230,8 +231,8 @@ static void conn_linger(struct conn *c)
     conn_wake_by(c, c->linger_ms);
 }
 
-/* A connection whose principal has used up its share still has to drain, but in small steps. That
- * bounds what it can add to the overdraft. */
+/* A connection whose principal has exhausted its share must still drain, but in small steps, which
+ * bounds its contribution to the overdraft. */
 static size_t out_bytes_max(struct conn *c)
 {
     bool is_short = budget_available(conn_account(c), BUDGET_RESPONSE_BYTES) < 4 * CONN_OUT_BYTES;
@@ -246,8 +247,8 @@ static void conn_flush(struct conn *c)
             conn_pause(c);
         return;
     }
-    /* The client reads again. The frames that open its windows may be among the bytes that were not
-     * read in the meantime. */
+    /* The client is reading again. The input that we have not read in the meantime may contain its
+     * window updates. */
     if (c->paused && c->session)
         conn_resume(c);
     c->out_bytes_max = out_bytes_max(c);
@@ -268,7 +269,7 @@ void conn_mark(struct conn *c)
 void conn_close_flushed(struct conn *c)
 {
     if (c->last_answer)
-        return; /* else each flush would cause the next */
+        return; /* otherwise each flush would trigger another */
     c->last_answer = true;
     conn_mark(c);
 }
@@ -277,15 +278,14 @@ static bool is_anonymous_excess(const struct conn_set *set, enum budget_resource
 {
     const struct budget *b = &set->budget;
     uint32_t count_max = set->options.count_max;
-    /* The rest is for connections that arrive, and for those whose descriptors are not closed yet.
-     */
+    /* Leave headroom for new connections and for descriptors that are not closed yet. */
     if (r == BUDGET_CONNECTIONS)
         return budget_used(b, r) > count_max - count_max / 16;
     return b->pools[BUDGET_POOL_ANONYMOUS].used[r] > b->ceilings[BUDGET_ANONYMOUS][r] / 2;
 }
 
-/* Only closing a connection reclaims what it holds: a client that does not read never sees that a
- * single call was ended. False: there is nothing to reclaim. */
+/* Evicts a whole connection, because a client that is not reading would never notice a cancelled
+ * call. Returns false if there is nothing to reclaim. */
 static bool evict_one(struct conn_set *set)
 {
     if (set->budget.pools[BUDGET_POOL_ANONYMOUS].used[BUDGET_CONNECTIONS] == 0)
@@ -302,7 +302,7 @@ static bool evict_one(struct conn_set *set)
     return false;
 }
 
-/* The first call begins the slice, so a turn with a single connection never reads the clock. */
+/* The first call starts the slice, so a turn with a single connection never reads the clock. */
 static bool slice_is_over(const struct conn_set *set, uint64_t *end_us)
 {
     uint64_t now_us = set->options.io->ops->now_us(set->options.io);
@@ -311,7 +311,7 @@ static bool slice_is_over(const struct conn_set *set, uint64_t *end_us)
     return now_us >= *end_us;
 }
 
-/* False: the slice is over. */
+/* Returns false if the time slice ran out. */
 static bool dirty_flush(struct conn_set *set, uint64_t *end_us)
 {
     struct list *node;
@@ -323,15 +323,16 @@ static bool dirty_flush(struct conn_set *set, uint64_t *end_us)
     return true;
 }
 
-/* A connection stays on the list until its last call has ended. False: the slice is over. */
-static bool dead_bury(struct conn_set *set, uint64_t *end_us)
+/* A connection stays on the list until its last call is cancelled. Returns false if the time slice
+ * ran out. */
+static bool dead_teardown(struct conn_set *set, uint64_t *end_us)
 {
     bool (*close_call)(struct conn * c) = set->options.events->close_call;
     while (!list_is_empty(&set->dead) || evict_one(set)) {
         struct conn *c = LIST_ENTRY(set->dead.next, struct conn, link);
         if (!c->session || !close_call || !close_call(c)) {
             list_remove(&c->link);
-            conn_bury(c);
+            conn_teardown(c);
         }
         if (slice_is_over(set, end_us))
             return false;
@@ -343,26 +344,27 @@ void conn_set_flush(struct conn_set *set)
 {
     struct io *io = set->options.io;
     uint64_t flush_end_us = 0;
-    uint64_t bury_end_us = 0;
+    uint64_t teardown_end_us = 0;
     bool is_in_time;
-    /* A teardown may end calls of other connections, which marks those connections. */
+    /* A teardown may finish calls on other connections, which marks them dirty. */
     do {
         is_in_time = dirty_flush(set, &flush_end_us);
-        is_in_time &= dead_bury(set, &bury_end_us);
+        is_in_time &= dead_teardown(set, &teardown_end_us);
     } while (is_in_time && !list_is_empty(&set->dirty));
     conn_set_input_turn_end(set);
     if (!is_in_time)
-        IGNORE(io_timer_set(io, &set->backlog_timer, io_now_ms(io)), "the next tick is a turn");
+        IGNORE(io_timer_set(io, &set->backlog_timer, io_now_ms(io)),
+               "the next tick starts a turn anyway");
 }
 
-/* ---- time ---- */
+/* ---- timeouts ---- */
 
 void conn_settle(struct conn *c)
 {
     if (c->settled)
         return;
     c->settled = true;
-    conn_wake_by(c, conn_now_ms(c)); /* the session's own time-outs begin */
+    conn_wake_by(c, conn_now_ms(c)); /* start the session's own timeouts */
 }
 
 void conn_wake_by(struct conn *c, uint64_t at_ms)
@@ -373,9 +375,9 @@ void conn_wake_by(struct conn *c, uint64_t at_ms)
         conn_fail(c, CONN_END_NOMEM);
 }
 
-/* Ends the connection if `at_ms` has passed; otherwise lowers *next_ms to `at_ms`. */
-static bool conn_is_late(struct conn *c, uint64_t now_ms, uint64_t at_ms, enum conn_end end,
-                         uint64_t *next_ms)
+/* Closes the connection if `at_ms` has passed; otherwise lowers *next_ms to `at_ms`. */
+static bool conn_check_deadline(struct conn *c, uint64_t now_ms, uint64_t at_ms, enum conn_end end,
+                                uint64_t *next_ms)
 {
     if (now_ms >= at_ms) {
         conn_fail(c, end);
@@ -402,16 +404,16 @@ static void on_timer(void *owner)
         return;
     uint64_t next_ms = conn_socket_check(c, now_ms);
     uint64_t handshake_ms = c->accepted_ms + CONN_HANDSHAKE_MS;
-    if (!c->settled && conn_is_late(c, now_ms, handshake_ms, CONN_END_SILENT, &next_ms))
+    if (!c->settled && conn_check_deadline(c, now_ms, handshake_ms, CONN_END_SILENT, &next_ms))
         return;
     uint64_t stall_ms = c->sending_ms + o->write_stall_ms;
-    if (c->sending && conn_is_late(c, now_ms, stall_ms, CONN_END_STALLED, &next_ms))
+    if (c->sending && conn_check_deadline(c, now_ms, stall_ms, CONN_END_STALLED, &next_ms))
         return;
     /* Input after the shutdown, such as a WINDOW_UPDATE, would reset the connection. */
     if (c->linger_ms && now_ms >= c->linger_ms && c->last_answer && !c->sending &&
         conn_socket_is_delivering(c))
         c->linger_ms = now_ms + CONN_SOCKET_CHECK_MS;
-    if (c->linger_ms && conn_is_late(c, now_ms, c->linger_ms, CONN_END_CLOSED, &next_ms))
+    if (c->linger_ms && conn_check_deadline(c, now_ms, c->linger_ms, CONN_END_CLOSED, &next_ms))
         return;
     if (conn_is_held_past(c, now_ms))
         conn_release(c);
@@ -450,7 +452,7 @@ void conn_set_init(struct conn_set *set, const struct conn_options *options)
                      (struct budget_limit){ .max = CONN_SEND_BUFFERS_MAX });
     budget_set_limit(&set->budget, BUDGET_RECEIVE_BUFFERS,
                      (struct budget_limit){ .max = CONN_RECEIVE_BUFFERS_MAX });
-    /* Every connection starts out anonymous, so the last ones are never given to a principal. */
+    /* Every connection starts out anonymous, so authenticated ones must leave some slots free. */
     budget_set_limit(&set->budget, BUDGET_CONNECTIONS,
                      (struct budget_limit){ .max = options->count_max - options->count_max / 8,
                                             .anonymous_max = options->count_max });
@@ -471,7 +473,7 @@ void conn_set_done(struct conn_set *set)
     set->spare_count = 0;
 }
 
-/* An anonymous connection is not refused: evict_one finds the one that is to blame. */
+/* Anonymous connections are charged unconditionally; evict_one then finds the culprit. */
 static void on_memory(struct wire_stream *s, bool in_handshake, size_t held_bytes)
 {
     struct conn *c = LIST_ENTRY(s, struct conn, stream);
@@ -495,8 +497,8 @@ static struct budget_identity first_identity(const struct conn *c, unsigned kind
                                      .id = kind & CONN_ONLY_PAGES ? ~c->address : c->address };
 }
 
-/* Input is discarded from now on, but responses get a moment to go out: one of them may confirm the
- * password change that causes the eviction. */
+/* Discards further input but gives responses a short time to go out: one of them may confirm the
+ * password change that caused the eviction. */
 static void conn_evict_soon(struct conn *c)
 {
     if (c->ending || c->linger_ms != 0)
@@ -524,9 +526,9 @@ void conn_set_reassign(struct conn_set *set,
     }
 }
 
-/* Eviction begins when 1/16 of the set is left, but frees descriptors only in a later turn. A flood
- * that outruns it gets a third of that margin. The second third is for light addresses, and the
- * last for familiar ones. */
+/* Eviction starts when 1/16 of the set is free, but releases descriptors only in a later turn. A
+ * flood that outruns it may use a third of that margin. The second third is reserved for light
+ * addresses, and the last for known ones. */
 static size_t count_max_for(const struct conn_set *set, const struct budget_account *a)
 {
     size_t max = set->options.count_max;

@@ -1,12 +1,13 @@
-/* The receiving side of a connection: protocol detection, the backlog, and the division of the
- * loop's time among principals. */
+/* The receiving side of a connection: protocol detection, the backlog, and fair sharing of event
+ * loop time among principals. */
 #include <errno.h>
 
 #include "base/assert.h"
 #include "rpc/wire/conn_internal.h"
 
 static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-_Static_assert(sizeof preface - 1 == CONN_FIRST_BYTES_MAX, "all of the preface is kept");
+_Static_assert(sizeof preface - 1 == CONN_FIRST_BYTES_MAX,
+               "conn.first must hold the whole preface");
 
 static const char wrong_version[] = "HTTP/1.1 505 HTTP Version Not Supported\r\n"
                                     "Content-Type: text/plain; charset=utf-8\r\n"
@@ -17,7 +18,7 @@ static const char wrong_version[] = "HTTP/1.1 505 HTTP Version Not Supported\r\n
 
 /* ---- protocol ---- */
 
-static bool starts_alike(struct slice first, struct slice with)
+static bool prefixes_match(struct slice first, struct slice with)
 {
     size_t common = first.size < with.size ? first.size : with.size;
     return memcmp(first.data, with.data, common) == 0;
@@ -30,11 +31,11 @@ enum conn_protocol conn_protocol_detect(struct slice first)
     if (first.size == 0)
         return CONN_UNDECIDED;
     struct slice http2 = slice_of(preface, CONN_FIRST_BYTES_MAX);
-    if (starts_alike(first, http2))
+    if (prefixes_match(first, http2))
         return first.size < http2.size ? CONN_UNDECIDED : CONN_HTTP2;
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
         struct slice method = slice_of_text(methods[i]);
-        if (starts_alike(first, method))
+        if (prefixes_match(first, method))
             return first.size < method.size ? CONN_UNDECIDED : CONN_HTTP1;
     }
     return CONN_FOREIGN;
@@ -64,8 +65,8 @@ static bool has_backlog(const struct conn *c)
     return c->backlog.size > 0 || wire_has_ciphertext(&c->stream);
 }
 
-/* A stream with a filter pauses when its own backlog, of ciphertext, is full. */
-static bool shall_read(const struct conn *c)
+/* A filtered stream pauses on its own when its ciphertext backlog is full. */
+static bool should_read(const struct conn *c)
 {
     bool is_full = c->backlog.size >= CONN_BACKLOG_BYTES ||
                    (c->backlog.size > 0 && c->unserved_receives >= WIRE_HELD_RECEIVES);
@@ -84,27 +85,27 @@ static void read_stop(struct conn *c)
         wire_recv_cancel(&c->stream);
 }
 
-static void read_go_on(struct conn *c)
+static void read_resume(struct conn *c)
 {
-    if (shall_read(c) && !c->reading && !c->read_all && !conn_read(c))
+    if (should_read(c) && !c->reading && !c->read_all && !conn_read(c))
         conn_fail(c, CONN_END_NOMEM);
 }
 
-/* Answers an HTTP/1.1 client where only gRPC is served. */
-static void conn_answer_http1(struct conn *c)
+/* Rejects an HTTP/1.1 client on a port that serves only gRPC. */
+static void conn_reject_http1(struct conn *c)
 {
-    uint8_t *room = conn_out_room(c, sizeof wrong_version - 1);
-    if (!room) {
+    uint8_t *space = conn_out_room(c, sizeof wrong_version - 1);
+    if (!space) {
         conn_fail(c, CONN_END_NOMEM);
         return;
     }
-    memcpy(room, wrong_version, sizeof wrong_version - 1);
+    memcpy(space, wrong_version, sizeof wrong_version - 1);
     c->set->options.counters->broken++;
     conn_close_flushed(c);
 }
 
-/* The bytes that were too few to tell the protocol are never a whole request. */
-static void conn_begin(struct conn *c, struct slice earlier)
+/* `earlier` was too short to detect the protocol, so it cannot be a complete request. */
+static void conn_open_session(struct conn *c, struct slice earlier)
 {
     const struct conn_events *events = c->set->options.events;
     if (!events->open(c))
@@ -113,11 +114,11 @@ static void conn_begin(struct conn *c, struct slice earlier)
         conn_fail(c, CONN_END_BROKEN);
 }
 
-static void conn_decide(struct conn *c, struct slice bytes)
+static void conn_detect(struct conn *c, struct slice bytes)
 {
     struct slice earlier = slice_of(c->first, c->first_size);
-    size_t room = sizeof c->first - c->first_size;
-    size_t take = bytes.size < room ? bytes.size : room;
+    size_t space = sizeof c->first - c->first_size;
+    size_t take = bytes.size < space ? bytes.size : space;
     memcpy(c->first + c->first_size, bytes.data, take);
     c->first_size = (uint8_t)(c->first_size + take);
 
@@ -128,13 +129,13 @@ static void conn_decide(struct conn *c, struct slice bytes)
     case CONN_UNDECIDED:
         break;
     case CONN_HTTP2:
-        conn_begin(c, earlier);
+        conn_open_session(c, earlier);
         break;
     case CONN_HTTP1:
         if (c->set->options.has_http1)
-            conn_begin(c, earlier);
+            conn_open_session(c, earlier);
         else
-            conn_answer_http1(c);
+            conn_reject_http1(c);
         break;
     case CONN_FOREIGN:
         conn_fail(c, CONN_END_BROKEN);
@@ -142,7 +143,7 @@ static void conn_decide(struct conn *c, struct slice bytes)
     }
 }
 
-/* ---- time for input ---- */
+/* ---- time accounting ---- */
 
 static enum budget_pool_id pool_of(const struct conn *c)
 {
@@ -173,14 +174,14 @@ static bool takes_input(const struct conn *c)
     return !c->ending && !c->paused && !c->is_full;
 }
 
-/* One handler can take far longer than the quantum. Whoever caused that rests for as long as it has
- * run, and so gets at most half of the loop. io_now_ms still shows the start of the turn. */
-static uint64_t rest_until_ms(const struct conn_set *set, const struct conn_clock *clock)
+/* One handler can run far longer than the quantum. The responsible client is then throttled for an
+ * equal time, so it gets at most half of the loop. io_now_ms is still the start of the turn. */
+static uint64_t throttle_until_ms(const struct conn_set *set, const struct conn_clock *clock)
 {
     return io_now_ms(set->options.io) + (2 * clock->spent_us - clock->descheduled_us) / 1000;
 }
 
-/* Reading the CPU time is too slow to do for every piece, so it is only accurate to this much. */
+/* Reading the CPU time is too slow to do for every chunk, so it is sampled at this interval. */
 enum { CPU_SAMPLE_US = 100 * 1000 };
 
 static void cpu_sample(struct conn_set *set, uint64_t now_us)
@@ -191,7 +192,7 @@ static void cpu_sample(struct conn_set *set, uint64_t now_us)
     set->cpu_read_us = now_us;
 }
 
-/* A client must not rest for a minute because the machine was paused during its request. */
+/* A client must not be throttled for a minute because the machine paused during its request. */
 static uint64_t descheduled_us(const struct conn_set *set, uint64_t spent_us)
 {
     if (spent_us <= CPU_SAMPLE_US)
@@ -201,8 +202,8 @@ static uint64_t descheduled_us(const struct conn_set *set, uint64_t spent_us)
     return spent_us > ran_us ? spent_us - ran_us : 0;
 }
 
-/* The time was granted to `payer`. If the piece has identified the connection, its new principal
- * pays as well, or a user could get around every limit by opening new connections. */
+/* Charges the time to `payer`. If this chunk identified the connection, its new principal is
+ * charged too; otherwise a user could evade every limit by opening new connections. */
 static void time_charge(struct conn *c, struct budget_identity payer, uint64_t spent_us)
 {
     struct budget *b = &c->set->budget;
@@ -210,8 +211,7 @@ static void time_charge(struct conn *c, struct budget_identity payer, uint64_t s
     bool is_anonymous = payer.tier == BUDGET_ANONYMOUS;
     struct conn_clock *clock =
         &c->set->clocks[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
-    /* Otherwise thousands of connections could fill the loop's queue with tiny receives for free.
-     */
+    /* Otherwise thousands of connections could flood the loop with tiny receives for free. */
     clock->spent_us += is_anonymous ? (uint64_t)c->unserved_receives * CONN_RECEIVE_US : 0;
     c->unserved_receives = 0;
     uint64_t ran_us = spent_us - descheduled_us(c->set, spent_us);
@@ -222,7 +222,7 @@ static void time_charge(struct conn *c, struct budget_identity payer, uint64_t s
         budget_spend(b, p->identity, BUDGET_QUEUE_INPUT, ran_us, conn_now_ms(c));
     if (spent_us > 2 * CONN_AUTHENTICATED_US && pool_of(c) == BUDGET_POOL_AUTHENTICATED &&
         p->pool->holders[BUDGET_CONNECTIONS] > 1)
-        p->resume_ms = rest_until_ms(c->set, clock);
+        p->resume_ms = throttle_until_ms(c->set, clock);
 }
 
 void conn_usage_charge_time(struct conn_usage *usage, uint64_t spent_us)
@@ -239,14 +239,14 @@ void conn_on_read_time(struct wire_stream *s, uint64_t spent_us)
     conn_usage_charge_time(&c->usage, spent_us);
 }
 
-static bool is_resting(const struct conn *c)
+static bool is_throttled(const struct conn *c)
 {
     uint64_t resume_ms = c->usage.account.principal->resume_ms;
     return resume_ms != 0 && resume_ms > conn_now_ms(c);
 }
 
-/* A newcomer may have to wait for one slice of every anonymous address, and there can be thousands
- * of those, so their slices are short while anyone waits. */
+/* A new client may have to wait one slice for each of thousands of anonymous addresses, so their
+ * slices are kept short under contention. */
 static uint64_t slice_us(const struct conn *c, uint64_t until_us)
 {
     enum { CONTENDED_US = 50 };
@@ -254,32 +254,32 @@ static uint64_t slice_us(const struct conn *c, uint64_t until_us)
     return conn_is_contended(c) && left_us > CONTENDED_US ? CONTENDED_US : left_us;
 }
 
-/* Hands the start of `bytes` to the session, and returns how much it has consumed. The session
- * yields at the latest when its pool has spent `until_us` in this turn. */
+/* Passes the first chunk of `bytes` to the session and returns the number of bytes consumed. The
+ * session yields no later than when its pool has spent `until_us` in this turn. */
 static size_t process_piece(struct conn *c, struct slice bytes, uint64_t until_us)
 {
     struct io *io = c->set->options.io;
     struct budget_identity payer = conn_account(c)->principal->identity;
-    uint64_t began_us = io->ops->now_us(io);
-    cpu_sample(c->set, began_us);
-    c->set->yield_us = began_us + slice_us(c, until_us);
+    uint64_t start_us = io->ops->now_us(io);
+    cpu_sample(c->set, start_us);
+    c->set->yield_us = start_us + slice_us(c, until_us);
     c->set->is_piece_anonymous = payer.tier == BUDGET_ANONYMOUS;
     if (bytes.size > CONN_PIECE_BYTES)
         bytes.size = CONN_PIECE_BYTES;
     size_t taken = bytes.size;
     if (c->protocol == CONN_UNDECIDED)
-        conn_decide(c, bytes);
+        conn_detect(c, bytes);
     if (c->session && !c->ending && c->linger_ms == 0)
         taken = c->set->options.events->bytes(c, bytes);
     c->processed_bytes += taken;
-    time_charge(c, payer, io->ops->now_us(io) - began_us);
+    time_charge(c, payer, io->ops->now_us(io) - start_us);
     conn_mark(c);
     return taken;
 }
 
-/* A connection's first bytes go to the front, but only within its principal, since reconnecting is
- * free. They say who the client is, and must not wait for thousands of busy connections from the
- * same address. */
+/* A connection's first bytes identify the client and must not wait behind thousands of busy
+ * connections from the same address. They go to the front of the queue, but only within the
+ * principal, since reconnecting is free. */
 static void backlog_enqueue(struct conn *c)
 {
     if (!has_backlog(c) || !takes_input(c))
@@ -301,7 +301,7 @@ static void backlog_wake(struct conn_set *set)
         return;
     uint64_t now_ms = io_now_ms(io);
     IGNORE(io_timer_set(io, &set->backlog_timer, at_ms > now_ms ? at_ms : now_ms),
-           "the next flush tries again");
+           "the next flush retries");
 }
 
 static void backlog_schedule(struct conn *c)
@@ -311,8 +311,7 @@ static void backlog_schedule(struct conn *c)
         backlog_wake(c->set);
 }
 
-/* Receiving pauses at CONN_BACKLOG_BYTES, but what the kernel has already delivered still arrives.
- */
+/* Receiving pauses at CONN_BACKLOG_BYTES, but completions already queued still arrive. */
 static void backlog_add(struct conn *c, struct slice bytes)
 {
     struct budget_account *account = conn_account(c);
@@ -323,12 +322,13 @@ static void backlog_add(struct conn *c, struct slice bytes)
         conn_fail(c, CONN_END_EVICTED);
         return;
     }
-    if (!shall_read(c))
+    if (!should_read(c))
         read_stop(c);
     backlog_schedule(c);
 }
 
-/* Decrypts up to one record of the largest size. Returns whether plaintext is left, and time. */
+/* Decrypts up to one maximum-size record. Returns whether there is plaintext to process and time to
+ * process it. */
 static bool backlog_decrypt(struct conn *c, uint64_t until_us)
 {
     enum { RECORD_PIECES = 16 * 1024 / WIRE_DECRYPT_BYTES + 1 };
@@ -336,7 +336,7 @@ static bool backlog_decrypt(struct conn *c, uint64_t until_us)
     for (int i = 0; i < RECORD_PIECES && c->backlog.size == 0 && has_backlog(c); i++) {
         wire_decrypt(&c->stream);
         if (!takes_input(c) || pool_of(c) != pool || !has_time(c->set, pool, until_us) ||
-            is_resting(c))
+            is_throttled(c))
             return false;
     }
     return c->backlog.size > 0;
@@ -347,7 +347,7 @@ static void backlog_process_piece(struct conn *c, uint64_t until_us)
     struct budget_account *account = conn_account(c);
     if (!takes_input(c))
         return;
-    if (is_resting(c)) {
+    if (is_throttled(c)) {
         budget_skip(account, BUDGET_QUEUE_INPUT, &c->set->resting);
         if (account->principal->resume_ms < c->set->resting_until_ms)
             c->set->resting_until_ms = account->principal->resume_ms;
@@ -364,7 +364,7 @@ static void backlog_process_piece(struct conn *c, uint64_t until_us)
         return;
     }
     budget_dequeue(conn_account(c), BUDGET_QUEUE_INPUT);
-    read_go_on(c);
+    read_resume(c);
 }
 
 /* Timers run before the end of the turn, so these requests are batched with the others. */
@@ -382,23 +382,23 @@ void conn_set_on_backlog_timer(void *owner)
     }
 }
 
-/* Anonymous clients can use any number of addresses, so they rest together. */
+/* Anonymous clients can use any number of addresses, so they are throttled as a group. */
 void conn_set_input_turn_end(struct conn_set *set)
 {
     struct conn_clock *anonymous = &set->clocks[BUDGET_POOL_ANONYMOUS];
     if (anonymous->spent_us >= CONN_ANONYMOUS_US)
-        anonymous->resume_ms = rest_until_ms(set, anonymous);
+        anonymous->resume_ms = throttle_until_ms(set, anonymous);
     for (size_t pool = 0; pool < BUDGET_POOL_COUNT; pool++)
         set->clocks[pool].spent_us = set->clocks[pool].descheduled_us = 0;
     backlog_wake(set);
 }
 
-/* Anonymous input never overtakes the queue: it would make those who wait rest for it. */
+/* Anonymous input never jumps the queue: the clients that are waiting would be throttled for it. */
 static bool may_process_now(const struct conn *c)
 {
     enum budget_pool_id pool = pool_of(c);
     return !conn_is_contended(c) && c->backlog.size == 0 &&
-           has_time(c->set, pool, quantum_us(pool)) && !is_resting(c) &&
+           has_time(c->set, pool, quantum_us(pool)) && !is_throttled(c) &&
            !budget_principal_is_queued(&c->usage.account, BUDGET_QUEUE_INPUT);
 }
 
@@ -444,23 +444,21 @@ static void on_recv(void *owner, struct slice bytes, int32_t result)
     }
     c->reading = false;
     if (c->ending) {
-        /* While the connection is dead or draining, its teardown is still to come and will free it.
-         */
+        /* A dead or draining connection is freed by its pending teardown. */
         if (list_is_empty(&c->link))
             conn_free_if_idle(c);
         return;
     }
     if (result == 0 && c->last_answer && c->linger_ms == 0) {
-        c->read_all = true; /* the client has sent its request and still reads */
+        c->read_all = true; /* the client has sent its request and is still reading */
         return;
     }
-    /* The cancellation was for a pause, which may be over by now. */
-    if (result != -ECANCELED || (shall_read(c) && !conn_read(c)))
+    /* The receive was cancelled for a pause, which may have ended by now. */
+    if (result != -ECANCELED || (should_read(c) && !conn_read(c)))
         conn_fail(c, CONN_END_CLOSED);
 }
 
-/* Stops reading from a client that reads nothing and yet causes more to be sent: it has to read
- * some first. */
+/* Stops reading from a client that generates output without reading it, until it reads some. */
 void conn_pause(struct conn *c)
 {
     c->paused = true;
@@ -471,7 +469,7 @@ void conn_resume(struct conn *c)
 {
     c->paused = false;
     backlog_enqueue(c);
-    read_go_on(c);
+    read_resume(c);
 }
 
 void conn_suspend_input(struct conn *c)
@@ -499,7 +497,7 @@ void conn_hold(struct conn *c)
 void conn_release(struct conn *c)
 {
     list_remove(&c->hold_link);
-    read_go_on(c);
+    read_resume(c);
 }
 
 void conn_set_release(struct conn_set *set, size_t count)

@@ -1,8 +1,8 @@
-/* The memory that the kernel holds for a connection. Autotuning lets a client grow both socket
- * buffers to megabytes without the server noticing, so it needs a permit for each. */
+/* Bounds the kernel memory of a connection. Autotuning lets a client grow both socket buffers to
+ * megabytes without the server noticing, so each buffer needs a permit. */
 #include "rpc/wire/conn_internal.h"
 
-/* A connection that moves less in CONN_SOCKET_CHECK_MS gains nothing from a larger buffer. */
+/* A connection that transfers less than this per CONN_SOCKET_CHECK_MS needs no larger buffer. */
 enum { BUSY_BYTES = IO_SOCKET_BUFFER_BYTES / 2 };
 
 static const struct {
@@ -44,7 +44,7 @@ void conn_socket_on_bytes(struct conn *c, enum io_direction d, size_t size)
     conn_wake_by(c, now_ms + CONN_SOCKET_CHECK_MS);
 }
 
-/* Shrinking a buffer slows down the next burst, so it waits until permits are scarce. */
+/* Shrinking a buffer slows down the next burst, so do it only when permits are scarce. */
 static bool is_permit_spare(struct conn *c, enum io_direction d, uint64_t now_ms)
 {
     struct io *io = c->set->options.io;

@@ -1,13 +1,13 @@
-/* filter.h: a layer between a socket and its session, for clients and members alike: TLS.
+/* filter.h: a layer such as TLS between a socket and its session, for both clients and members.
  *
- * All streams of a listener share one filter, which makes a state for each stream. Bytes from the
- * socket go in by `take` and come out as plain bytes by `read`. Plain bytes go in by `write`, and
- * the bytes for the socket come out by `drain`.
+ * All streams of a listener share one filter, which creates a state for each stream. Socket input
+ * goes in through `take` and comes out as plaintext through `read`. Plaintext output goes in
+ * through `write` and comes out through `drain`, ready for the socket.
  *
- * Thread:   the loop's, except for `greet`, which may take long and runs as a job; nothing else is
- *           called on that state in the meantime. A job may also open and use a state of its own
- *           (rpc/peer/join.h), provided that it calls neither `greeted` nor `watch`.
- * Bounds:   a state holds what one record needs; streams (stream.h) limit what they pass in. */
+ * Thread:   the event loop, except for `handshake`, which may be slow and runs as a job with
+ *           exclusive use of the state. A job may also open and use a state of its own
+ *           (rpc/peer/join.h), provided that it calls neither `handshake_done` nor `watch`.
+ * Bounds:   a state buffers one record; streams (stream.h) limit how much they pass in. */
 #ifndef RPC_WIRE_FILTER_H
 #define RPC_WIRE_FILTER_H
 
@@ -17,7 +17,7 @@
 
 enum wire_side {
     WIRE_ACCEPTED,
-    WIRE_ACCEPTED_MIXED, /* the other side may also send plain bytes: the first one tells */
+    WIRE_ACCEPTED_MIXED, /* the peer may also send plaintext: the first byte decides */
     WIRE_DIALLED,
 };
 
@@ -30,27 +30,28 @@ enum wire_greeting {
 struct wire_filter;
 
 struct wire_filter_ops {
-    /* host: the one that was dialled, or NULL. NULL: no memory. */
+    /* `host` is the dialled host, or NULL. Returns NULL if out of memory. */
     void *(*open)(struct wire_filter *filter, enum wire_side side, const char *host);
     void (*close)(void *state);
     enum wire_greeting (*greet)(void *state);
-    const char *(*why)(const void *state);      /* why it failed, in words; "" if it did not */
-    void (*greeted)(void *state, bool is_good); /* runs on the loop, to count and log */
-    /* Optional; after a good greeting. `on_revoked` is called at most once, if the other side's
-     * credentials are revoked later, and must not close a state. False: they already are. */
+    const char *(*why)(const void *state);      /* the reason for a failure, or "" */
+    void (*greeted)(void *state, bool is_good); /* runs on the loop, to count and log the result */
+    /* Optional; called after a successful handshake. Returns false if the peer's credentials are
+     * revoked. If they are revoked later, `on_revoked` is called once; it must not close any
+     * state. */
     bool (*watch)(void *state, void (*on_revoked)(void *owner), void *owner);
     bool (*take)(void *state, struct slice bytes);
-    /* Writes plain bytes to `to` and returns how many: 0 when there are none for now, or -errno
-     * when no more will come. -ESHUTDOWN: the other side has ended the stream in order. */
+    /* Writes plaintext to `to` and returns its size, 0 if none is available yet, or -errno if no
+     * more will arrive. -ESHUTDOWN means that the peer shut the stream down cleanly. */
     int64_t (*read)(void *state, uint8_t *to, size_t size);
     bool (*write)(void *state, struct slice plain);
-    void (*end)(void *state); /* nothing more will be written: tells the other side */
+    void (*end)(void *state);                       /* notifies the peer that output is finished */
     bool (*drain)(void *state, struct buffer *out); /* `out` is growable */
-    /* False where the other side of a WIRE_ACCEPTED_MIXED stream has chosen plain bytes. */
+    /* Returns false if the peer of a WIRE_ACCEPTED_MIXED stream chose plaintext. */
     bool (*is_encrypted)(const void *state);
-    /* The common name in the other side's certificate; NULL: it sent none, or no usable one. */
+    /* Returns the common name in the peer's certificate, or NULL if there is no usable one. */
     const char *(*user)(const void *state);
-    /* Whether the other side has proven that it is this host. */
+    /* Returns whether the peer has proved that it is `host`. */
     bool (*proves_host)(const void *state, const char *host);
 };
 

@@ -9,10 +9,10 @@ struct handshake_source {
     struct recent_time used;
     uint32_t step_count; /* waiting or running */
     struct list steps[HANDSHAKE_STAGE_COUNT];
-    struct list link; /* in a level while a step waits; in `idle` while it has none */
+    struct list link; /* in a level while a step is waiting; in `idle` while it has no steps */
 };
 
-/* Halving every source's time moves it down one level. */
+/* Halving every source's time moves each one down a level. */
 static void age(struct handshake_queue *q)
 {
     uint64_t epoch = io_now_ms(q->io) / HANDSHAKE_HALF_LIFE_MS;
@@ -93,7 +93,7 @@ static uint64_t key_of(const struct handshake_queue *q, struct addr_source from)
     return map_key_of(&q->sources, slice_of(from.bytes, sizeof from.bytes));
 }
 
-/* NULL: out of memory. */
+/* Returns NULL if out of memory. */
 static struct handshake_source *source_take(struct handshake_queue *q, uint64_t key)
 {
     struct handshake_source *s = map_get(&q->sources, key);
@@ -134,8 +134,8 @@ void handshake_queue_done(struct handshake_queue *q)
     map_done(&q->sources);
 }
 
-/* Of new handshakes, the newest goes first. Clients give up after some seconds and try again, so a
- * long queue that is served in order would only ever reach those that have left. */
+/* New handshakes are served LIFO. Clients time out and retry after a few seconds, so a long FIFO
+ * queue would only ever reach clients that have already left. */
 bool handshake_queue_add(struct handshake_queue *q, struct handshake_step *step,
                          struct addr_source from, enum handshake_stage stage)
 {

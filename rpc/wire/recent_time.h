@@ -1,7 +1,7 @@
-/* recent_time.h: the time that a client has recently used, for multilevel feedback queues.
+/* recent_time.h: a client's exponentially decaying time usage, for multilevel feedback queues.
  *
- * The time halves with every epoch, whose length is up to the owner. Its level is its logarithm, so
- * a new epoch moves every client down one level. */
+ * The time halves every epoch; the owner chooses the epoch length. The level is the logarithm of
+ * the time, so each new epoch moves every client down one level. */
 #ifndef RPC_WIRE_RECENT_TIME_H
 #define RPC_WIRE_RECENT_TIME_H
 
@@ -9,7 +9,7 @@
 
 enum { RECENT_TIME_LEVEL_COUNT = 16 };
 
-/* All zeros: none. */
+/* A zeroed struct means no usage. */
 struct recent_time {
     uint64_t us; /* as of `epoch` */
     uint64_t epoch;
@@ -25,7 +25,7 @@ static inline void recent_time_add(struct recent_time *t, uint64_t epoch, uint64
     *t = (struct recent_time){ recent_time_us(*t, epoch) + us, epoch };
 }
 
-/* Level 0 is for less than `light_us`. */
+/* Returns 0 if the time is below `light_us`. */
 static inline unsigned recent_time_level(struct recent_time t, uint64_t epoch, uint64_t light_us)
 {
     unsigned level = 0;

@@ -7,16 +7,16 @@
 #include <string.h>
 
 enum {
-    ANSWER_BYTES_MAX = 64 << 10,
+    RESPONSE_BYTES_MAX = 64 << 10,
     SRV_HEAD_BYTES = 6, /* priority, weight, port */
     NAME_BYTES_MAX = 512,
 };
 
-size_t srv_parse(struct slice answer, struct srv_record records[SRV_RECORDS_MAX])
+size_t srv_parse(struct slice response, struct srv_record records[SRV_RECORDS_MAX])
 {
     ns_msg message;
     size_t count = 0;
-    if (answer.size > INT32_MAX || ns_initparse(answer.data, (int)answer.size, &message) != 0)
+    if (response.size > INT32_MAX || ns_initparse(response.data, (int)response.size, &message) != 0)
         return 0;
     for (int i = 0; i < ns_msg_count(message, ns_s_an) && count < SRV_RECORDS_MAX; i++) {
         ns_rr row;
@@ -27,19 +27,19 @@ size_t srv_parse(struct slice answer, struct srv_record records[SRV_RECORDS_MAX]
         const uint8_t *data = ns_rr_rdata(row);
         record->port = (uint16_t)(data[4] << 8 | data[5]);
         record->is_tls = false;
-        if (dn_expand(answer.data, answer.data + answer.size, data + SRV_HEAD_BYTES, record->host,
-                      sizeof record->host) > 0)
+        if (dn_expand(response.data, response.data + response.size, data + SRV_HEAD_BYTES,
+                      record->host, sizeof record->host) > 0)
             count++;
     }
     return count;
 }
 
-/* Adds the records of one name. */
+/* Appends the records for one name. */
 static size_t lookup_add(const struct srv_query *query, bool is_tls,
                          struct srv_record records[SRV_RECORDS_MAX], size_t count,
                          const char **ret_why)
 {
-    static uint8_t answer[ANSWER_BYTES_MAX];
+    static uint8_t response[RESPONSE_BYTES_MAX];
     static struct srv_record found[SRV_RECORDS_MAX];
     char name[NAME_BYTES_MAX];
     int n = snprintf(name, sizeof name, "_%s%s%s%s._tcp.%s", query->service, is_tls ? "-ssl" : "",
@@ -48,12 +48,12 @@ static size_t lookup_add(const struct srv_query *query, bool is_tls,
         *ret_why = "the name is too long";
         return count;
     }
-    int size = res_query(name, ns_c_in, ns_t_srv, answer, sizeof answer);
+    int size = res_query(name, ns_c_in, ns_t_srv, response, sizeof response);
     if (size < 0) {
         *ret_why = hstrerror(h_errno);
         return count;
     }
-    size_t more = srv_parse(slice_of(answer, (size_t)size), found);
+    size_t more = srv_parse(slice_of(response, (size_t)size), found);
     for (size_t i = 0; i < more && count < SRV_RECORDS_MAX; i++) {
         records[count] = found[i];
         records[count++].is_tls = is_tls;
@@ -64,7 +64,7 @@ static size_t lookup_add(const struct srv_query *query, bool is_tls,
 size_t srv_lookup(const struct srv_query *query, struct srv_record records[SRV_RECORDS_MAX],
                   const char **ret_why)
 {
-    *ret_why = "there are no such records";
+    *ret_why = "no such records";
     size_t count = lookup_add(query, true, records, 0, ret_why);
     return lookup_add(query, false, records, count, ret_why);
 }

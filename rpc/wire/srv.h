@@ -1,4 +1,4 @@
-/* srv.h: addresses of servers from DNS, in the SRV records that etcd's programs look for.
+/* srv.h: server discovery through the DNS SRV records that etcd uses.
  *
  * Thread: one at a time. srv_lookup blocks, so call it before the loop runs. */
 #ifndef RPC_WIRE_SRV_H
@@ -20,15 +20,15 @@ struct srv_record {
 
 struct srv_query {
     const char *service; /* such as etcd-server */
-    const char *name;    /* tells clusters of one domain apart; "": none */
+    const char *name;    /* distinguishes clusters in one domain; "": none */
     const char *domain;
 };
 
-/* Parses the records of a DNS answer. Returns 0 when the bytes are not a DNS answer. */
-size_t srv_parse(struct slice answer, struct srv_record records[SRV_RECORDS_MAX]);
+/* Parses a DNS response. Returns the number of records, or 0 if the response is malformed. */
+size_t srv_parse(struct slice response, struct srv_record records[SRV_RECORDS_MAX]);
 
-/* Returns the records of _SERVICE-ssl-NAME._tcp.DOMAIN, whose servers have TLS, and those of
- * _SERVICE-NAME._tcp.DOMAIN. 0: there are none; *ret_why is static text. */
+/* Looks up _SERVICE-ssl-NAME._tcp.DOMAIN (servers with TLS) and _SERVICE-NAME._tcp.DOMAIN. Returns
+ * the number of records. If there are none, *ret_why is a static string with the reason. */
 size_t srv_lookup(const struct srv_query *query, struct srv_record records[SRV_RECORDS_MAX],
                   const char **ret_why);
 

@@ -7,45 +7,45 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 
-/* Both directions of a stream with a filter. The owner's receive and send are separate from those
- * of the socket, since a greeting receives and sends without the owner. */
+/* The state of a filtered stream. The owner's receive and send are separate from the socket's,
+ * because the handshake receives and sends without involving the owner. */
 struct wire_filtered {
     struct wire_stream *stream;
     struct wire_filter *filter;
-    void *state;    /* NULL: the handshake was given up */
-    bool begins;    /* starts the greeting, as the dialling side does */
-    bool has_begun; /* a step of the greeting has run */
-    bool has_greeted;
-    bool has_ended; /* the other side will send no more */
+    void *state;       /* NULL: the handshake was abandoned */
+    bool is_initiator; /* initiates the handshake, as the dialling side does */
+    bool has_begun;    /* a handshake step has run */
+    bool is_established;
+    bool has_ended; /* the peer will send no more */
     int32_t failed; /* -errno once the stream can no longer be used */
 
-    struct handshake_queue *queue; /* NULL: steps start at once */
+    struct handshake_queue *queue; /* NULL: steps start immediately */
     struct addr_source from;
     struct handshake_step step;
     struct io_job job;
-    bool is_queued;          /* the step waits in the queue */
+    bool is_queued;          /* the step is waiting in the queue */
     bool has_job;            /* the job owns `state` and the next four fields */
     struct buffer job_input; /* consumed up to job_done_bytes */
     size_t job_done_bytes;
     uint64_t job_cpu_us;
-    enum wire_greeting greeting;
-    atomic_bool is_given_up; /* shut down: nobody needs the input any more */
+    enum wire_greeting handshake_result;
+    atomic_bool is_abandoned; /* shut down: the input is no longer needed */
 
     struct buffer held; /* ciphertext, consumed up to held_done_bytes */
     size_t held_done_bytes;
     uint32_t held_receives;
     struct slice fresh; /* during `offer`: ciphertext that is still in the receive buffer */
-    bool has_leftover;  /* the filter may have input that came with the end of the greeting */
+    bool has_leftover;  /* the filter may hold input that followed the handshake */
     bool is_offering;
 
-    io_recv_fn *recv_fn; /* the owner's; NULL: the owner does not receive */
+    io_recv_fn *recv_fn; /* the owner's callback; NULL: no receive is pending */
     void *recv_owner;
     bool is_receiving;  /* a receive on the socket is in flight */
-    bool is_cancelled;  /* that receive */
+    bool is_cancelled;  /* the socket receive has been cancelled */
     bool is_held_back;  /* do not receive until `held` is consumed */
-    int32_t recv_ended; /* how the socket's last receive ended */
+    int32_t recv_ended; /* result of the socket's last receive */
 
-    io_done_fn *send_fn; /* the owner's; NULL: the owner does not send */
+    io_done_fn *send_fn; /* the owner's callback; NULL: no send is pending */
     void *send_owner;
     struct slice plain;
     size_t plain_done_bytes;
@@ -90,13 +90,13 @@ static struct slice piece_of(const struct buffer *b, size_t done_bytes)
 
 static bool has_ciphertext(const struct wire_filtered *f)
 {
-    return f->has_greeted && (f->held.size > 0 || f->fresh.size > 0 || f->has_leftover);
+    return f->is_established && (f->held.size > 0 || f->fresh.size > 0 || f->has_leftover);
 }
 
 static void report_memory(struct wire_filtered *f)
 {
     if (f->stream->on_memory)
-        f->stream->on_memory(f->stream, f->has_begun && !f->has_greeted,
+        f->stream->on_memory(f->stream, f->has_begun && !f->is_established,
                              f->held.capacity + f->job_input.capacity);
 }
 
@@ -111,9 +111,9 @@ static void input_drop(struct wire_filtered *f)
         report_memory(f);
 }
 
-/* ---- ends ---- */
+/* ---- completion ---- */
 
-static void receive_no_more(struct wire_filtered *f)
+static void receive_stop(struct wire_filtered *f)
 {
     f->is_held_back = false;
     if (f->is_receiving && !f->is_cancelled)
@@ -121,12 +121,12 @@ static void receive_no_more(struct wire_filtered *f)
     f->is_cancelled = true;
 }
 
-/* Bytes that the filter still has to send, perhaps with the reason, are sent all the same. */
+/* The filter's pending output is still sent, since it may include an alert with the reason. */
 static void fail(struct wire_filtered *f, int32_t error)
 {
     if (f->failed == 0)
         f->failed = error;
-    receive_no_more(f);
+    receive_stop(f);
 }
 
 static int32_t recv_result(const struct wire_filtered *f)
@@ -136,18 +136,18 @@ static int32_t recv_result(const struct wire_filtered *f)
     return f->has_ended ? 0 : f->recv_ended;
 }
 
-/* Tells the owner which operations are over. In the callback of its last operation the owner may
- * free the stream, so nothing is touched after that call. While the other operation is under way
- * the owner cannot free it. */
-static void settle(struct wire_filtered *f)
+/* Completes the owner's finished operations. The owner may free the stream in the callback of its
+ * last operation, so nothing may be accessed after that call. The stream stays valid as long as the
+ * other operation is pending. */
+static void complete_pending(struct wire_filtered *f)
 {
     if (f->is_queued || f->has_job || f->is_offering)
         return;
     if (f->failed != 0 || f->has_ended || (!f->is_receiving && f->recv_ended != -ECANCELED))
         input_drop(f);
-    bool is_sent = f->failed == 0 && f->has_greeted && f->plain_done_bytes == f->plain.size &&
+    bool is_sent = f->failed == 0 && f->is_established && f->plain_done_bytes == f->plain.size &&
                    f->out.size == 0;
-    bool is_over = !f->is_receiving && (f->failed != 0 || !f->has_greeted);
+    bool is_over = !f->is_receiving && (f->failed != 0 || !f->is_established);
     if (f->send_fn && !f->is_sending && (is_sent || is_over)) {
         io_done_fn *fn = f->send_fn;
         bool was_last = !f->recv_fn;
@@ -169,14 +169,14 @@ static void settle(struct wire_filtered *f)
 
 static void on_raw_sent(void *owner, int32_t result);
 
-/* Loads the filter's own bytes first, then a piece of the owner's. */
+/* Loads the filter's own output first, then a chunk of the owner's. */
 static bool out_load(struct wire_filtered *f)
 {
     const struct wire_filter_ops *ops = f->filter->ops;
     if (!ops->drain(f->state, &f->out))
         return false;
     size_t left = f->plain.size - f->plain_done_bytes;
-    if (f->out.size > 0 || !f->has_greeted || f->failed != 0 || !f->send_fn || left == 0)
+    if (f->out.size > 0 || !f->is_established || f->failed != 0 || !f->send_fn || left == 0)
         return true;
     size_t piece = left < WIRE_PIECE_BYTES ? left : WIRE_PIECE_BYTES;
     if (!ops->write(f->state, slice_of(f->plain.data + f->plain_done_bytes, piece)))
@@ -211,25 +211,25 @@ static void on_raw_sent(void *owner, int32_t result)
         fail(f, result);
     else
         send_more(f);
-    settle(f);
+    complete_pending(f);
 }
 
 /* ---- receiving ---- */
 
-static void greet_begin(struct wire_filtered *f);
+static void handshake_schedule(struct wire_filtered *f);
 
 static int64_t read_timed(struct wire_filtered *f, uint8_t *to, size_t size)
 {
     struct wire_stream *s = f->stream;
     if (!s->on_read_time)
         return f->filter->ops->read(f->state, to, size);
-    uint64_t began_us = s->io->ops->now_us(s->io);
+    uint64_t start_us = s->io->ops->now_us(s->io);
     int64_t got = f->filter->ops->read(f->state, to, size);
-    s->on_read_time(s, s->io->ops->now_us(s->io) - began_us);
+    s->on_read_time(s, s->io->ops->now_us(s->io) - start_us);
     return got;
 }
 
-/* The owner may cancel in the meantime, but bytes that were received are still delivered. */
+/* Delivers everything that was received, even if the owner cancels in the meantime. */
 static void deliver(struct wire_filtered *f)
 {
     uint8_t plain[16 * 1024]; /* the largest TLS record */
@@ -238,13 +238,13 @@ static void deliver(struct wire_filtered *f)
         f->recv_fn(f->recv_owner, slice_of(plain, (size_t)size), (int32_t)size);
     if (size == -ESHUTDOWN) {
         f->has_ended = true;
-        receive_no_more(f);
+        receive_stop(f);
     } else if (size < 0) {
         fail(f, (int32_t)size);
     }
 }
 
-/* What the kernel has already delivered still arrives after the pause. */
+/* Completions that the kernel has already queued still arrive after the pause. */
 static void hold(struct wire_filtered *f, struct slice bytes)
 {
     f->held_receives = f->held.size > 0 ? f->held_receives + 1 : 1;
@@ -253,7 +253,7 @@ static void hold(struct wire_filtered *f, struct slice bytes)
     if (!buffer_add(&f->held, bytes)) {
         fail(f, -ENOMEM);
     } else if (is_full && f->is_receiving && !f->is_cancelled) {
-        receive_no_more(f);
+        receive_stop(f);
         f->is_held_back = true;
     }
     report_memory(f);
@@ -281,7 +281,7 @@ static void decrypt_piece(struct wire_filtered *f)
     send_more(f);
 }
 
-/* Bytes that the owner decrypts at once are not copied. */
+/* Bytes that the owner decrypts immediately are not copied. */
 static void offer(struct wire_filtered *f, struct slice bytes)
 {
     if (f->held.size > 0 && bytes.size > 0)
@@ -301,15 +301,15 @@ static void offer(struct wire_filtered *f, struct slice bytes)
 
 static void take(struct wire_filtered *f, struct slice bytes)
 {
-    if (f->failed != 0 || f->has_ended || atomic_load(&f->is_given_up))
+    if (f->failed != 0 || f->has_ended || atomic_load(&f->is_abandoned))
         return;
-    if (f->has_greeted) {
+    if (f->is_established) {
         offer(f, bytes);
         return;
     }
     hold(f, bytes);
     if (!f->is_queued && !f->has_job && f->failed == 0)
-        greet_begin(f);
+        handshake_schedule(f);
 }
 
 static void on_raw_recv(void *owner, struct slice bytes, int32_t result);
@@ -322,8 +322,8 @@ static int raw_recv(struct wire_filtered *f)
     return err;
 }
 
-/* Resumes a paused receive once the old one is over and the ciphertext is consumed. */
-static void receive_again(struct wire_filtered *f)
+/* Resumes a paused receive once the old one has completed and the ciphertext is consumed. */
+static void receive_resume(struct wire_filtered *f)
 {
     if (!f->is_held_back || f->is_receiving)
         return;
@@ -344,29 +344,29 @@ static void on_raw_recv(void *owner, struct slice bytes, int32_t result)
     }
     f->is_receiving = false;
     f->recv_ended = result;
-    receive_again(f);
-    settle(f);
+    receive_resume(f);
+    complete_pending(f);
 }
 
-/* ---- greeting ---- */
+/* ---- handshake ---- */
 
-/* The input goes in pieces, so that what follows the greeting stays outside the filter. */
-static void greet_run(struct io_job *job)
+/* Feeds the input in chunks, so that data following the handshake stays outside the filter. */
+static void handshake_run(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
     const struct wire_filter_ops *ops = f->filter->ops;
     struct io *io = f->stream->io;
-    uint64_t began_us = f->queue ? io->ops->cpu_us(io) : 0;
-    f->greeting = WIRE_GREETING_GOES_ON;
-    while (f->greeting == WIRE_GREETING_GOES_ON && !atomic_load(&f->is_given_up)) {
+    uint64_t start_us = f->queue ? io->ops->cpu_us(io) : 0;
+    f->handshake_result = WIRE_GREETING_GOES_ON;
+    while (f->handshake_result == WIRE_GREETING_GOES_ON && !atomic_load(&f->is_abandoned)) {
         struct slice piece = piece_of(&f->job_input, f->job_done_bytes);
         f->job_done_bytes += piece.size;
         bool is_taken = piece.size == 0 || ops->take(f->state, piece);
-        f->greeting = is_taken ? ops->greet(f->state) : WIRE_GREETING_FAILED;
+        f->handshake_result = is_taken ? ops->greet(f->state) : WIRE_GREETING_FAILED;
         if (f->job_done_bytes == f->job_input.size)
             break;
     }
-    f->job_cpu_us = f->queue ? io->ops->cpu_us(io) - began_us : 0;
+    f->job_cpu_us = f->queue ? io->ops->cpu_us(io) - start_us : 0;
 }
 
 static void on_revoked(void *owner)
@@ -374,10 +374,10 @@ static void on_revoked(void *owner)
     fail(owner, -EPROTO);
 }
 
-/* Puts what the step has left of its input back in front of what has arrived since. */
+/* Puts the step's unconsumed input back in front of whatever has arrived since. */
 static void job_input_return(struct wire_filtered *f)
 {
-    if (f->job_done_bytes < f->job_input.size && !atomic_load(&f->is_given_up)) {
+    if (f->job_done_bytes < f->job_input.size && !atomic_load(&f->is_abandoned)) {
         if (f->held.size > 0 && !buffer_add(&f->job_input, buffer_slice(&f->held)))
             fail(f, -ENOMEM);
         buffer_done(&f->held);
@@ -388,31 +388,31 @@ static void job_input_return(struct wire_filtered *f)
     buffer_done(&f->job_input);
 }
 
-static void greet_done(struct io_job *job)
+static void handshake_finish(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
     const struct wire_filter_ops *ops = f->filter->ops;
     f->has_job = false;
     f->has_begun = true;
-    f->has_greeted = f->greeting == WIRE_GREETING_DONE;
+    f->is_established = f->handshake_result == WIRE_GREETING_DONE;
     if (f->queue)
-        handshake_queue_finish(f->queue, &f->step, f->job_cpu_us, f->has_greeted);
+        handshake_queue_finish(f->queue, &f->step, f->job_cpu_us, f->is_established);
     job_input_return(f);
     report_memory(f);
-    if (f->greeting != WIRE_GREETING_GOES_ON)
-        ops->greeted(f->state, f->has_greeted);
-    if (f->greeting == WIRE_GREETING_FAILED ||
-        (f->has_greeted && ops->watch && !ops->watch(f->state, on_revoked, f)))
+    if (f->handshake_result != WIRE_GREETING_GOES_ON)
+        ops->greeted(f->state, f->is_established);
+    if (f->handshake_result == WIRE_GREETING_FAILED ||
+        (f->is_established && ops->watch && !ops->watch(f->state, on_revoked, f)))
         fail(f, -EPROTO);
     send_more(f);
-    bool is_wanted = f->failed == 0 && !atomic_load(&f->is_given_up);
-    f->has_leftover = is_wanted && f->has_greeted;
+    bool is_wanted = f->failed == 0 && !atomic_load(&f->is_abandoned);
+    f->has_leftover = is_wanted && f->is_established;
     if (f->has_leftover)
         offer(f, slice_of(NULL, 0));
     else if (is_wanted && f->held.size > 0)
-        greet_begin(f);
-    receive_again(f);
-    settle(f);
+        handshake_schedule(f);
+    receive_resume(f);
+    complete_pending(f);
 }
 
 static void job_start(struct wire_filtered *f, void (*run)(struct io_job *job),
@@ -424,30 +424,30 @@ static void job_start(struct wire_filtered *f, void (*run)(struct io_job *job),
     io_offload(f->stream->io, &f->job);
 }
 
-static void greet_start(struct handshake_step *step)
+static void handshake_start(struct handshake_step *step)
 {
     struct wire_filtered *f = LIST_ENTRY(step, struct wire_filtered, step);
     f->is_queued = false;
     f->job_input = f->held;
     f->job_done_bytes = 0;
     f->held = buffer_growable(BUFFER_UNCAPPED);
-    job_start(f, greet_run, greet_done);
+    job_start(f, handshake_run, handshake_finish);
 }
 
-static void greet_begin(struct wire_filtered *f)
+static void handshake_schedule(struct wire_filtered *f)
 {
     enum handshake_stage stage = f->has_begun ? HANDSHAKE_BEGUN : HANDSHAKE_NEW;
-    f->step.start = greet_start;
+    f->step.start = handshake_start;
     f->is_queued = true;
     if (!f->queue) {
-        greet_start(&f->step);
+        handshake_start(&f->step);
     } else if (!handshake_queue_add(f->queue, &f->step, f->from, stage)) {
         f->is_queued = false;
         fail(f, -ENOMEM);
     }
 }
 
-/* An empty job completes a receive for which no operation on the socket is in flight. */
+/* An empty job completes a receive that has no socket operation in flight. */
 static void wake_run(struct io_job *job)
 {
     (void)job;
@@ -457,10 +457,10 @@ static void wake_done(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
     f->has_job = false;
-    settle(f);
+    complete_pending(f);
 }
 
-/* ---- the owner's side ---- */
+/* ---- public interface ---- */
 
 bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter *filter,
                enum wire_side side, const char *host)
@@ -478,8 +478,8 @@ bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter 
     f->filter = filter;
     f->state = state;
     f->held = buffer_growable(BUFFER_UNCAPPED); /* receiving pauses at WIRE_HELD_BYTES */
-    f->out = buffer_growable(BUFFER_UNCAPPED);  /* loaded one piece at a time */
-    f->begins = side == WIRE_DIALLED;
+    f->out = buffer_growable(BUFFER_UNCAPPED);  /* loaded one chunk at a time */
+    f->is_initiator = side == WIRE_DIALLED;
     s->filtered = f;
     return true;
 }
@@ -504,8 +504,8 @@ void wire_decrypt(struct wire_stream *s)
     decrypt_piece(f);
     if (f->is_offering)
         return;
-    receive_again(f);
-    settle(f);
+    receive_resume(f);
+    complete_pending(f);
 }
 
 int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner)
@@ -521,9 +521,9 @@ int wire_recv(struct wire_stream *s, io_recv_fn *fn, void *owner)
         return err;
     f->recv_fn = fn;
     f->recv_owner = owner;
-    if (f->begins)
-        greet_begin(f);
-    f->begins = false;
+    if (f->is_initiator)
+        handshake_schedule(f);
+    f->is_initiator = false;
     return 0;
 }
 
@@ -548,7 +548,7 @@ int wire_send(struct wire_stream *s, struct slice bytes, io_done_fn *fn, void *o
 void wire_recv_cancel(struct wire_stream *s)
 {
     if (s->filtered)
-        receive_no_more(s->filtered);
+        receive_stop(s->filtered);
     else
         io_cancel(s->io, s->recv_ref);
 }
@@ -562,7 +562,7 @@ void wire_send_cancel(struct wire_stream *s)
 void wire_end(struct wire_stream *s)
 {
     struct wire_filtered *f = s->filtered;
-    if (!f || !f->has_greeted || f->failed != 0)
+    if (!f || !f->is_established || f->failed != 0)
         return;
     ASSERT(!f->send_fn);
     f->filter->ops->end(f->state);
@@ -573,7 +573,7 @@ void wire_shutdown(struct wire_stream *s)
 {
     struct wire_filtered *f = s->filtered;
     s->io->ops->shutdown(s->io, s->fd);
-    if (!f || atomic_exchange(&f->is_given_up, true))
+    if (!f || atomic_exchange(&f->is_abandoned, true))
         return;
     f->is_held_back = false;
     input_drop(f);
@@ -582,7 +582,7 @@ void wire_shutdown(struct wire_stream *s)
     if (f->is_queued)
         handshake_queue_withdraw(f->queue, &f->step);
     f->is_queued = false;
-    if (!f->has_greeted) {
+    if (!f->is_established) {
         f->filter->ops->close(f->state);
         f->state = NULL;
     }
@@ -608,13 +608,13 @@ void wire_close(struct wire_stream *s)
 bool wire_is_encrypted(const struct wire_stream *s)
 {
     const struct wire_filtered *f = s->filtered;
-    return f && f->has_greeted && f->filter->ops->is_encrypted(f->state);
+    return f && f->is_established && f->filter->ops->is_encrypted(f->state);
 }
 
 const char *wire_user(const struct wire_stream *s)
 {
     const struct wire_filtered *f = s->filtered;
-    return f && f->has_greeted ? f->filter->ops->user(f->state) : NULL;
+    return f && f->is_established ? f->filter->ops->user(f->state) : NULL;
 }
 
 bool wire_proves_host(const struct wire_stream *s, const char *host)

@@ -1,4 +1,4 @@
-/* The TLS of one connection. OpenSSL reads and writes buffers, never a socket. */
+/* Per-connection TLS state. OpenSSL reads and writes memory buffers, never a socket. */
 #include "rpc/wire/tls.h"
 
 #include <errno.h>
@@ -16,11 +16,11 @@
 
 enum {
     REASON_BYTES = 200,
-    OUT_BYTES_MAX = 512 << 10, /* several times what a handshake or a piece (stream.h) takes */
+    OUT_BYTES_MAX = 512 << 10, /* several times the size of a handshake or chunk (stream.h) */
     REPLY_BYTES_MAX = 1024,    /* unsent replies to records, such as key updates */
     /* Two ClientHellos, or a server's list of CAs, and a chain. */
     HANDSHAKE_BYTES_MAX = 128 << 10,
-    HANDSHAKE_RECORDS_MAX = 512, /* enough for the smallest fragment length, of 512 bytes */
+    HANDSHAKE_RECORDS_MAX = 512, /* enough for the minimum fragment length of 512 bytes */
 };
 
 struct tls_state {
@@ -29,13 +29,13 @@ struct tls_state {
     struct buffer in; /* from the socket, consumed up to in_done */
     size_t in_done;
     struct buffer out;   /* for the socket */
-    bool may_be_plain;   /* until the first byte has come */
+    bool may_be_plain;   /* until the first byte arrives */
     bool is_plain;       /* bytes pass unchanged */
     bool is_established; /* the handshake is complete */
     size_t handshake_bytes;
     size_t handshake_records;
     struct tls_framing framing;
-    const char *refusal; /* the limit that the other side has exceeded, or NULL */
+    const char *refusal; /* the limit that the peer exceeded, or NULL */
     struct list link;    /* tls->watched */
     void (*on_revoked)(void *owner);
     void *owner;
@@ -43,9 +43,9 @@ struct tls_state {
     char reason[REASON_BYTES]; /* why the handshake failed */
 };
 
-/* ---- a BIO over the two buffers, which idle connections do not keep ---- */
+/* ---- a BIO over the two buffers, which are freed while a connection is idle ---- */
 
-/* Returns how many bytes there were; 0: none. */
+/* Returns the number of bytes read, which may be 0. */
 static size_t in_read(struct tls_state *s, void *to, size_t size)
 {
     size_t left = s->in.size - s->in_done;
@@ -94,7 +94,7 @@ static long bio_control(BIO *bio, int command, long number, void *pointer)
     return command == BIO_CTRL_FLUSH;
 }
 
-/* Made once per process, at the first tls_open of any thread, and kept. NULL: no memory. */
+/* Created once per process by the first tls_open, and never freed. NULL if out of memory. */
 static BIO_METHOD *bio_method;
 static pthread_once_t bio_method_once = PTHREAD_ONCE_INIT;
 
@@ -108,14 +108,14 @@ static void bio_method_make(void)
     }
 }
 
-/* ---- a connection ---- */
+/* ---- connections ---- */
 
 static struct tls *tls_of(struct wire_filter *filter)
 {
     return (struct tls *)(void *)filter;
 }
 
-/* Sets the dialled host as the one that the other side must prove to be. */
+/* Requires the peer's certificate to match the dialled host. */
 static bool expect_host(SSL *ssl, const char *host)
 {
     X509_VERIFY_PARAM *param = SSL_get0_param(ssl);
@@ -126,8 +126,8 @@ static bool expect_host(SSL *ssl, const char *host)
     return SSL_set_tlsext_host_name(ssl, host) == 1 && SSL_set1_host(ssl, host) == 1;
 }
 
-/* TLS 1.3 disguises its later handshake messages as data, so a handshake record then means
- * renegotiation. */
+/* TLS 1.3 disguises post-handshake messages as application data, so a handshake record on an
+ * established connection means renegotiation. */
 static const char *record_screen(struct tls_state *s, uint8_t type)
 {
     if (s->is_established)
@@ -136,10 +136,11 @@ static const char *record_screen(struct tls_state *s, uint8_t type)
                                                           : NULL;
 }
 
-/* OpenSSL shows each record header before it reads the body, which bio_read then withholds. It
- * shows each handshake message before it decodes it, and has no other hook between decrypting
- * certificates and decoding them. This callback cannot fail, so it overwrites a refused message in
- * OpenSSL's buffer: the first length in it is then out of range, which is a fatal error. */
+/* OpenSSL reports each record header here before reading the body, which bio_read can then
+ * withhold. It also reports each handshake message before decoding it, and offers no other hook
+ * between decrypting certificates and decoding them. This callback cannot fail, so it overwrites a
+ * rejected message in OpenSSL's buffer. The first length field is then out of range, which is a
+ * fatal error. */
 static void on_tls_message(int is_sent, int version, int type, const void *bytes, size_t size,
                            SSL *ssl, void *state)
 {
@@ -149,7 +150,7 @@ static void on_tls_message(int is_sent, int version, int type, const void *bytes
         return;
     if (type == SSL3_RT_HEADER && !s->refusal)
         s->refusal = record_screen(s, *(const uint8_t *)bytes);
-    /* A ClientHello in the format of SSL 2 has no type, and would bypass the screen. */
+    /* An SSLv2-format ClientHello has no record type, and would bypass screening. */
     if (type == 0)
         s->refusal = "SSL 2 is not supported";
     if (type == SSL3_RT_HANDSHAKE && !s->refusal)
@@ -205,14 +206,14 @@ fail:
 
 /* ---- the handshake ---- */
 
-static void keep_user(struct tls_state *s)
+static void save_user(struct tls_state *s)
 {
     X509 *cert = SSL_get0_peer_certificate(s->ssl);
     if (!cert || !tls_cert_common_name(cert, s->user))
         s->user[0] = '\0';
 }
 
-static void keep_reason(struct tls_state *s, const char *text, const char *otherwise)
+static void save_reason(struct tls_state *s, const char *text, const char *otherwise)
 {
     text = s->refusal ? s->refusal : text;
     snprintf(s->reason, sizeof s->reason, "%s", text ? text : otherwise);
@@ -225,8 +226,8 @@ static void certs_drop(STACK_OF(X509) * certs)
         X509_free(sk_X509_pop(certs));
 }
 
-/* OpenSSL would keep all that the other side has sent until SSL_free, which runs on the event loop.
- * Only the other side's own certificate and a verified chain outlive a step of the handshake. */
+/* OpenSSL would keep everything the peer sent until SSL_free, which runs on the event loop. Let
+ * only the peer's own certificate and a verified chain outlive a handshake step. */
 static void unverified_drop(SSL *ssl)
 {
     STACK_OF(X509_NAME) *names = (STACK_OF(X509_NAME) *)(uintptr_t)SSL_get0_peer_CA_list(ssl);
@@ -237,10 +238,10 @@ static void unverified_drop(SSL *ssl)
         certs_drop(SSL_get0_verified_chain(ssl));
 }
 
-/* Every handshake begins with this byte, and no request of HTTP does. */
+/* Every TLS handshake starts with this byte, and no HTTP request does. */
 enum { HANDSHAKE_RECORD = 22 };
 
-static enum wire_greeting state_greet(void *state)
+static enum wire_greeting state_handshake(void *state)
 {
     struct tls_state *s = state;
     s->is_plain = s->may_be_plain && s->in.data[0] != HANDSHAKE_RECORD;
@@ -252,16 +253,16 @@ static enum wire_greeting state_greet(void *state)
     unverified_drop(s->ssl);
     if (rc == 1 && !s->refusal) {
         s->is_established = true;
-        keep_user(s);
+        save_user(s);
         return WIRE_GREETING_DONE;
     }
     if (!s->refusal && SSL_get_error(s->ssl, rc) == SSL_ERROR_WANT_READ)
         return WIRE_GREETING_GOES_ON;
     long verified = SSL_get_verify_result(s->ssl);
-    keep_reason(s,
+    save_reason(s,
                 verified != X509_V_OK ? X509_verify_cert_error_string(verified)
                                       : ERR_reason_error_string(ERR_peek_last_error()),
-                "the handshake was broken off");
+                "the handshake was aborted");
     return WIRE_GREETING_FAILED;
 }
 
@@ -271,21 +272,21 @@ static const char *state_why(const void *state)
     return s->reason;
 }
 
-static void state_greeted(void *state, bool is_good)
+static void state_handshake_done(void *state, bool is_ok)
 {
     struct tls_state *s = state;
     struct tls *t = s->tls;
     if (s->is_plain)
         return;
-    t->counters.handshakes += is_good;
-    t->counters.handshakes_resumed += is_good && SSL_session_reused(s->ssl);
-    t->counters.handshakes_failed += !is_good;
-    if (!is_good && log_limit_passes(&t->complaints, slice_of_text(s->reason), io_now_ms(t->io)))
-        LOG_WARNF("a TLS handshake failed", log_text("with", t->settings.name),
+    t->counters.handshakes += is_ok;
+    t->counters.handshakes_resumed += is_ok && SSL_session_reused(s->ssl);
+    t->counters.handshakes_failed += !is_ok;
+    if (!is_ok && log_limit_passes(&t->complaints, slice_of_text(s->reason), io_now_ms(t->io)))
+        LOG_WARNF("TLS handshake failed", log_text("with", t->settings.name),
                   log_text("reason", s->reason));
 }
 
-/* ---- bytes ---- */
+/* ---- data transfer ---- */
 
 static bool state_take(void *state, struct slice bytes)
 {
@@ -303,19 +304,20 @@ static int64_t state_read(void *state, uint8_t *to, size_t size)
     size_t out_bytes = s->out.size;
     int got = SSL_read(s->ssl, to, (int)size);
     if (s->out.size > out_bytes && s->out.size > REPLY_BYTES_MAX)
-        s->refusal = "too many replies are unread";
+        s->refusal = "too many unread replies";
     if (got > 0)
         return got;
     int error = SSL_get_error(s->ssl, got);
-    /* A client can only update its keys, in 5 bytes. Half a message would pin a 21 KiB buffer. */
+    /* A client may send only key updates, of 5 bytes each. A partial one would pin a 21 KiB
+     * buffer. */
     if (error == SSL_ERROR_WANT_READ && SSL_is_server(s->ssl) && SSL_in_init(s->ssl))
         s->refusal = "a key update is fragmented";
     if (error == SSL_ERROR_WANT_READ && !s->refusal)
         return 0;
     if (error == SSL_ERROR_ZERO_RETURN)
         return -ESHUTDOWN;
-    /* With TLS 1.3 a client learns only now that its certificate is missing or refused. */
-    keep_reason(s, ERR_reason_error_string(ERR_peek_last_error()), "");
+    /* With TLS 1.3, this is when a client learns that its certificate was missing or rejected. */
+    save_reason(s, ERR_reason_error_string(ERR_peek_last_error()), "");
     return -EPROTO;
 }
 
@@ -336,7 +338,7 @@ static void state_end(void *state)
     struct tls_state *s = state;
     if (s->is_plain)
         return;
-    IGNORE(SSL_shutdown(s->ssl) < 0, "it is only a courtesy");
+    IGNORE(SSL_shutdown(s->ssl) < 0, "close_notify is best effort");
     ERR_clear_error();
 }
 
@@ -354,7 +356,7 @@ static bool state_drain(void *state, struct buffer *out)
     return true;
 }
 
-/* ---- who it is ---- */
+/* ---- peer identity ---- */
 
 static const char *state_user(const void *state)
 {
@@ -389,7 +391,7 @@ static bool is_revoked(const struct tls_state *s)
     return true;
 }
 
-/* The handshake used the lists that were loaded when the connection was opened. */
+/* Checks again, because the handshake used the CRLs from when the connection was opened. */
 static bool state_watch(void *state, void (*on_revoked)(void *owner), void *owner)
 {
     struct tls_state *s = state;
@@ -418,9 +420,9 @@ void tls_end_revoked(struct tls *t)
 static const struct wire_filter_ops tls_ops = {
     .open = state_open,
     .close = state_close,
-    .greet = state_greet,
+    .greet = state_handshake,
     .why = state_why,
-    .greeted = state_greeted,
+    .greeted = state_handshake_done,
     .watch = state_watch,
     .take = state_take,
     .read = state_read,
@@ -432,31 +434,31 @@ static const struct wire_filter_ops tls_ops = {
     .proves_host = state_proves_host,
 };
 
-/* ---- all of them ---- */
+/* ---- the filter ---- */
 
-/* Copies the settings, since a refresh under way may outlive the caller's texts. */
-static bool settings_keep(struct tls_settings *s)
+/* Copies the settings, since a reload in progress may outlive the caller's strings. */
+static bool settings_copy(struct tls_settings *s)
 {
-    const char **const texts[] = { &s->name,           &s->cert_file,     &s->key_file,
-                                   &s->dial_cert_file, &s->dial_key_file, &s->ca_file,
-                                   &s->crl_file,       &s->allowed_cns,   &s->allowed_hostnames,
-                                   &s->cipher_suites,  &s->version_min,   &s->version_max };
-    bool is_kept = true;
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        *texts[i] = strdup(*texts[i] ? *texts[i] : "");
-        is_kept &= *texts[i] != NULL;
+    const char **const strings[] = { &s->name,           &s->cert_file,     &s->key_file,
+                                     &s->dial_cert_file, &s->dial_key_file, &s->ca_file,
+                                     &s->crl_file,       &s->allowed_cns,   &s->allowed_hostnames,
+                                     &s->cipher_suites,  &s->version_min,   &s->version_max };
+    bool is_copied = true;
+    for (size_t i = 0; i < sizeof strings / sizeof strings[0]; i++) {
+        *strings[i] = strdup(*strings[i] ? *strings[i] : "");
+        is_copied &= *strings[i] != NULL;
     }
-    return is_kept;
+    return is_copied;
 }
 
 static void settings_free(struct tls_settings *s)
 {
-    const char *const texts[] = { s->name,           s->cert_file,     s->key_file,
-                                  s->dial_cert_file, s->dial_key_file, s->ca_file,
-                                  s->crl_file,       s->allowed_cns,   s->allowed_hostnames,
-                                  s->cipher_suites,  s->version_min,   s->version_max };
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
-        free((void *)(uintptr_t)texts[i]);
+    const char *const strings[] = { s->name,           s->cert_file,     s->key_file,
+                                    s->dial_cert_file, s->dial_key_file, s->ca_file,
+                                    s->crl_file,       s->allowed_cns,   s->allowed_hostnames,
+                                    s->cipher_suites,  s->version_min,   s->version_max };
+    for (size_t i = 0; i < sizeof strings / sizeof strings[0]; i++)
+        free((void *)(uintptr_t)strings[i]);
 }
 
 bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *settings,
@@ -472,7 +474,7 @@ bool tls_open(struct tls **ret_tls, struct io *io, const struct tls_settings *se
     list_init(&t->watched);
     t->settings = *settings;
     pthread_once(&bio_method_once, bio_method_make);
-    if (!settings_keep(&t->settings) || !bio_method) {
+    if (!settings_copy(&t->settings) || !bio_method) {
         tls_free(t);
         return false;
     }

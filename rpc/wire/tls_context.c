@@ -1,4 +1,4 @@
-/* Turns files and settings into OpenSSL contexts, and checks which names a certificate has. */
+/* Builds OpenSSL contexts from files and settings, and checks the names in certificates. */
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
@@ -10,20 +10,19 @@
 #include "rpc/wire/tls_internal.h"
 #include "rpc/wire/tls_screen.h"
 
-/* What the other side's certificate is checked against, besides its authority. Each SSL_CTX has its
- * own rules, and frees them. */
+/* Checks on the peer's certificate in addition to CA verification. Each SSL_CTX owns its rules. */
 struct rules {
     STACK_OF(X509_CRL) * crls; /* NULL: none */
     const char *allowed_cns;
     const char *allowed_hostnames;
 };
 
-static bool is_given(const char *text)
+static bool is_configured(const char *text)
 {
     return text && text[0] != '\0';
 }
 
-static bool blame(struct error *detail, const char *what, const char *file)
+static bool openssl_error(struct error *detail, const char *what, const char *file)
 {
     char reason[160] = "out of memory";
     unsigned long error = ERR_peek_last_error();
@@ -35,11 +34,11 @@ static bool blame(struct error *detail, const char *what, const char *file)
     return false;
 }
 
-/* ---- whom a certificate has to name ---- */
+/* ---- certificate names ---- */
 
 typedef bool matches_fn(X509 *cert, const char *name);
 
-/* Of several common names the last one counts, as in Go: it is the most specific one. */
+/* If there are several common names, uses the last (most specific) one, as Go does. */
 bool tls_cert_common_name(X509 *cert, char ret_name[TLS_NAME_BYTES])
 {
     const X509_NAME *subject = X509_get_subject_name(cert);
@@ -66,14 +65,14 @@ static bool matches_cn(X509 *cert, const char *name)
     return tls_cert_common_name(cert, cn) && strcmp(cn, name) == 0;
 }
 
-/* OpenSSL would take a leading dot as "any subdomain". */
+/* OpenSSL would interpret a leading dot as "any subdomain". */
 bool tls_cert_is_for_host(X509 *cert, const char *host)
 {
     return X509_check_ip_asc(cert, host, 0) == 1 ||
            (host[0] != '.' && X509_check_host(cert, host, strlen(host), TLS_HOST_FLAGS, NULL) == 1);
 }
 
-/* True if any name of a comma-separated list matches. */
+/* Returns true if any name in the comma-separated list matches. */
 static bool matches_any(X509 *cert, const char *names, matches_fn *matches)
 {
     char name[TLS_NAME_BYTES];
@@ -109,8 +108,8 @@ static bool is_any_revoked(const struct rules *rules, STACK_OF(X509) * chain)
     return false;
 }
 
-/* Replaces OpenSSL's own check, which it calls first. A revocation list stays valid beyond its
- * date, as in etcd, so a list that was not renewed locks nobody out. */
+/* Wraps OpenSSL's own verification. As in etcd, a CRL stays valid past its expiry date, so failing
+ * to renew it does not lock clients out. */
 static int verify(X509_STORE_CTX *store, void *arg)
 {
     const struct rules *rules = arg;
@@ -120,9 +119,10 @@ static int verify(X509_STORE_CTX *store, void *arg)
     int error = X509_V_OK;
     if (is_any_revoked(rules, X509_STORE_CTX_get0_chain(store)))
         error = X509_V_ERR_CERT_REVOKED;
-    else if (is_given(rules->allowed_cns) && !matches_any(cert, rules->allowed_cns, matches_cn))
+    else if (is_configured(rules->allowed_cns) &&
+             !matches_any(cert, rules->allowed_cns, matches_cn))
         error = X509_V_ERR_APPLICATION_VERIFICATION;
-    else if (is_given(rules->allowed_hostnames) &&
+    else if (is_configured(rules->allowed_hostnames) &&
              !matches_any(cert, rules->allowed_hostnames, tls_cert_is_for_host))
         error = X509_V_ERR_HOSTNAME_MISMATCH;
     X509_STORE_CTX_set_error(store, error);
@@ -132,7 +132,7 @@ static int verify(X509_STORE_CTX *store, void *arg)
 static void rules_free(void *parent, void *rules, CRYPTO_EX_DATA *data, int index, long argl,
                        void *argp)
 {
-    IGNORE(!parent || !data || index < 0 || argl || argp, "OpenSSL tells more than is needed");
+    IGNORE(!parent || !data || index < 0 || argl || argp, "unused callback arguments");
     struct rules *r = rules;
     if (r)
         sk_X509_CRL_pop_free(r->crls, X509_CRL_free);
@@ -173,25 +173,24 @@ static bool crls_read_der(STACK_OF(X509_CRL) * crls, BIO *in)
     return false;
 }
 
-/* A file holds one list for each CA. One malformed list fails the whole file, because skipping it
- * would admit the certificates that it revokes. */
+/* The file holds one CRL per CA. A malformed CRL fails the whole file, because skipping it would
+ * admit the certificates that it revokes. */
 static bool crls_read(struct rules *rules, const char *file, struct error *error)
 {
     rules->crls = sk_X509_CRL_new_null();
     BIO *in = rules->crls ? BIO_new_file(file, "rb") : NULL;
     if (!in)
-        return blame(error, "cannot read the revocation list", file);
+        return openssl_error(error, "cannot read the revocation list", file);
     bool ok = crls_read_pem(rules->crls, in);
     if (ok && sk_X509_CRL_num(rules->crls) == 0)
         ok = crls_read_der(rules->crls, in);
     BIO_free(in);
     if (ok && sk_X509_CRL_num(rules->crls) == 0)
         return error_set(error, "the revocation list file %s is empty", file);
-    return ok || blame(error, "invalid PEM or DER revocation list in", file);
+    return ok || openssl_error(error, "invalid PEM or DER revocation list in", file);
 }
 
-/* The index under which an SSL_CTX keeps its rules: the same in all contexts, for the whole
- * process. */
+/* The process-wide ex_data index under which an SSL_CTX stores its rules. */
 static int rules_index;
 static pthread_once_t rules_index_once = PTHREAD_ONCE_INIT;
 
@@ -206,12 +205,12 @@ static bool rules_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *
     struct rules *rules = calloc(1, sizeof *rules);
     if (!rules || SSL_CTX_set_ex_data(ctx, rules_index, rules) != 1) {
         free(rules);
-        return blame(error, "cannot prepare", "TLS");
+        return openssl_error(error, "cannot initialize", "TLS");
     }
     rules->allowed_cns = s->allowed_cns;
     rules->allowed_hostnames = s->allowed_hostnames;
     SSL_CTX_set_cert_verify_callback(ctx, verify, rules);
-    return !is_given(s->crl_file) || crls_read(rules, s->crl_file, error);
+    return !is_configured(s->crl_file) || crls_read(rules, s->crl_file, error);
 }
 
 bool tls_contexts_revoke(const struct tls_contexts *c, const SSL *ssl)
@@ -221,16 +220,16 @@ bool tls_contexts_revoke(const struct tls_contexts *c, const SSL *ssl)
     return cert && (is_revoked(rules, cert) || is_any_revoked(rules, SSL_get0_verified_chain(ssl)));
 }
 
-/* ---- settings of both sides ---- */
+/* ---- settings common to both sides ---- */
 
 static int version_of(const char *name)
 {
-    return !is_given(name) ? 0 : strcmp(name, "TLS1.3") == 0 ? TLS1_3_VERSION : TLS1_2_VERSION;
+    return !is_configured(name) ? 0 : strcmp(name, "TLS1.3") == 0 ? TLS1_3_VERSION : TLS1_2_VERSION;
 }
 
-/* Of TLS 1.2, unless others are given. Every client that speaks HTTP/2 has one of them (RFC 7540,
- * appendix A). TLS 1.3 has its own suites, which are all good. */
-static const char GOOD_CIPHERS[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
+/* The default cipher suites for TLS 1.2. Every HTTP/2 client supports one of them (RFC 7540,
+ * appendix A). TLS 1.3 has its own suites, all of which are secure. */
+static const char DEFAULT_CIPHERS[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
 /* Accepts the names that IANA and Go use. */
 static bool ciphers_set(SSL_CTX *ctx, const char *names, struct error *error)
@@ -240,7 +239,7 @@ static bool ciphers_set(SSL_CTX *ctx, const char *names, struct error *error)
     char name[80];
     for (const char *at = names; at && *at != '\0';) {
         size_t size = strcspn(at, ",");
-        /* Go also accepts these two names without their last part. */
+        /* Go also accepts these two names without the _SHA256 suffix. */
         bool is_short = size >= 8 && memcmp(at + size - 8, "POLY1305", 8) == 0;
         int n = snprintf(name, sizeof name, "%.*s%s", (int)(size < 60 ? size : 60), at,
                          is_short ? "_SHA256" : "");
@@ -253,37 +252,37 @@ static bool ciphers_set(SSL_CTX *ctx, const char *names, struct error *error)
         at += size + (at[size] == ',');
     }
     if (list.has_overflowed)
-        return blame(error, "too many cipher suites in", names);
-    return SSL_CTX_set_cipher_list(ctx, list.size > 0 ? storage : GOOD_CIPHERS) == 1 ||
-           blame(error, "no usable cipher suite in", names);
+        return openssl_error(error, "too many cipher suites in", names);
+    return SSL_CTX_set_cipher_list(ctx, list.size > 0 ? storage : DEFAULT_CIPHERS) == 1 ||
+           openssl_error(error, "no usable cipher suite in", names);
 }
 
 static bool cert_set(SSL_CTX *ctx, const char *cert_file, const char *key_file, struct error *error)
 {
     if (SSL_CTX_use_certificate_chain_file(ctx, cert_file) != 1)
-        return blame(error, "cannot use the certificate", cert_file);
+        return openssl_error(error, "cannot load the certificate", cert_file);
     if (SSL_CTX_use_PrivateKey_file(ctx, key_file, SSL_FILETYPE_PEM) != 1 ||
         SSL_CTX_check_private_key(ctx) != 1)
-        return blame(error, "cannot use the key", key_file);
+        return openssl_error(error, "cannot load the key", key_file);
     return true;
 }
 
-/* SSL_CTX_set_default_verify_paths would add a third place: the same directory again, of which
- * OpenSSL 3 reads all files at each search that finds nothing. */
-static bool authorities_set(SSL_CTX *ctx, const char *ca_file, struct error *error)
+/* Avoids SSL_CTX_set_default_verify_paths, which adds the same directory again as a store. OpenSSL
+ * 3 would then read every file in it on each failed lookup. */
+static bool ca_certs_set(SSL_CTX *ctx, const char *ca_file, struct error *error)
 {
-    /* As in Go, each given certificate is trusted by itself, whoever signed it. */
+    /* As in Go, every listed certificate is a trust anchor, even if it is not self-signed. */
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx), X509_V_FLAG_PARTIAL_CHAIN);
-    if (!is_given(ca_file))
+    if (!is_configured(ca_file))
         return (SSL_CTX_set_default_verify_file(ctx) == 1 &&
                 SSL_CTX_set_default_verify_dir(ctx) == 1) ||
-               blame(error, "cannot use the authorities of", "the system");
+               openssl_error(error, "cannot load CA certificates from", "the system");
     return SSL_CTX_load_verify_locations(ctx, ca_file, NULL) == 1 ||
-           blame(error, "cannot use the authorities in", ca_file);
+           openssl_error(error, "cannot load CA certificates from", ca_file);
 }
 
-/* The same groups as in Go, and X448. OpenSSL's default includes finite-field groups, with which a
- * client can make a handshake 100 times as expensive. The first list needs OpenSSL 3.5. */
+/* Enables the same groups as Go, plus X448. OpenSSL's default includes finite-field groups, which
+ * let a client make a handshake 100 times as expensive. The first list needs OpenSSL 3.5. */
 static bool groups_set(SSL_CTX *ctx, struct error *error)
 {
     if (SSL_CTX_set1_groups_list(ctx, "*X25519MLKEM768/*X25519:P-256:X448:P-384:P-521") == 1)
@@ -291,7 +290,7 @@ static bool groups_set(SSL_CTX *ctx, struct error *error)
     ERR_clear_error();
     return SSL_CTX_set1_groups_list(ctx, "X25519:P-256:X448:P-384:P-521") == 1 ||
            SSL_CTX_set1_groups_list(ctx, "P-256:P-384:P-521") == 1 || /* FIPS */
-           blame(error, "cannot prepare", "TLS");
+           openssl_error(error, "cannot initialize", "TLS");
 }
 
 static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings *s,
@@ -299,20 +298,20 @@ static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings 
 {
     SSL_CTX *ctx = SSL_CTX_new(method);
     if (!ctx) {
-        blame(error, "cannot prepare", "TLS");
+        openssl_error(error, "cannot initialize", "TLS");
         return NULL;
     }
-    /* The certificate's file has all that is sent with it. Without the second mode, OpenSSL would
-     * search the authorities for more at each handshake. */
+    /* The certificate file contains the whole chain to send. Without SSL_MODE_NO_AUTO_CHAIN,
+     * OpenSSL would search the CAs for more on every handshake. */
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
     int version_min = version_of(s->version_min);
-    bool is_good =
+    bool is_ok =
         SSL_CTX_set_min_proto_version(ctx, version_min ? version_min : TLS1_2_VERSION) == 1 &&
         SSL_CTX_set_max_proto_version(ctx, version_of(s->version_max)) == 1 &&
-        ciphers_set(ctx, s->cipher_suites, error) && authorities_set(ctx, s->ca_file, error) &&
+        ciphers_set(ctx, s->cipher_suites, error) && ca_certs_set(ctx, s->ca_file, error) &&
         groups_set(ctx, error) && rules_set(ctx, s, error);
-    if (is_good)
+    if (is_ok)
         return ctx;
     SSL_CTX_free(ctx);
     return NULL;
@@ -320,13 +319,13 @@ static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings 
 
 /* ---- the accepting side ---- */
 
-/* HTTP/2 is used here only for gRPC, whose clients offer nothing else. So a client that offers
- * both, such as curl or Prometheus, wants a page and gets HTTP/1.1. A client that offers neither is
- * refused, as in Go. */
+/* HTTP/2 is used only for gRPC, whose clients offer nothing else. A client that offers both, such
+ * as curl or Prometheus, wants an HTTP endpoint and gets HTTP/1.1. A client that offers neither is
+ * rejected, as in Go. */
 static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_bytes,
                            const unsigned char *in, unsigned in_bytes, void *arg)
 {
-    IGNORE(!ssl || arg, "the choice is the same for all");
+    IGNORE(!ssl || arg, "the choice is the same for every connection");
     static const unsigned char ours[] = "\x08http/1.1\x02h2";
     unsigned char *chosen;
     int found = SSL_select_next_proto(&chosen, out_bytes, ours, sizeof ours - 1, in, in_bytes);
@@ -334,9 +333,9 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
     return found == OPENSSL_NPN_NEGOTIATED ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
-/* A resumed session is not verified again, and its ticket holds only the client's own certificate.
- * So the ticket also records when the first certificate of the chain expires. A session that was
- * itself resumed has no chain, and passes its record on. */
+/* A resumed session is not verified again, and its ticket holds only the client's own certificate,
+ * so the ticket also records the earliest expiry in the chain. A session that was itself resumed
+ * has no chain and passes the recorded expiry on. */
 static int ticket_issue(SSL *ssl, void *arg)
 {
     (void)arg;
@@ -371,7 +370,7 @@ static bool session_has_expired(SSL_SESSION *session)
     return !is_valid;
 }
 
-/* A ticket that is ignored leads to a full handshake, which verifies the certificate. */
+/* Ignoring a ticket forces a full handshake, which verifies the certificate. */
 static SSL_TICKET_RETURN ticket_check(SSL *ssl, SSL_SESSION *session, const unsigned char *key_name,
                                       size_t key_name_bytes, SSL_TICKET_STATUS status, void *arg)
 {
@@ -384,20 +383,20 @@ static SSL_TICKET_RETURN ticket_check(SSL *ssl, SSL_SESSION *session, const unsi
 
 static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *error)
 {
-    /* Sessions are resumed by tickets, whose key belongs to the context. So a client that a new
-     * revocation list revokes cannot resume. */
+    /* Sessions are resumed with tickets, whose key belongs to the context. Loading a new CRL
+     * creates a new context, so a revoked client cannot resume. */
     static const unsigned char id[] = "holdfast";
     if (SSL_CTX_set_session_id_context(ctx, id, sizeof id - 1) != 1 ||
         SSL_CTX_set_num_tickets(ctx, 1) != 1 ||
         SSL_CTX_set_session_ticket_cb(ctx, ticket_issue, ticket_check, NULL) != 1)
-        return blame(error, "cannot prepare", "TLS");
+        return openssl_error(error, "cannot initialize", "TLS");
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_max_cert_list(ctx, TLS_CHAIN_BYTES_MAX);
     if (s->speaks_http)
         SSL_CTX_set_alpn_select_cb(ctx, choose_protocol, NULL);
-    if (is_given(s->ca_file) || s->must_show_cert)
+    if (is_configured(s->ca_file) || s->must_show_cert)
         SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
-    if (is_given(s->ca_file))
+    if (is_configured(s->ca_file))
         SSL_CTX_set_client_CA_list(ctx, SSL_load_client_CA_file(s->ca_file));
     return cert_set(ctx, s->cert_file, s->key_file, error);
 }
@@ -408,15 +407,15 @@ static bool dialled_set(SSL_CTX *ctx, const struct tls_settings *s, struct error
 {
     static const unsigned char h2[] = "\x02h2";
     if (s->speaks_http && SSL_CTX_set_alpn_protos(ctx, h2, sizeof h2 - 1) != 0)
-        return blame(error, "cannot prepare", "TLS");
+        return openssl_error(error, "cannot initialize", "TLS");
     if (!s->trusts_all)
         SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
-    if (is_given(s->dial_cert_file))
+    if (is_configured(s->dial_cert_file))
         return cert_set(ctx, s->dial_cert_file, s->dial_key_file, error);
-    return !is_given(s->cert_file) || cert_set(ctx, s->cert_file, s->key_file, error);
+    return !is_configured(s->cert_file) || cert_set(ctx, s->cert_file, s->key_file, error);
 }
 
-/* ---- both ---- */
+/* ---- loading ---- */
 
 static int64_t expiry_of(SSL_CTX *ctx)
 {
@@ -433,7 +432,7 @@ bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settin
 {
     *c = (struct tls_contexts){ 0 };
     ERR_clear_error();
-    if (is_given(settings->cert_file)) {
+    if (is_configured(settings->cert_file)) {
         c->accepted = context_new(TLS_server_method(), settings, error);
         if (!c->accepted || !accepted_set(c->accepted, settings, error))
             goto fail;

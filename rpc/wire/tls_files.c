@@ -1,5 +1,4 @@
-/* Certificates change while the server runs: the files are checked now and then, and read again
- * after a change. */
+/* Certificate rotation: polls the TLS files and reloads them when they change. */
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -23,7 +22,7 @@ static void stamps_take(struct tls_stamps *stamps, const struct tls_settings *s)
     }
 }
 
-/* ---- days left ---- */
+/* ---- expiry ---- */
 
 int64_t tls_days_left(const struct tls *t)
 {
@@ -34,22 +33,22 @@ int64_t tls_days_left(const struct tls *t)
 /* Warns once at each of these thresholds, and again for a new certificate. */
 static void warn_of_expiry(struct tls *t)
 {
-    static const int64_t marks[] = { 0, 1, 7, 30 };
+    static const int64_t thresholds[] = { 0, 1, 7, 30 };
     int64_t days = tls_days_left(t);
-    for (size_t i = 0; t->contexts.accepted && i < sizeof marks / sizeof marks[0]; i++) {
-        if (days >= marks[i])
+    for (size_t i = 0; t->contexts.accepted && i < sizeof thresholds / sizeof thresholds[0]; i++) {
+        if (days >= thresholds[i])
             continue;
-        if (marks[i] < t->warned_days)
-            LOG_WARNF(days < 0 ? "the certificate has expired; it is used all the same"
+        if (thresholds[i] < t->warned_days)
+            LOG_WARNF(days < 0 ? "the certificate has expired but is still in use"
                                : "the certificate expires soon",
                       log_text("for", t->settings.name), log_text("file", t->settings.cert_file),
                       log_number("days-left", days < 0 ? 0 : (uint64_t)days));
-        t->warned_days = marks[i];
+        t->warned_days = thresholds[i];
         return;
     }
 }
 
-/* ---- looking again ---- */
+/* ---- reloading ---- */
 
 static void refresh_run(struct io_job *job)
 {
@@ -60,13 +59,13 @@ static void refresh_run(struct io_job *job)
         r->is_good = tls_contexts_read(&r->contexts, &r->tls->settings, &r->error);
 }
 
-static void refresh_use(struct tls *t)
+static void refresh_apply(struct tls *t)
 {
     struct tls_refresh *r = &t->refresh;
     r->stamps = r->new_stamps;
     if (!r->is_good) {
         t->counters.reloads_failed++;
-        LOG_ERRORF("changed TLS files cannot be used; what was in use stays",
+        LOG_ERRORF("cannot reload the changed TLS files; keeping the previous ones",
                    log_text("for", t->settings.name), log_text("reason", r->error.message));
         return;
     }
@@ -77,7 +76,7 @@ static void refresh_use(struct tls *t)
     tls_contexts_free(&old); /* connections hold their own references */
     t->counters.reloads++;
     t->warned_days = INT64_MAX;
-    LOG_INFOF("changed TLS files are in use", log_text("for", t->settings.name));
+    LOG_INFOF("reloaded TLS files", log_text("for", t->settings.name));
     tls_end_revoked(t);
 }
 
@@ -87,14 +86,14 @@ void tls_refresh(struct tls *t)
         return;
     refresh_run(&t->refresh.job);
     if (t->refresh.has_changed)
-        refresh_use(t);
+        refresh_apply(t);
 }
 
-static void refresh_later(struct tls *t)
+static void refresh_schedule(struct tls *t)
 {
     uint64_t at_ms = io_now_ms(t->io) + TLS_REFRESH_MS;
     if (!io_timer_set(t->io, &t->refresh.timer, at_ms))
-        LOG_WARNF("TLS files are no longer looked at: no timer is left");
+        LOG_WARNF("cannot set a timer; TLS files will no longer be reloaded");
 }
 
 static void refresh_done(struct io_job *job)
@@ -109,9 +108,9 @@ static void refresh_done(struct io_job *job)
         return;
     }
     if (r->has_changed)
-        refresh_use(t);
+        refresh_apply(t);
     warn_of_expiry(t);
-    refresh_later(t);
+    refresh_schedule(t);
 }
 
 static void on_timer(void *owner)
@@ -124,7 +123,7 @@ static void on_timer(void *owner)
     io_offload(t->io, &r->job);
 }
 
-/* Must run before the files are read, so that a change during the reading is noticed. */
+/* Must run before the files are read, so that a concurrent change is detected. */
 void tls_refresh_init(struct tls *t)
 {
     t->refresh.tls = t;
@@ -136,5 +135,5 @@ void tls_refresh_init(struct tls *t)
 void tls_refresh_start(struct tls *t)
 {
     warn_of_expiry(t);
-    refresh_later(t);
+    refresh_schedule(t);
 }

@@ -1,5 +1,5 @@
-/* tls_internal.h: shared by the files of TLS: tls.c has the filter, tls_context.c reads the files,
- * tls_files.c notices when they change. */
+/* tls_internal.h: shared by tls.c (the filter), tls_context.c (loading the files) and tls_files.c
+ * (reloading them when they change). */
 #ifndef RPC_WIRE_TLS_INTERNAL_H
 #define RPC_WIRE_TLS_INTERNAL_H
 
@@ -13,35 +13,35 @@
 
 enum { TLS_FILES_MAX = 6, TLS_NAME_BYTES = 256 };
 
-/* Host names match as in Go. The common name does not count: a client's is the name of a user. */
+/* Host names are matched as in Go. The common name is ignored, since a client's is a user name. */
 enum {
     TLS_HOST_FLAGS = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS
 };
 
-/* Everything that was read from the files at one moment. */
+/* The result of loading the files once. */
 struct tls_contexts {
     SSL_CTX *accepted;
     SSL_CTX *dialled;
     int64_t expires_s; /* Unix time when cert_file expires */
 };
 
-/* False: *error says which file is wrong. Any thread. */
+/* Returns false on failure, naming the file in *error. May be called from any thread. */
 bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settings,
                        struct error *error) MUST_USE;
 void tls_contexts_free(struct tls_contexts *c);
 
-/* Whether these lists revoke a certificate of the other side of an established connection. A
- * resumed session has no chain, so only its own certificate is checked. */
+/* Returns whether these CRLs revoke any of the peer's certificates on an established connection. A
+ * resumed session has no chain, so only the leaf certificate is checked. */
 bool tls_contexts_revoke(const struct tls_contexts *c, const SSL *ssl);
 
-/* Writes the common name in UTF-8. False, and nothing is written: there is none, or it contains a
- * NUL or is too long, so that a C string would name somebody else. */
+/* Writes the common name as UTF-8. Returns false, writing nothing, if the name is missing, is too
+ * long or contains a NUL, since a truncated name could identify a different user. */
 bool tls_cert_common_name(X509 *cert, char ret_name[TLS_NAME_BYTES]);
 
-/* host: a name or an address. */
+/* `host` is a name or an address. */
 bool tls_cert_is_for_host(X509 *cert, const char *host);
 
-/* The properties that show whether a file has changed. */
+/* File metadata used to detect changes. */
 struct tls_stamps {
     uint64_t of[TLS_FILES_MAX][3];
 };
@@ -64,15 +64,14 @@ struct tls {
     struct io *io;
     struct tls_settings settings;
     struct tls_contexts contexts;
-    /* Held while the loop replaces `contexts`, and while any thread opens a connection from them.
-     */
+    /* Held while the loop replaces `contexts` and while any thread opens a connection. */
     pthread_mutex_t contexts_lock;
     struct tls_counters counters;
     struct tls_refresh refresh;
     struct log_limit complaints;
     struct list watched; /* established connections with a verified certificate */
-    int64_t warned_days; /* the lowest threshold that was warned about */
-    bool is_closed;      /* closed, but waits for the refresh under way */
+    int64_t warned_days; /* the lowest threshold reported so far */
+    bool is_closed;      /* closed, but waiting for a reload to finish */
 };
 
 /* ---- tls_files.c ---- */
@@ -84,7 +83,7 @@ void tls_refresh_start(struct tls *t);
 
 void tls_free(struct tls *t);
 
-/* Ends the connections whose certificates the current lists revoke. */
+/* Closes the connections whose certificates are revoked by the current CRLs. */
 void tls_end_revoked(struct tls *t);
 
 #endif

@@ -37,13 +37,13 @@ static bool extension_add(X509 *cert, int id, const char *value)
     return is_added;
 }
 
-static bool hosts_add(X509 *cert, const struct tls_issue *wanted)
+static bool hosts_add(X509 *cert, const struct tls_issue *request)
 {
     char storage[4096];
     struct buffer names = buffer_text(storage, sizeof storage);
     buffer_add_text(&names, "DNS:localhost");
-    for (size_t i = 0; i < wanted->host_count; i++) {
-        const char *host = wanted->hosts[i];
+    for (size_t i = 0; i < request->host_count; i++) {
+        const char *host = request->hosts[i];
         uint8_t address[sizeof(struct in6_addr)];
         bool is_address =
             inet_pton(AF_INET, host, address) == 1 || inet_pton(AF_INET6, host, address) == 1;
@@ -58,24 +58,24 @@ static bool name_add(X509_NAME *name, const char *field, const char *text)
                                       -1, 0) == 1;
 }
 
-static bool fill(const struct pair *p, const struct tls_issue *wanted)
+static bool fill(const struct pair *p, const struct tls_issue *request)
 {
     uint64_t serial;
-    bool is_client = wanted->host_count == 0 && !wanted->is_ca;
+    bool is_client = request->host_count == 0 && !request->is_ca;
     X509_NAME *name = X509_get_subject_name(p->cert);
     return RAND_bytes((unsigned char *)&serial, sizeof serial) == 1 &&
            ASN1_INTEGER_set_uint64(X509_get_serialNumber(p->cert), serial >> 1) == 1 &&
            X509_set_version(p->cert, X509_VERSION_3) == 1 &&
            X509_gmtime_adj(X509_getm_notBefore(p->cert), -3600) &&
-           X509_time_adj_ex(X509_getm_notAfter(p->cert), (int)wanted->days, 0, NULL) &&
+           X509_time_adj_ex(X509_getm_notAfter(p->cert), (int)request->days, 0, NULL) &&
            name_add(name, "O", "holdfast") &&
-           (!wanted->common_name || name_add(name, "CN", wanted->common_name)) &&
+           (!request->common_name || name_add(name, "CN", request->common_name)) &&
            X509_set_pubkey(p->cert, p->key) == 1 &&
            extension_add(p->cert, NID_basic_constraints,
-                         wanted->is_ca ? "critical,CA:TRUE" : "critical,CA:FALSE") &&
+                         request->is_ca ? "critical,CA:TRUE" : "critical,CA:FALSE") &&
            extension_add(p->cert, NID_ext_key_usage,
                          is_client ? "clientAuth" : "serverAuth,clientAuth") &&
-           (is_client || hosts_add(p->cert, wanted));
+           (is_client || hosts_add(p->cert, request));
 }
 
 static bool sign(const struct pair *p, const struct pair *ca)
@@ -86,16 +86,16 @@ static bool sign(const struct pair *p, const struct pair *ca)
 
 /* ---- files ---- */
 
-static bool ca_read(const struct tls_issue *wanted, struct pair *ret_ca)
+static bool ca_read(const struct tls_issue *request, struct pair *ret_ca)
 {
-    FILE *cert = fopen(wanted->ca_cert_file, "re");
-    FILE *key = fopen(wanted->ca_key_file, "re");
+    FILE *cert = fopen(request->ca_cert_file, "re");
+    FILE *key = fopen(request->ca_key_file, "re");
     ret_ca->cert = cert ? PEM_read_X509(cert, NULL, NULL, NULL) : NULL;
     ret_ca->key = key ? PEM_read_PrivateKey(key, NULL, NULL, NULL) : NULL;
     if (cert)
-        IGNORE(fclose(cert) != 0, "it was only read");
+        IGNORE(fclose(cert) != 0, "opened read-only");
     if (key)
-        IGNORE(fclose(key) != 0, "it was only read");
+        IGNORE(fclose(key) != 0, "opened read-only");
     return ret_ca->cert && ret_ca->key;
 }
 
@@ -108,43 +108,41 @@ static FILE *create(const char *path, mode_t mode)
     return out;
 }
 
-static bool write_both(const struct tls_issue *wanted, const struct pair *p)
+static bool write_both(const struct tls_issue *request, const struct pair *p)
 {
-    FILE *key_out = create(wanted->key_file, 0600);
-    bool is_good = key_out && PEM_write_PrivateKey(key_out, p->key, NULL, NULL, 0, NULL, NULL) == 1;
+    FILE *key_out = create(request->key_file, 0600);
+    bool is_ok = key_out && PEM_write_PrivateKey(key_out, p->key, NULL, NULL, 0, NULL, NULL) == 1;
     if (key_out)
-        is_good &= fclose(key_out) == 0;
-    FILE *cert_out = create(wanted->cert_file, 0644);
-    is_good &= cert_out && PEM_write_X509(cert_out, p->cert) == 1;
+        is_ok &= fclose(key_out) == 0;
+    FILE *cert_out = create(request->cert_file, 0644);
+    is_ok &= cert_out && PEM_write_X509(cert_out, p->cert) == 1;
     if (cert_out)
-        is_good &= fclose(cert_out) == 0;
-    return is_good;
+        is_ok &= fclose(cert_out) == 0;
+    return is_ok;
 }
 
-static bool issue(const struct tls_issue *wanted, const struct pair *ca, struct error *error)
+static bool issue(const struct tls_issue *request, const struct pair *ca, struct error *error)
 {
     struct pair made = { .cert = X509_new(), .key = EVP_EC_gen("P-256") };
     bool is_made =
-        made.cert && made.key && fill(&made, wanted) && sign(&made, ca->cert ? ca : &made);
-    bool is_good = is_made && write_both(wanted, &made);
-    if (!is_good)
-        error_set(error, "cannot make the certificate %.300s: %s", wanted->cert_file,
-                  is_made ? strerror(errno) : "a host's name is of no use");
+        made.cert && made.key && fill(&made, request) && sign(&made, ca->cert ? ca : &made);
+    bool is_ok = is_made && write_both(request, &made);
+    if (!is_ok)
+        error_set(error, "cannot create the certificate %.300s: %s", request->cert_file,
+                  is_made ? strerror(errno) : "invalid host name");
     pair_done(&made);
-    return is_good;
+    return is_ok;
 }
 
-bool tls_issue(const struct tls_issue *wanted, struct error *error)
+bool tls_issue(const struct tls_issue *request, struct error *error)
 {
     struct pair ca = { 0 };
-    bool is_read = !wanted->ca_cert_file || ca_read(wanted, &ca);
+    bool is_read = !request->ca_cert_file || ca_read(request, &ca);
     if (!is_read)
-        error_set(error,
-                  "cannot read the authority's certificate %.200s and its "
-                  "key %.200s",
-                  wanted->ca_cert_file, wanted->ca_key_file);
-    bool is_good = is_read && issue(wanted, &ca, error);
+        error_set(error, "cannot read the CA certificate %.200s and its key %.200s",
+                  request->ca_cert_file, request->ca_key_file);
+    bool is_ok = is_read && issue(request, &ca, error);
     pair_done(&ca);
     ERR_clear_error();
-    return is_good;
+    return is_ok;
 }

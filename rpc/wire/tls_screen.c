@@ -3,8 +3,8 @@
 #include <openssl/ec.h>
 #include <openssl/ssl.h>
 
-/* A read past the end yields an empty slice and consumes the rest. OpenSSL rejects the message when
- * it reaches the same place, and all that it has decoded by then was screened. */
+/* A read past the end yields an empty slice and consumes the rest. OpenSSL rejects the message at
+ * the same point, and everything it has decoded by then has been screened. */
 static struct slice take(struct slice *from, size_t size)
 {
     if (size > from->size) {
@@ -25,7 +25,7 @@ static size_t take_number(struct slice *from, size_t width)
     return number;
 }
 
-/* A vector of RFC 8446 §3.4, whose length has `width` bytes. */
+/* Reads a vector (RFC 8446 §3.4) with a length prefix of `width` bytes. */
 static struct slice take_vector(struct slice *from, size_t width)
 {
     return take(from, take_number(from, width));
@@ -35,8 +35,8 @@ static struct slice take_vector(struct slice *from, size_t width)
 
 static const char HELLO_TOO_LARGE[] = "the ClientHello is too large";
 
-/* Advances *at by one byte in a header and its body. The header ends with the body's length, in
- * `width` bytes. Returns that length, or 0 while the header is incomplete. */
+/* Advances *at by one byte through a header and its body. The last `width` bytes of the header are
+ * the body's length. Returns that length, or 0 while the header is incomplete. */
 static size_t frame_advance(uint8_t *header, size_t size, size_t width, size_t *at, uint8_t byte)
 {
     if (*at < size)
@@ -83,7 +83,7 @@ static bool extension_fits(unsigned type, struct slice data)
     }
     case TLSEXT_TYPE_signature_algorithms_cert: /* SSL_extension_supported omits it */
         return data.size <= TLS_HELLO_LIST_BYTES_MAX;
-    default: /* OpenSSL keeps most of what it supports, and skips the rest */
+    default: /* OpenSSL stores most extensions that it supports, and skips the rest */
         return data.size <= TLS_HELLO_LIST_BYTES_MAX || !SSL_extension_supported(type);
     }
 }
@@ -122,7 +122,7 @@ enum {
 
 static const char NOT_DER[] = "a certificate is not valid DER";
 
-/* OpenSSL also accepts BER, in which elements could hide from this count. */
+/* Accepts only DER. OpenSSL also accepts BER, which could hide elements from the count. */
 static bool der_take(struct slice *from, size_t *ret_tag, struct slice *ret_content)
 {
     if (from->size < 2)
@@ -164,7 +164,7 @@ static const char *element_screen(size_t tag, struct slice content, bool is_in_e
 }
 
 /* OpenSSL ignores the constructed bit of an IMPLICIT SEQUENCE OF, so a primitive element with a
- * context tag may be a list of names or sequences. If it begins like one, it counts as the longest
+ * context tag may be a list of names or sequences. If it starts like one, count it as the longest
  * list that would fit. */
 static size_t hidden_count(size_t tag, struct slice content)
 {
@@ -177,7 +177,7 @@ static size_t hidden_count(size_t tag, struct slice content)
 }
 
 /* Decompressing a point can take ten times as long as the rest of a handshake. Go, and therefore
- * etcd, refuses such keys as well. *is_ec_key: the next bit string is a point. */
+ * etcd, also rejects such keys. *is_ec_key records that the next bit string is a point. */
 static bool is_compressed_key(size_t tag, struct slice content, bool *is_ec_key)
 {
     if (tag == DER_OID && oid_is_below(content, "\x2a\x86\x48\xce\x3d\x02"))

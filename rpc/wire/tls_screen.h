@@ -1,9 +1,9 @@
-/* tls_screen.h: limits on a TLS handshake message, checked before OpenSSL decodes it.
+/* tls_screen.h: limits on TLS handshake messages, checked before OpenSSL decodes them.
  *
- * The decoded form of a message can be 50 times its size, and anyone can send one. These limits
- * bound the memory and the CPU time of a handshake step; docs/limits.md has the resulting figures.
+ * A decoded message can be 50 times its wire size, and anyone can send one. These limits bound the
+ * memory and CPU time of a handshake step; docs/limits.md has the resulting numbers.
  *
- * Thread: any; no state. */
+ * Thread: any; stateless. */
 #ifndef RPC_WIRE_TLS_SCREEN_H
 #define RPC_WIRE_TLS_SCREEN_H
 
@@ -12,17 +12,17 @@
 #include "base/buffer.h"
 
 enum {
-    TLS_CERT_BYTES_MAX = 16 << 10, /* an ML-DSA-87 certificate has 8 KiB */
+    TLS_CERT_BYTES_MAX = 16 << 10, /* an ML-DSA-87 certificate is 8 KiB */
     TLS_CHAIN_BYTES_MAX = 32 << 10,
     TLS_CHAIN_CERTS_MAX = 10,
-    TLS_CHAIN_ELEMENTS_MAX = 2048, /* of DER; a certificate has about 80, plus one for each host */
+    TLS_CHAIN_ELEMENTS_MAX = 2048, /* DER elements: about 80 per certificate, plus one per host */
     /* Post-quantum key shares, and a session ticket that contains the client's certificate. */
     TLS_HELLO_BYTES_MAX = TLS_CERT_BYTES_MAX + (8 << 10),
     TLS_HELLO_LIST_BYTES_MAX = 512, /* cipher suites, groups, algorithms, protocols and so on */
     TLS_HELLO_CA_NAMES_MAX = 256,
 };
 
-/* The position in a client's unencrypted records, and in the messages inside. Starts as zeros. */
+/* The position within a client's unencrypted records and their messages. Initially zeroed. */
 struct tls_framing {
     uint8_t record_header[5];
     uint8_t message_header[4];
@@ -31,12 +31,13 @@ struct tls_framing {
     bool is_encrypted;
 };
 
-/* Follows the bytes of a client's handshake, and refuses a ClientHello by the length in its header,
- * for which OpenSSL would allocate up to 128 KiB. Its limits for all other messages are at most
- * TLS_CHAIN_BYTES_MAX. Returns as tls_screen does. */
+/* Tracks a client's handshake bytes and rejects an oversized ClientHello from its header alone,
+ * before OpenSSL allocates up to 128 KiB for it. OpenSSL's limits for all other messages are at
+ * most TLS_CHAIN_BYTES_MAX. The return value is as for tls_screen. */
 const char *tls_screen_framing(struct tls_framing *f, struct slice bytes, bool is_tls13);
 
-/* message: with its 4-byte header. Returns why it is refused, as a constant, or NULL. */
+/* Checks a message, including its 4-byte header. Returns a static string with the reason for
+ * rejecting it, or NULL. */
 const char *tls_screen(struct slice message, bool is_tls13);
 
 #endif

@@ -19,16 +19,16 @@ static bool name_files(struct tls_self *self, const char *dir, struct error *err
     return error_set(error, "the path of the data directory is too long");
 }
 
-static bool is_in_force(const char *cert_file)
+static bool is_unexpired(const char *cert_file)
 {
     FILE *in = fopen(cert_file, "re");
     X509 *cert = in ? PEM_read_X509(in, NULL, NULL, NULL) : NULL;
-    bool is_good = cert && X509_cmp_current_time(X509_get0_notAfter(cert)) > 0;
+    bool is_valid = cert && X509_cmp_current_time(X509_get0_notAfter(cert)) > 0;
     X509_free(cert);
     if (in)
-        IGNORE(fclose(in) != 0, "it was only read");
+        IGNORE(fclose(in) != 0, "opened read-only");
     ERR_clear_error();
-    return is_good;
+    return is_valid;
 }
 
 bool tls_self_make(struct tls_self *self, const char *dir, const char *const *hosts,
@@ -37,11 +37,11 @@ bool tls_self_make(struct tls_self *self, const char *dir, const char *const *ho
     ASSERT(years > 0 && years <= 100);
     if (!name_files(self, dir, error))
         return false;
-    if (is_in_force(self->cert_file) && access(self->key_file, R_OK) == 0)
+    if (is_unexpired(self->cert_file) && access(self->key_file, R_OK) == 0)
         return true;
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
-        return error_set(error, "cannot make %.300s: %s", dir, strerror(errno));
-    const struct tls_issue wanted = {
+        return error_set(error, "cannot create %.300s: %s", dir, strerror(errno));
+    const struct tls_issue request = {
         .cert_file = self->cert_file,
         .key_file = self->key_file,
         .hosts = hosts,
@@ -49,5 +49,5 @@ bool tls_self_make(struct tls_self *self, const char *dir, const char *const *ho
         .days = 365 * years,
         .is_ca = true,
     };
-    return tls_issue(&wanted, error);
+    return tls_issue(&request, error);
 }

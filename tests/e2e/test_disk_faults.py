@@ -17,7 +17,7 @@ from harness.faults import FAST, Rpc, Writers, flush, verify_all
 from harness.rpc import Client, pb
 
 EXIT_IO = 8
-WAITS = "waiting for the disk: a write that the process before began has not ended"
+WAITS = "waiting for a disk write from the previous process to complete"
 
 
 def test_a_start_waits_for_the_last_write_of_the_process_before():

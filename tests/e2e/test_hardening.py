@@ -124,7 +124,7 @@ def test_a_first_cluster_with_certificates(tmp_path):
         intruder.address = "localhost"
         cluster.nodes.append(intruder)
         assert not intruder.start().serves_or_ends()
-        assert "is not for the host of its peer URL" in intruder.log
+        assert "is not valid for the host of its peer URL" in intruder.log
 
 
 @pytest.mark.parametrize("command", [

@@ -97,7 +97,7 @@ def test_the_log_travels_as_it_is_archived(backup, tmp_path):
             refused.nodes[0].start().wait_for("no member gives this standby its log")
         of_a_client = flags(authority, keys, "client", "DNS:elsewhere")
         with Cluster(1, of_a_client + of_first, token="c", node_class=TlsMember) as client:
-            client.nodes[0].start().wait_for("is not for the host of its peer URL")
+            client.nodes[0].start().wait_for("is not valid for the host of its peer URL")
         with Cluster(1, flags(authority, keys, "standby") + of_first, token="b", node_class=TlsMember) as second:
             [standby] = second.start().nodes
             standby.wait_for("this standby follows a member")

@@ -170,10 +170,10 @@ def test_files_are_read_again_when_they_change(authority):
         ctl(node, f"--cacert={authority.cert}", "put", "a", "b")
         with open(files[0], "w", encoding="ascii") as out:
             out.write("no certificate")
-        node.wait_for("what was in use stays")
+        node.wait_for("keeping the previous ones")
         ctl(node, f"--cacert={authority.cert}", "put", "a", "c")
         successor.sign("new", days=5, into=files)
-        node.wait_for("changed TLS files are in use")
+        node.wait_for("reloaded TLS files")
         node.wait_for("the certificate expires soon")
         ctl(node, f"--cacert={successor.cert}", "put", "a", "d")
         assert refused(node, f"--cacert={authority.cert}")
@@ -269,7 +269,7 @@ def test_members_prove_who_they_are(authority):
         last.flags = [*last.flags, "--peer-client-cert-file", stranger_cert,
                       "--peer-client-key-file", stranger_key]
         last.start()
-        node.wait_for("the certificate is not for this member's host")
+        node.wait_for("the certificate is not valid for this member's host")
 
 
 def test_certificates_are_made_where_none_is_given():

@@ -70,7 +70,7 @@ static void expect_detail(int error, enum loop_err expected, const char *part)
 
 Test(loop_open, says_that_the_kernel_has_no_io_uring)
 {
-    expect_detail(ENOSYS, LOOP_E_UNSUPPORTED, "no io_uring");
+    expect_detail(ENOSYS, LOOP_E_UNSUPPORTED, "io_uring is missing");
 }
 
 Test(loop_open, says_that_io_uring_is_disabled)

@@ -111,13 +111,13 @@ static const struct {
     void (*send)(struct peer_rig_raw *raw);
     const char *why; /* a part of it */
 } kinds[] = {
-    { send_bad_magic, "not a member's frame" },
-    { send_newer_frame, "unknown protocol version" },
+    { send_bad_magic, "not a peer protocol frame" },
+    { send_newer_frame, "unknown peer protocol version" },
     { send_torn_body, "checksum" },
     { send_no_message, "malformed" },
-    { send_unknown_type, "unknown type" },
-    { send_raft, "impossible message" },
-    { send_formation, "impossible announcement" },
+    { send_unknown_type, "unknown message type" },
+    { send_raft, "invalid Raft message" },
+    { send_formation, "invalid bootstrap announcement" },
 };
 
 static void spoil(size_t kind)
@@ -196,7 +196,8 @@ Test(peer_complaint, a_hello_of_another_version, .init = node_up, .fini = node_d
     peer_rig_raw_wait_end(&raw);
     peer_rig_raw_close(&raw);
     cr_assert_eq(peer_net_counters(b->net)->hellos_refused, 1);
-    cr_assert_not_null(strstr(b->complaint_why, "another version"), "%s", b->complaint_why);
+    cr_assert_not_null(strstr(b->complaint_why, "different protocol version"), "%s",
+                       b->complaint_why);
 }
 
 /* Anybody can be one, again and again: one line for all of them. */
@@ -204,7 +205,7 @@ Test(peer_complaint, strangers_are_told_of_together, .init = node_up, .fini = no
 {
     struct peer_hello hello = stranger_hello();
     hello.member_id = 77;
-    hello_expect(&hello, "does not know you", 0);
+    hello_expect(&hello, "does not know the sender", 0);
     struct peer_rig_raw raw;
     peer_rig_raw_open(&raw, b);
     send_bad_magic(&raw);

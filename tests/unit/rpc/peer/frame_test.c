@@ -86,5 +86,5 @@ Test(peer_frame, header_rules)
 
 Test(peer_frame, errors_have_texts)
 {
-    cr_assert_str_eq(peer_frame_strerror(PEER_FRAME_E_CHECKSUM), "frame fails its checksum");
+    cr_assert_str_eq(peer_frame_strerror(PEER_FRAME_E_CHECKSUM), "frame checksum mismatch");
 }

@@ -268,9 +268,9 @@ static const struct {
     const char *why;
     uint64_t cluster_id, member_id;
 } strangers[] = {
-    { "it belongs to another cluster", 8, 1 },
-    { "it has the id of this very member", 7, 2 },
-    { "this member does not know you, or not yet", 7, 9 },
+    { "the peer belongs to another cluster", 8, 1 },
+    { "the peer has the same ID as this member", 7, 2 },
+    { "this member does not know the sender yet", 7, 9 },
 };
 
 Test(peer_link, strangers_are_told_why)
@@ -302,8 +302,9 @@ Test(peer_link, a_url_of_another_member_is_noticed)
     b->addr = a->addr;
     peer_rig_add(c, b);
     peer_rig_run(&rig, c_is_refused);
-    cr_assert_str_eq(c->refused_why,
-                     "it is looking for another member; do the URLs of two members point here?");
+    cr_assert_str_eq(
+        c->refused_why,
+        "the peer expected a different member; do two members have the same peer URL?");
     peer_rig_close(&rig);
 }
 

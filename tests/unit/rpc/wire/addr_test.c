@@ -44,7 +44,7 @@ Test(addr, says_what_is_wrong)
         { "127.0.0.1:2379", "http://" },
         { "ftp://host:1", "http://" },
         { "http:/host:1", "http://" },
-        { "unix://", "no path" },
+        { "unix://", "no socket path" },
         { "http://host", "port" },
         { "http://host:", "port is empty" },
         { "http://host:x", "port" },
@@ -62,7 +62,7 @@ Test(addr, says_what_is_wrong)
         { "http://host:1#a", "fragment" },
         { "http://user:secret@host:1", "user" },
         { "http://::1:2379", "brackets" },
-        { "http://[::1", "not closed" },
+        { "http://[::1", "missing ']'" },
         { "http://[::1]", "port" },
         { "http://[::1]2379", "port" },
         { "http://[]:1", "no host" },
@@ -70,10 +70,10 @@ Test(addr, says_what_is_wrong)
         { "http://[::g]:1", "IPv6" },
         { "http://[::1%]:1", "IPv6" },
         { "http://[::1%a b]:1", "IPv6" },
-        { "http://ho st:1", "neither" },
-        { "http://1.2.3:1", "neither" },
-        { "http://256.1.1.1:1", "neither" },
-        { "http://h\xc3\xb6st:1", "neither" },
+        { "http://ho st:1", "invalid host name" },
+        { "http://1.2.3:1", "invalid host name" },
+        { "http://256.1.1.1:1", "invalid host name" },
+        { "http://h\xc3\xb6st:1", "invalid host name" },
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct addr_url url = { .port = 7 };
