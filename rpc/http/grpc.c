@@ -108,7 +108,7 @@ void grpc_call_on_drained(struct grpc_call *call, void (*fn)(void *owner, struct
     ASSERT(http2_stream_waiting_bytes(&call->stream) > 0);
     call->drained_fn = fn;
     call->drained_owner = owner;
-    call->stream.tells_drained = true;
+    call->stream.reports_drained = true;
 }
 
 size_t grpc_call_waiting_bytes(const struct grpc_call *call)
@@ -201,8 +201,8 @@ bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size)
 uint8_t *grpc_call_send(struct grpc_call *call, size_t size)
 {
     uint8_t *to = admits_response(call, size, grpc_call_is_blocked(call))
-                             ? http2_stream_room(&call->stream, GRPC_PREFIX_BYTES + size)
-                             : NULL;
+                      ? http2_stream_reserve(&call->stream, GRPC_PREFIX_BYTES + size)
+                      : NULL;
     if (!to) {
         call->server->counters.responses_refused++;
         return NULL;
@@ -216,7 +216,7 @@ bool grpc_call_reserve(struct grpc_call *call, size_t count, size_t size)
 {
     ASSERT(call->stream.held_bytes == 0);
     if (!admits_response(call, size, grpc_call_is_blocked(call)) ||
-        !http2_stream_room(&call->stream, size)) {
+        !http2_stream_reserve(&call->stream, size)) {
         call->server->counters.responses_refused++;
         return false;
     }
@@ -240,7 +240,7 @@ static void call_release(struct grpc_call *call)
 {
     io_timer_cancel(call->server->options.io, &call->timer);
     call->gone_fn = NULL;
-    call->stream.tells_drained = false;
+    call->stream.reports_drained = false;
     list_remove(&call->drained_link);
 }
 
@@ -279,7 +279,7 @@ void grpc_call_reject(struct grpc_call *call, const struct http2_refusal *refusa
     if (call->gone_fn)
         grpc_call_lose(call);
     call_release(call);
-    if (call->stream.answered)
+    if (call->stream.headers_submitted)
         http2_stream_finish(&call->stream, refusal->status, refusal->text);
     else
         http2_stream_refuse(&call->stream, refusal);

@@ -88,10 +88,10 @@ struct grpc_server {
     struct grpc_listener listeners[GRPC_LISTENERS_MAX];
     size_t listener_count;
 
-    struct list fresh;   /* calls that started or got input since the last on_settle */
-    struct list drained; /* calls whose drained_fn is due */
-    struct list news;    /* struct grpc_local whose on_answer is due */
-    struct list spare;   /* free list of closed calls */
+    struct list fresh;        /* calls that started or got input since the last on_settle */
+    struct list drained;      /* calls whose drained_fn is due */
+    struct list ready_locals; /* struct grpc_local whose on_response is due */
+    struct list spare;        /* free list of closed calls */
     size_t spare_count;
     struct list uploads; /* ordered by last progress, oldest first */
     struct timer upload_timer;

@@ -19,7 +19,7 @@ bool grpc_local_open(struct grpc_local *l, struct grpc_server *server, struct co
         return false;
     *l = (struct grpc_local){ .session = { .conn = c, .env = &server->http2 }, .stream = s };
     list_init(&l->session.streams);
-    list_init(&l->news);
+    list_init(&l->ready_link);
     s->session = &l->session;
     list_push_back(&l->session.streams, &s->link);
     return grpc_local_header(l, ":path", path) &&
@@ -30,16 +30,16 @@ static void on_woken(struct http2 *session)
 {
     struct grpc_local *l = (struct grpc_local *)session;
     struct grpc_server *server = LIST_ENTRY(session->env, struct grpc_server, http2);
-    if (list_is_empty(&l->news))
-        list_push_back(&server->news, &l->news);
+    if (list_is_empty(&l->ready_link))
+        list_push_back(&server->ready_locals, &l->ready_link);
 }
 
 bool grpc_local_open_within(struct grpc_local *l, struct grpc_call *outer, struct slice path,
-                            void (*on_answer)(void *owner), void *owner)
+                            void (*on_response)(void *owner), void *owner)
 {
     if (!grpc_local_open(l, outer->server, outer->stream.session->conn, path))
         return false;
-    l->on_answer = on_answer;
+    l->on_response = on_response;
     l->owner = owner;
     l->session.woken = on_woken;
     ((struct grpc_call *)l->stream)->is_inner = true;
@@ -165,7 +165,7 @@ void grpc_local_close(struct grpc_local *l)
     struct http2_stream *s = l->stream;
     if (!s)
         return;
-    list_remove(&l->news);
+    list_remove(&l->ready_link);
     taken_done(l);
     l->stream = NULL;
     http2_stream_forget(s);

@@ -22,9 +22,9 @@ struct grpc_local {
     bool is_given;          /* `taken` is a block from the handler */
     size_t tail_bytes;      /* size of the status text at the end of `taken` */
     size_t message_bytes;   /* size of the current response, with its prefix; 0: none */
-    void (*on_answer)(void *owner);
+    void (*on_response)(void *owner);
     void *owner;
-    struct list news; /* server->news: on_answer is due */
+    struct list ready_link; /* server->ready_locals: on_response is due */
 };
 
 /* Opens a call. Next, add its gRPC headers and start it. `c` is the client's connection, which is
@@ -33,10 +33,10 @@ struct grpc_local {
 bool grpc_local_open(struct grpc_local *l, struct grpc_server *server, struct conn *c,
                      struct slice path);
 
-/* Opens a call on behalf of `outer`, with its connection and token. on_answer runs from
+/* Opens a call on behalf of `outer`, with its connection and token. on_response runs from
  * grpc_server_flush when there is a response to read or the call has ended. */
 bool grpc_local_open_within(struct grpc_local *l, struct grpc_call *outer, struct slice path,
-                            void (*on_answer)(void *owner), void *owner);
+                            void (*on_response)(void *owner), void *owner);
 
 bool grpc_local_header(struct grpc_local *l, const char *name, struct slice value);
 void grpc_local_start(struct grpc_local *l);

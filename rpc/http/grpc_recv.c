@@ -38,7 +38,7 @@ static void call_refuse(struct grpc_call *call, const char *http_status, enum gr
                                .http_status = http_status,
                                .status = (uint32_t)status,
                                .text = slice_of(text, kept),
-                               .tells_encodings = status == GRPC_UNIMPLEMENTED,
+                               .sends_encodings = status == GRPC_UNIMPLEMENTED,
                            });
 }
 

@@ -234,7 +234,7 @@ enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_opt
     list_init(&s->drained);
     list_init(&s->uploads);
     timer_init(&s->upload_timer, grpc_server_on_upload_time, s);
-    list_init(&s->news);
+    list_init(&s->ready_locals);
     list_init(&s->spare);
     timer_init(&s->grace, on_grace_over, s);
     conn_set_init(&s->conns, &(struct conn_options){
@@ -405,13 +405,13 @@ static void run_ready_locals(struct grpc_server *s)
 {
     struct io *io = s->options.io;
     struct list *node;
-    if (list_is_empty(&s->news))
+    if (list_is_empty(&s->ready_locals))
         return;
     io_wake_at(io, io_now_ms(io));
     uint64_t end_us = io->ops->now_us(io) + CONN_FLUSH_US;
-    while ((node = list_pop_front(&s->news))) {
-        struct grpc_local *l = LIST_ENTRY(node, struct grpc_local, news);
-        l->on_answer(l->owner);
+    while ((node = list_pop_front(&s->ready_locals))) {
+        struct grpc_local *l = LIST_ENTRY(node, struct grpc_local, ready_link);
+        l->on_response(l->owner);
         if (io->ops->now_us(io) >= end_us)
             return;
     }

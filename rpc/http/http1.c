@@ -185,7 +185,7 @@ static int on_head_end(llhttp_t *parser)
     target_split(h);
     h->is_last = !llhttp_should_keep_alive(parser);
     struct slice expect = http1_header(h, "expect");
-    h->awaits_go = expect.data != NULL;
+    h->expects_continue = expect.data != NULL;
     h->is_open = true;
     conn_settle(h->conn);
     h->env->on_request(h);
@@ -197,7 +197,7 @@ static int on_body(llhttp_t *parser, const char *at, size_t size)
     struct http1 *h = http1_of(parser);
     if (size == 0)
         return 0;
-    h->awaits_go = false;
+    h->expects_continue = false;
     if (h->handler && h->handler->body)
         h->handler->body(h, slice_of(at, size));
     return 0;
@@ -210,7 +210,7 @@ static int on_end(llhttp_t *parser)
     if (h->websocket)
         return 0;
     h->request_ended = true;
-    h->awaits_go = false;
+    h->expects_continue = false;
     if (h->handler && h->handler->request_end)
         h->handler->request_end(h);
     return 0;
@@ -271,7 +271,7 @@ static bool header_has(const struct http1 *h, const char *name, const char *toke
     return false;
 }
 
-bool http1_asks_for_websocket(const struct http1 *h)
+bool http1_wants_websocket(const struct http1 *h)
 {
     return header_has(h, "connection", "upgrade") && header_has(h, "upgrade", "websocket");
 }
@@ -296,7 +296,7 @@ static void refuse_bytes(struct http1 *h, bool too_long)
     h->conn->set->options.counters->broken++;
     h->is_last = true;
     h->request_ended = true;
-    http1_answer_text(h, too_long ? 431 : 400, text_type, NULL, slice_of_text(text));
+    http1_respond_text(h, too_long ? 431 : 400, text_type, NULL, slice_of_text(text));
 }
 
 /* Returns whether CR and LF occur only as CRLF, and no line is folded. llhttp 8.1.0, which Debian
@@ -392,7 +392,7 @@ static void request_init(struct http1 *h)
     h->request_ended = false;
     h->status = 0;
     h->is_bare = false;
-    h->is_filled = false;
+    h->is_streamed = false;
     h->head_sent = false;
     h->finished = false;
     h->since_ms = conn_now_ms(h->conn);

@@ -49,7 +49,7 @@ struct http1_handler {
     void (*message_end)(struct http1 *h);
     /* Polls for a response: the connection was marked, and the request has none yet. */
     void (*look)(struct http1 *h);
-    /* After http1_answer_filled, appends the available body bytes, if any, to `out`. Calls
+    /* After http1_respond_streamed, appends the available body bytes, if any, to `out`. Calls
      * http1_finish with the last of them. */
     void (*fill)(struct http1 *h, struct buffer *out);
     /* The response has been sent, or never will be. */
@@ -87,7 +87,7 @@ struct http1 {
     bool is_http_1_0;
     bool is_open; /* between on_request and the handler's `closed` */
     bool request_ended;
-    bool awaits_go;              /* Expect: 100-continue */
+    bool expects_continue;       /* Expect: 100-continue */
     struct websocket *websocket; /* NULL for an ordinary request */
     bool is_last;                /* close the connection after this response */
     /* Response state. */
@@ -95,7 +95,7 @@ struct http1 {
     const char *type;
     const char *headers;
     bool is_bare; /* omit env->headers */
-    bool is_filled;
+    bool is_streamed;
     bool head_sent;
     bool is_chunked;
     bool finished;
@@ -140,7 +140,7 @@ struct slice http1_header(const struct http1 *h, const char *name);
 void http1_handle(struct http1 *h, const struct http1_handler *handler, void *request);
 
 /* Returns whether the client requests a WebSocket upgrade. */
-bool http1_asks_for_websocket(const struct http1 *h);
+bool http1_wants_websocket(const struct http1 *h);
 
 /* Upgrades the request to a WebSocket, after which only the response's body is sent, not its status
  * or headers. Call it from on_request, before http1_handle. Returns false if the request was
@@ -151,16 +151,17 @@ bool http1_to_websocket(struct http1 *h) MUST_USE;
 
 /* Responds with a malloc'ed block, taking ownership of it. `headers` holds additional headers, each
  * ending in \r\n. Both `headers` and `type` are borrowed until `closed`. */
-void http1_answer(struct http1 *h, uint16_t status, const char *type, const char *headers,
-                  uint8_t *block, size_t size);
+void http1_respond(struct http1 *h, uint16_t status, const char *type, const char *headers,
+                   uint8_t *block, size_t size);
 
-/* Like http1_answer, but copies the body. */
-void http1_answer_text(struct http1 *h, uint16_t status, const char *type, const char *headers,
-                       struct slice body);
+/* Like http1_respond, but copies the body. */
+void http1_respond_text(struct http1 *h, uint16_t status, const char *type, const char *headers,
+                        struct slice body);
 
 /* Responds with a body streamed by the handler's `fill`, which is called when there is buffer space
  * and after each http1_wake. */
-void http1_answer_filled(struct http1 *h, uint16_t status, const char *type, const char *headers);
+void http1_respond_streamed(struct http1 *h, uint16_t status, const char *type,
+                            const char *headers);
 
 /* Notifies the session that `fill` has more bytes. */
 void http1_wake(struct http1 *h);

@@ -21,7 +21,7 @@ _Static_assert(BLOCK_CHUNK_BYTES <= 0xffff, "a WebSocket frame size must fit in 
 
 bool http1_put(struct http1 *h, struct slice bytes)
 {
-    uint8_t *to = conn_out_room(h->conn, bytes.size);
+    uint8_t *to = conn_out_reserve(h->conn, bytes.size);
     if (!to) {
         conn_fail(h->conn, CONN_END_NOMEM);
         return false;
@@ -130,7 +130,7 @@ static bool block_put(struct http1 *h)
 }
 
 /* Writes a chunk of a streamed body. Returns false if there is no more for now. */
-static bool filled_put(struct http1 *h)
+static bool streamed_put(struct http1 *h)
 {
     uint8_t storage[HTTP1_FILL_BYTES];
     struct buffer chunk = buffer_fixed(storage, sizeof storage);
@@ -153,7 +153,7 @@ static bool filled_put(struct http1 *h)
 
 static bool continue_put(struct http1 *h)
 {
-    h->awaits_go = false;
+    h->expects_continue = false;
     return http1_put(h, slice_of_text("HTTP/1.1 100 Continue\r\n\r\n"));
 }
 
@@ -169,9 +169,9 @@ static bool response_put(struct http1 *h)
     if (h->status == 0 && h->handler && h->handler->look)
         h->handler->look(h);
     if (h->status == 0)
-        return h->awaits_go && continue_put(h);
-    if (h->is_filled)
-        return filled_put(h);
+        return h->expects_continue && continue_put(h);
+    if (h->is_streamed)
+        return streamed_put(h);
     if (!h->head_sent) {
         if (!head_put(h, (int64_t)h->block_bytes))
             return false;
@@ -183,7 +183,7 @@ static bool response_put(struct http1 *h)
 
 bool http1_pump(struct http1 *h)
 {
-    while (!h->conn->ending && !h->conn->last_answer && !conn_out_is_full(h->conn)) {
+    while (!h->conn->ending && !h->conn->close_when_sent && !conn_out_is_full(h->conn)) {
         if (!response_put(h))
             break;
         if (!h->finished)
@@ -209,8 +209,8 @@ static void response_begin(struct http1 *h, uint16_t status, const char *type, c
     conn_mark(h->conn);
 }
 
-void http1_answer(struct http1 *h, uint16_t status, const char *type, const char *headers,
-                  uint8_t *block, size_t size)
+void http1_respond(struct http1 *h, uint16_t status, const char *type, const char *headers,
+                   uint8_t *block, size_t size)
 {
     uint64_t charge = size > SMALL_BYTES ? size : 0;
     if (!budget_take(conn_account(h->conn), BUDGET_RESPONSE_BYTES, charge)) {
@@ -225,20 +225,20 @@ void http1_answer(struct http1 *h, uint16_t status, const char *type, const char
     h->block_sent = 0;
 }
 
-void http1_answer_text(struct http1 *h, uint16_t status, const char *type, const char *headers,
-                       struct slice body)
+void http1_respond_text(struct http1 *h, uint16_t status, const char *type, const char *headers,
+                        struct slice body)
 {
     struct buffer copy = buffer_growable(body.size);
     if (buffer_add(&copy, body))
-        http1_answer(h, status, type, headers, copy.data, copy.size);
+        http1_respond(h, status, type, headers, copy.data, copy.size);
     else
         conn_fail(h->conn, CONN_END_NOMEM);
 }
 
-void http1_answer_filled(struct http1 *h, uint16_t status, const char *type, const char *headers)
+void http1_respond_streamed(struct http1 *h, uint16_t status, const char *type, const char *headers)
 {
     response_begin(h, status, type, headers);
-    h->is_filled = true;
+    h->is_streamed = true;
 }
 
 void http1_wake(struct http1 *h)

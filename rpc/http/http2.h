@@ -60,13 +60,13 @@ struct http2_stream {
     struct http2 *session;
     struct list link; /* session->streams */
     int32_t id;
-    bool request_ended; /* the client has finished sending */
-    bool answered;      /* response headers were submitted */
-    bool finished;      /* the status was submitted too */
-    bool deferred;      /* nghttp2 must be resumed when there is new output */
-    bool is_given;      /* `out` is a block from http2_stream_give */
-    bool takes_turns;   /* interleaved with other streams, frame by frame */
-    bool tells_drained; /* call events->drained once all output is sent */
+    bool request_ended;     /* the client has finished sending */
+    bool headers_submitted; /* response headers were submitted */
+    bool finished;          /* the status was submitted too */
+    bool deferred;          /* nghttp2 must be resumed when there is new output */
+    bool is_given;          /* `out` is a block from http2_stream_give */
+    bool is_interleaved;    /* interleaved with other streams, frame by frame */
+    bool reports_drained;   /* call events->drained once all output is sent */
     bool closed;
     bool is_dropped; /* malformed: being reset, and further input is ignored */
     uint8_t status;
@@ -81,7 +81,7 @@ struct http2_refusal {
     const char *http_status; /* static; "200" unless the request is not gRPC */
     uint32_t status;
     struct slice text;
-    bool tells_encodings; /* send grpc-accept-encoding */
+    bool sends_encodings; /* send grpc-accept-encoding */
     const char *body;     /* plain text for a non-gRPC client, or NULL */
 };
 
@@ -100,7 +100,7 @@ struct http2_events {
     /* The current input batch has been processed, and its data slices are about to become
      * invalid. */
     void (*settle)(void *owner);
-    /* The stream's output has drained and tells_drained was set. This runs while frames are being
+    /* The stream's output has drained and reports_drained was set. This runs while frames are being
      * generated, so the owner may only record the fact. */
     void (*drained)(struct http2_stream *s);
     /* Returns the stream to its owner. Its buffer is at most HTTP2_OUT_KEPT_BYTES. */
@@ -187,7 +187,7 @@ static inline uint64_t http2_copied_bytes(const struct http2 *h)
 
 /* Reserves `size` bytes of output, which the caller must fill before doing anything else. Returns
  * NULL if out of memory, over budget, or over the limit of 2 GiB per stream. */
-uint8_t *http2_stream_room(struct http2_stream *s, size_t size);
+uint8_t *http2_stream_reserve(struct http2_stream *s, size_t size);
 
 /* Releases the stream's held_bytes for sending. */
 void http2_stream_commit(struct http2_stream *s);

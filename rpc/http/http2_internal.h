@@ -18,7 +18,7 @@ bool http2_charge_session(struct http2 *h);
 /* Subtracts `size` from the session's queued bytes. */
 void http2_count_sent(struct http2 *h, size_t size, bool is_given);
 
-/* Reports the stream as drained if it has no output left and tells_drained is set. */
+/* Reports the stream as drained if it has no output left and reports_drained is set. */
 void http2_stream_drained(struct http2_stream *s);
 
 /* Discards the queued output of a closing stream. */

@@ -124,9 +124,9 @@ void http2_count_sent(struct http2 *h, size_t size, bool is_given)
 
 void http2_stream_drained(struct http2_stream *s)
 {
-    if (!s->tells_drained || s->out.sent < s->out.size)
+    if (!s->reports_drained || s->out.sent < s->out.size)
         return;
-    s->tells_drained = false;
+    s->reports_drained = false;
     s->session->env->options.events->drained(s);
 }
 
@@ -142,7 +142,7 @@ static void out_sent(struct http2_stream *s, size_t size)
 void http2_stream_forget(struct http2_stream *s)
 {
     struct http2 *h = s->session;
-    s->tells_drained = false;
+    s->reports_drained = false;
     out_sent(s, s->out.size - s->out.sent);
     s->closed = true;
     if (h->current == s)
@@ -244,7 +244,7 @@ static int on_send_data(nghttp2_session *ng, nghttp2_frame *frame, const uint8_t
     size_t block_size = last ? grpc_trailer_encode(s->status, tail_of(s), block) : 0;
     size_t data_bytes = size > 0 ? FRAME_HEAD_BYTES + size : 0;
     size_t trailer_bytes = last ? FRAME_HEAD_BYTES + block_size : 0;
-    uint8_t *space = conn_out_room(h->conn, data_bytes + trailer_bytes);
+    uint8_t *space = conn_out_reserve(h->conn, data_bytes + trailer_bytes);
     if (!space)
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     if (size > 0) {
@@ -309,7 +309,7 @@ static ssize_t pump_frame(struct http2 *h)
     ssize_t size = nghttp2_session_mem_send(h->ng, &data);
     if (size <= 0)
         return size;
-    uint8_t *space = conn_out_room(h->conn, (size_t)size);
+    uint8_t *space = conn_out_reserve(h->conn, (size_t)size);
     if (!space)
         return NGHTTP2_ERR_NOMEM;
     memcpy(space, data, (size_t)size);
@@ -343,13 +343,13 @@ static bool stream_submit_response(struct http2_stream *s)
 {
     const nghttp2_nv fields[2] = { field_status_200, field_content_type };
     nghttp2_data_provider provider = { { .ptr = s }, on_read };
-    s->answered = true;
+    s->headers_submitted = true;
     return nghttp2_submit_response(s->session->ng, s->id, fields, 2, &provider) == 0;
 }
 
 static bool stream_resume(struct http2_stream *s)
 {
-    if (!s->answered)
+    if (!s->headers_submitted)
         return stream_submit_response(s);
     if (!s->deferred)
         return true;
@@ -362,7 +362,7 @@ static bool stream_resume(struct http2_stream *s)
 static bool stream_interleave(struct http2_stream *s)
 {
     static const nghttp2_extpri incremental = { NGHTTP2_EXTPRI_DEFAULT_URGENCY, 1 };
-    s->takes_turns = true;
+    s->is_interleaved = true;
     return nghttp2_session_change_extpri_stream_priority(s->session->ng, s->id, &incremental, 1) !=
            NGHTTP2_ERR_NOMEM;
 }
@@ -376,7 +376,7 @@ static bool stream_wake(struct http2_stream *s)
             s->session->woken(s->session);
         return true;
     }
-    bool is_long = !s->takes_turns && http2_stream_waiting_bytes(s) > SHORT_BYTES;
+    bool is_long = !s->is_interleaved && http2_stream_waiting_bytes(s) > SHORT_BYTES;
     return stream_resume(s) && (!is_long || stream_interleave(s));
 }
 
@@ -388,7 +388,7 @@ static bool stream_wake_or_fail(struct http2_stream *s)
     return false;
 }
 
-uint8_t *http2_stream_room(struct http2_stream *s, size_t size)
+uint8_t *http2_stream_reserve(struct http2_stream *s, size_t size)
 {
     ASSERT(!s->finished);
     ASSERT(!s->closed);
@@ -441,7 +441,7 @@ static void stream_end(struct http2_stream *s, uint32_t status, struct slice tex
 
 void http2_stream_refuse(struct http2_stream *s, const struct http2_refusal *refusal)
 {
-    ASSERT(!s->answered);
+    ASSERT(!s->headers_submitted);
     ASSERT(!s->finished);
     if (!s->session->ng) {
         stream_end(s, refusal->status, refusal->text);
@@ -463,9 +463,9 @@ void http2_stream_refuse(struct http2_stream *s, const struct http2_refusal *ref
     if (text_size > 0)
         fields[count++] =
             field_with(field_grpc_message, slice_of(text, text_size), NGHTTP2_NV_FLAG_NO_INDEX);
-    if (refusal->tells_encodings)
+    if (refusal->sends_encodings)
         fields[count++] = field_encodings;
-    s->answered = true;
+    s->headers_submitted = true;
     s->finished = true;
     conn_mark(s->session->conn);
     if (nghttp2_submit_response(s->session->ng, s->id, fields, count, body ? &provider : NULL) != 0)
@@ -480,7 +480,7 @@ void http2_stream_finish(struct http2_stream *s, uint32_t status, struct slice t
         stream_end(s, status, text);
         return;
     }
-    if (!s->answered) {
+    if (!s->headers_submitted) {
         http2_stream_refuse(
             s, &(struct http2_refusal){ .http_status = "200", .status = status, .text = text });
         return;

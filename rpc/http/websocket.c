@@ -180,9 +180,9 @@ static const struct wslay_event_callbacks callbacks = {
 
 static void refuse(struct http1 *h)
 {
-    http1_answer_text(h, 400, "text/plain; charset=utf-8",
-                      "Sec-Websocket-Version: 13\r\nX-Content-Type-Options: nosniff\r\n",
-                      slice_of_text("Bad Request\n"));
+    http1_respond_text(h, 400, "text/plain; charset=utf-8",
+                       "Sec-Websocket-Version: 13\r\nX-Content-Type-Options: nosniff\r\n",
+                       slice_of_text("Bad Request\n"));
 }
 
 struct websocket *websocket_open(struct http1 *h)

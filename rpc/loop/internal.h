@@ -2,7 +2,7 @@
  *
  * Each operation has a slot. It is ARMED while the engine has a request for it, WAITING when the
  * loop must submit another request (the rest of a short send, or a receive that the kernel ended),
- * and RESTING while an accept is backing off.
+ * and in BACKOFF while an accept waits to retry.
  *
  * The engine, io_uring (ring.h) or epoll (epoll.c), executes requests and reports results. Slots,
  * limits, result handling, timers and jobs are common to both.
@@ -26,7 +26,7 @@ enum {
     LOOP_BUFFER_BYTES_MIN = 16,
     LOOP_BUFFER_BYTES_MAX = 1 << 20,
     LOOP_THREADS_MAX = 64,
-    LOOP_ACCEPT_REST_MS = 100,
+    LOOP_ACCEPT_BACKOFF_MS = 100,
     LOOP_ACCEPTS_PER_TURN = 64,   /* per listener; the rest wait in the kernel's backlog */
     LOOP_COMPLETE_US_MAX = 10000, /* per phase, so that timers and turn_end get to run */
 };
@@ -43,7 +43,7 @@ enum loop_op_kind {
     LOOP_OP_WAKE, /* reads the eventfd that finished jobs write to */
 };
 
-enum loop_op_state { LOOP_OP_ARMED, LOOP_OP_WAITING, LOOP_OP_RESTING };
+enum loop_op_state { LOOP_OP_ARMED, LOOP_OP_WAITING, LOOP_OP_BACKOFF };
 
 /* The state of a send or a write. */
 struct loop_transfer {
@@ -61,7 +61,7 @@ struct loop_disk {
     int32_t result;
 };
 
-struct loop_rest {
+struct loop_backoff {
     struct loop *loop;
     struct timer timer;
 };
@@ -91,7 +91,7 @@ struct loop_op {
     uint32_t free_next;  /* slot + 1; 0: none */
     int fd;
     bool cancelled;
-    bool takes_turns;       /* receive one buffer at a time: see recv_report in ring.c */
+    bool is_single_shot;    /* receive one buffer at a time: see recv_report in ring.c */
     uint64_t priority_turn; /* the first turn in which it has priority; UINT64_MAX: none */
     void *owner;
     union {
@@ -105,7 +105,7 @@ struct loop_op {
             struct loop_transfer transfer;
             struct loop_disk disk;
         };
-        struct loop_rest rest;
+        struct loop_backoff backoff;
         union loop_peer peer;
     } body;
     struct list link; /* on loop.waiting; while ARMED on loop.cancels or an engine's list */
@@ -186,13 +186,13 @@ struct loop {
     uint64_t late_us;                     /* see loop_is_late */
     const struct loop_accepted *accepted; /* NULL outside an accept callback */
     struct loop_op *ops;
-    uint32_t ops_read_ahead; /* high-water mark; the free list holds only slots below it */
+    uint32_t ops_high_water; /* high-water mark; the free list holds only slots below it */
     uint32_t ops_free;       /* slot + 1; 0: none */
     uint32_t ops_live;
     struct list waiting;
     struct list cancels;
     struct timer_heap timers;
-    struct timer_heap rests; /* accept backoff timers; not counted in timer_count_max */
+    struct timer_heap backoffs; /* accept backoff timers; not counted in timer_count_max */
     struct loop_jobs jobs;
     struct loop_counters counters;
 };

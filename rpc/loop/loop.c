@@ -230,7 +230,7 @@ enum loop_err loop_open(struct loop **ret_loop, const struct loop_options *optio
     list_init(&l->waiting);
     list_init(&l->cancels);
     timer_heap_init(&l->timers, options->timer_count_max);
-    timer_heap_init(&l->rests, options->op_count_max);
+    timer_heap_init(&l->backoffs, options->op_count_max);
     enum loop_err err = loop_fill(l, error);
     if (err != LOOP_OK) {
         loop_close(l);
@@ -273,9 +273,9 @@ static uint64_t wait_until_due_us(struct loop *l)
     if (l->stopping || !list_is_empty(&l->waiting) || !list_is_empty(&l->cancels))
         return 0;
     uint64_t due_ms = l->closing ? UINT64_MAX : timer_heap_next_ms(&l->timers);
-    uint64_t rest_ms = timer_heap_next_ms(&l->rests);
-    if (rest_ms < due_ms)
-        due_ms = rest_ms;
+    uint64_t backoff_ms = timer_heap_next_ms(&l->backoffs);
+    if (backoff_ms < due_ms)
+        due_ms = backoff_ms;
     if (due_ms > UINT64_MAX / 1000)
         return UINT64_MAX;
     uint64_t now_us = clock_us(CLOCK_MONOTONIC);
@@ -300,7 +300,7 @@ static enum loop_err turn(struct loop *l)
     l->engine->complete_priority(l);
     l->late_us = clock_us(CLOCK_MONOTONIC) + LOOP_COMPLETE_US_MAX;
     l->engine->complete(l);
-    timer_heap_run(&l->rests, l->now_ms);
+    timer_heap_run(&l->backoffs, l->now_ms);
     if (!l->closing)
         timer_heap_run(&l->timers, l->now_ms);
     loop_op_resume(l); /* before turn_end, since this may also run callbacks */
@@ -332,7 +332,7 @@ void loop_stop(struct loop *l)
 
 static void cancel_all(struct loop *l, bool also_wake)
 {
-    for (uint32_t slot = 0; slot < l->ops_read_ahead; slot++) {
+    for (uint32_t slot = 0; slot < l->ops_high_water; slot++) {
         struct loop_op *op = &l->ops[slot];
         if (op->kind != LOOP_OP_FREE && (also_wake || op->kind != LOOP_OP_WAKE))
             loop_op_cancel(l, op);
@@ -364,7 +364,7 @@ void loop_close(struct loop *l)
     if (l->engine)
         l->engine->close(l);
     timer_heap_done(&l->timers);
-    timer_heap_done(&l->rests);
+    timer_heap_done(&l->backoffs);
     free(l->ops);
     free(l);
 }

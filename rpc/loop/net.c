@@ -183,19 +183,19 @@ static bool accept_is_fatal(int32_t result)
 static void accept_on_backoff_end(void *owner)
 {
     struct loop_op *op = owner;
-    loop_op_again(op->body.rest.loop, op);
+    loop_op_again(op->body.backoff.loop, op);
 }
 
 static void accept_back_off(struct loop *l, struct loop_op *op, int32_t result)
 {
-    struct loop_rest *rest = &op->body.rest;
-    rest->loop = l;
-    timer_init(&rest->timer, accept_on_backoff_end, op);
-    if (!timer_heap_set(&l->rests, &rest->timer, l->now_ms + LOOP_ACCEPT_REST_MS)) {
+    struct loop_backoff *backoff = &op->body.backoff;
+    backoff->loop = l;
+    timer_init(&backoff->timer, accept_on_backoff_end, op);
+    if (!timer_heap_set(&l->backoffs, &backoff->timer, l->now_ms + LOOP_ACCEPT_BACKOFF_MS)) {
         loop_op_finish(l, op, result);
         return;
     }
-    op->state = LOOP_OP_RESTING;
+    op->state = LOOP_OP_BACKOFF;
     l->counters.accept_rests++;
 }
 

@@ -3,7 +3,7 @@
 
 struct loop_op *loop_op_find(struct loop *l, struct io_ref ref)
 {
-    if (ref.generation == 0 || ref.slot >= l->ops_read_ahead)
+    if (ref.generation == 0 || ref.slot >= l->ops_high_water)
         return NULL;
     struct loop_op *op = &l->ops[ref.slot];
     return op->kind != LOOP_OP_FREE && op->generation == ref.generation ? op : NULL;
@@ -18,8 +18,8 @@ int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
     if (l->ops_free != 0) {
         op = &l->ops[l->ops_free - 1];
         l->ops_free = op->free_next;
-    } else if (l->ops_read_ahead < l->options.op_count_max) {
-        op = &l->ops[l->ops_read_ahead++];
+    } else if (l->ops_high_water < l->options.op_count_max) {
+        op = &l->ops[l->ops_high_water++];
         op->generation = 1;
     } else {
         l->counters.operations_refused++;
@@ -30,7 +30,7 @@ int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
     op->fd = fd;
     op->owner = owner;
     op->cancelled = false;
-    op->takes_turns = false;
+    op->is_single_shot = false;
     op->priority_turn = kind == LOOP_OP_RECV || kind == LOOP_OP_SEND ? UINT64_MAX : 0;
     list_init(&op->link);
     *ret_op = op;
@@ -117,8 +117,8 @@ void loop_op_cancel(struct loop *l, struct loop_op *op)
         break;
     case LOOP_OP_WAITING:
         break; /* loop_op_resume sees the flag */
-    case LOOP_OP_RESTING:
-        timer_heap_cancel(&l->rests, &op->body.rest.timer);
+    case LOOP_OP_BACKOFF:
+        timer_heap_cancel(&l->backoffs, &op->body.backoff.timer);
         loop_op_again(l, op);
         break;
     }

@@ -227,8 +227,8 @@ static enum loop_err ring_wait(struct loop *l, uint64_t wait_us)
 static void recv_report(struct loop *l, struct loop_op *op, const struct loop_result *result)
 {
     if (result->value > 0 && (uint32_t)result->value < l->options.recv_buffer_bytes)
-        op->takes_turns = false;
-    op->takes_turns &= !loop_has_priority(l, op);
+        op->is_single_shot = false;
+    op->is_single_shot &= !loop_has_priority(l, op);
     loop_op_on_result(l, op, result);
 }
 
@@ -240,7 +240,7 @@ static void recv_without_buffer(struct loop *l, struct loop_op *op)
     uint8_t *buffer = l->ring->spare_buffer;
     struct loop_result result = { .bytes = buffer };
     l->counters.recv_without_buffer++;
-    op->takes_turns = true;
+    op->is_single_shot = true;
     do {
         result.value = -ECANCELED;
         if (!op->cancelled) {

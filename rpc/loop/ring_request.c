@@ -11,7 +11,7 @@ static void connect_prepare(struct loop_op *op, struct io_uring_sqe *sqe)
 /* All receiving connections share one ring of buffers, so an idle connection holds none. */
 static void recv_prepare(const struct loop_op *op, struct io_uring_sqe *sqe)
 {
-    if (op->takes_turns)
+    if (op->is_single_shot)
         io_uring_prep_recv(sqe, op->fd, NULL, 0, 0);
     else
         io_uring_prep_recv_multishot(sqe, op->fd, NULL, 0, 0);

@@ -33,10 +33,10 @@ static bool is_member_host(const struct peer_net *net, struct addr_host host)
     return false;
 }
 
-static struct peer_familiar *familiar_find(struct peer_net *net, struct addr_host host)
+static struct peer_known_host *known_host_find(struct peer_net *net, struct addr_host host)
 {
-    for (size_t i = 0; i < PEER_FAMILIAR_HOSTS_MAX; i++) {
-        struct peer_familiar *f = &net->familiars.hosts[i];
+    for (size_t i = 0; i < PEER_KNOWN_HOSTS_MAX; i++) {
+        struct peer_known_host *f = &net->known_hosts.hosts[i];
         if (f->serial != 0 && is_same_host(f->host, host))
             return f;
     }
@@ -44,11 +44,11 @@ static struct peer_familiar *familiar_find(struct peer_net *net, struct addr_hos
 }
 
 /* Returns an empty entry or the least recently used non-member entry, or NULL if there is none. */
-static struct peer_familiar *familiar_to_replace(struct peer_net *net)
+static struct peer_known_host *known_host_to_replace(struct peer_net *net)
 {
-    struct peer_familiar *oldest = NULL;
-    for (size_t i = 0; i < PEER_FAMILIAR_HOSTS_MAX; i++) {
-        struct peer_familiar *f = &net->familiars.hosts[i];
+    struct peer_known_host *oldest = NULL;
+    for (size_t i = 0; i < PEER_KNOWN_HOSTS_MAX; i++) {
+        struct peer_known_host *f = &net->known_hosts.hosts[i];
         if (f->serial == 0)
             return f;
         if ((!oldest || f->serial < oldest->serial) && !is_member_host(net, f->host))
@@ -57,27 +57,27 @@ static struct peer_familiar *familiar_to_replace(struct peer_net *net)
     return oldest;
 }
 
-static void familiar_remember(struct peer_net *net, struct addr_host host)
+static void known_host_remember(struct peer_net *net, struct addr_host host)
 {
-    struct peer_familiar *f = familiar_find(net, host);
-    if (!f && !(f = familiar_to_replace(net)))
+    struct peer_known_host *f = known_host_find(net, host);
+    if (!f && !(f = known_host_to_replace(net)))
         return;
     f->host = host;
-    f->serial = ++net->familiars.last_serial;
+    f->serial = ++net->known_hosts.last_serial;
 }
 
 /* Returns NULL if the host is not known or all its slots are taken. */
-static struct peer_familiar *familiar_with_slot(struct peer_net *net, struct addr_host host)
+static struct peer_known_host *known_host_with_slot(struct peer_net *net, struct addr_host host)
 {
     if (is_member_host(net, host))
-        familiar_remember(net, host);
-    struct peer_familiar *f = familiar_find(net, host);
+        known_host_remember(net, host);
+    struct peer_known_host *f = known_host_find(net, host);
     return f && f->slots_used < PEER_HOST_SLOTS ? f : NULL;
 }
 
 void peer_accept_on_authenticated(struct peer_conn *c)
 {
-    familiar_remember(c->net, c->host);
+    known_host_remember(c->net, c->host);
 }
 
 /* ---- strangers ---- */
@@ -152,14 +152,14 @@ static void pool_leave(struct peer_conn *c)
 {
     struct peer_net *net = c->net;
     pool_unlink(c);
-    if (c->familiar)
-        c->familiar->slots_used--;
+    if (c->known_host)
+        c->known_host->slots_used--;
     if (c->same_source) {
         net->strangers.count--;
         if (--c->same_source->count == 0)
             free(map_remove(&net->strangers_by_source, source_key(net, c->host.source)));
     }
-    c->familiar = NULL;
+    c->known_host = NULL;
     c->same_source = NULL;
     c->pool = PEER_POOL_NONE;
 }
@@ -339,8 +339,8 @@ static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter
     struct io_remote remote;
     io->ops->remote(io, fd, &remote);
     struct addr_host host = addr_host_of(&remote);
-    struct peer_familiar *familiar = familiar_with_slot(net, host);
-    if (net->closing || (!familiar && !strangers_make_space(net, host.source))) {
+    struct peer_known_host *known_host = known_host_with_slot(net, host);
+    if (net->closing || (!known_host && !strangers_make_space(net, host.source))) {
         if (io->ops->discard)
             io->ops->discard(io, fd);
         io->ops->close(io, fd);
@@ -351,10 +351,10 @@ static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter
         return false;
     c->from = remote.addr;
     c->host = host;
-    c->familiar = familiar;
-    c->pool = familiar ? PEER_POOL_FAMILIAR : PEER_POOL_STRANGERS;
-    if (familiar) {
-        familiar->slots_used++;
+    c->known_host = known_host;
+    c->pool = known_host ? PEER_POOL_KNOWN_HOSTS : PEER_POOL_STRANGERS;
+    if (known_host) {
+        known_host->slots_used++;
     } else if (!stranger_add(c)) {
         peer_conn_close(c);
         return false;

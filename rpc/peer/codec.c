@@ -288,32 +288,34 @@ struct peer_out *peer_encode_forward_reach(const struct peer_forward_reach *reac
 
 /* ---- leader RPCs ---- */
 
-struct peer_out *peer_encode_ask(const struct peer_ask *ask, uint32_t frame_bytes_max)
+struct peer_out *peer_encode_rpc_request(const struct peer_rpc_request *request,
+                                         uint32_t frame_bytes_max)
 {
     Holdfastpb__Ask pb = HOLDFASTPB__ASK__INIT;
-    pb.id = ask->id;
+    pb.id = request->id;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_ASK;
     message.ask = &pb;
-    return out_with(&message, ask->question, frame_bytes_max);
+    return out_with(&message, request->question, frame_bytes_max);
 }
 
-struct peer_out *peer_encode_answer(const struct peer_answer *answer, uint32_t frame_bytes_max)
+struct peer_out *peer_encode_rpc_response(const struct peer_rpc_response *response,
+                                          uint32_t frame_bytes_max)
 {
     char error[PEER_REFUSAL_BYTES_MAX + 1];
-    if (answer->error.size >= sizeof error)
+    if (response->error.size >= sizeof error)
         return NULL;
-    if (answer->error.size > 0)
-        memcpy(error, answer->error.data, answer->error.size);
-    error[answer->error.size] = '\0';
+    if (response->error.size > 0)
+        memcpy(error, response->error.data, response->error.size);
+    error[response->error.size] = '\0';
     Holdfastpb__Answer pb = HOLDFASTPB__ANSWER__INIT;
-    pb.id = answer->id;
+    pb.id = response->id;
     pb.error = error;
-    pb.index = answer->index;
+    pb.index = response->index;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_ANSWER;
     message.answer = &pb;
-    return out_with(&message, answer->answer, frame_bytes_max);
+    return out_with(&message, response->answer, frame_bytes_max);
 }
 
 /* ---- joining ---- */
@@ -373,22 +375,23 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
     return true;
 }
 
-struct peer_out *peer_encode_join_answer(const struct peer_join_answer *answer)
+struct peer_out *peer_encode_join_response(const struct peer_join_response *response)
 {
     Holdfastpb__JoinAnswer pb = HOLDFASTPB__JOIN_ANSWER__INIT;
-    pb.refusal = pb_text(answer->refusal);
-    pb.cluster_id = answer->cluster_id;
-    pb.member_id = answer->member_id;
+    pb.refusal = pb_text(response->refusal);
+    pb.cluster_id = response->cluster_id;
+    pb.member_id = response->member_id;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER;
     message.join_answer = &pb;
     return out_of_head(&message);
 }
 
-bool peer_decode_join_answer(const Holdfastpb__JoinAnswer *pb, struct peer_join_answer *ret_answer)
+bool peer_decode_join_response(const Holdfastpb__JoinAnswer *pb,
+                               struct peer_join_response *ret_response)
 {
-    *ret_answer = (struct peer_join_answer){ pb->cluster_id, pb->member_id, "" };
-    text_copy(ret_answer->refusal, PEER_REFUSAL_BYTES_MAX, slice_of_text(pb->refusal));
+    *ret_response = (struct peer_join_response){ pb->cluster_id, pb->member_id, "" };
+    text_copy(ret_response->refusal, PEER_REFUSAL_BYTES_MAX, slice_of_text(pb->refusal));
     return true;
 }
 
@@ -423,47 +426,47 @@ bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query
     return true;
 }
 
-struct peer_out *peer_encode_log_answer(const struct peer_log_answer *answer,
-                                        uint32_t frame_bytes_max)
+struct peer_out *peer_encode_log_response(const struct peer_log_response *response,
+                                          uint32_t frame_bytes_max)
 {
     Holdfastpb__LogAnswer pb = HOLDFASTPB__LOG_ANSWER__INIT;
-    pb.refusal = pb_text(answer->refusal);
-    pb.is_level = answer->is_level;
-    pb.history =
-        (ProtobufCBinaryData){ answer->history.size, (uint8_t *)(uintptr_t)answer->history.data };
+    pb.refusal = pb_text(response->refusal);
+    pb.is_level = response->is_level;
+    pb.history = (ProtobufCBinaryData){ response->history.size,
+                                        (uint8_t *)(uintptr_t)response->history.data };
     Holdfastpb__Position applied = HOLDFASTPB__POSITION__INIT;
-    applied.term = answer->applied.term;
-    applied.index = answer->applied.index;
+    applied.term = response->applied.term;
+    applied.index = response->applied.index;
     pb.applied = &applied;
-    pb.auth_epoch = answer->auth_epoch;
+    pb.auth_epoch = response->auth_epoch;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER;
     message.log_answer = &pb;
-    return out_with(&message, answer->segment, frame_bytes_max);
+    return out_with(&message, response->segment, frame_bytes_max);
 }
 
 /* ---- leases ---- */
 
-struct peer_out *peer_encode_lease_rpc(const struct peer_lease_rpc *ask)
+struct peer_out *peer_encode_lease_rpc(const struct peer_lease_rpc *request)
 {
     Holdfastpb__LeaseRpc pb = HOLDFASTPB__LEASE_RPC__INIT;
-    pb.context = ask->context;
-    pb.id = ask->id;
-    pb.renews = ask->renews;
+    pb.context = request->context;
+    pb.id = request->id;
+    pb.renews = request->renews;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RPC;
     message.lease_rpc = &pb;
     return out_of_head(&message);
 }
 
-struct peer_out *peer_encode_lease_answer(const struct peer_lease_answer *answer)
+struct peer_out *peer_encode_lease_response(const struct peer_lease_response *response)
 {
     Holdfastpb__LeaseAnswer pb = HOLDFASTPB__LEASE_ANSWER__INIT;
-    pb.context = answer->context;
-    pb.refused = answer->refused;
-    pb.found = answer->found;
-    pb.ttl_s = answer->ttl_s;
-    pb.remaining_s = answer->remaining_s;
+    pb.context = response->context;
+    pb.refused = response->refused;
+    pb.found = response->found;
+    pb.ttl_s = response->ttl_s;
+    pb.remaining_s = response->remaining_s;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
     message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_ANSWER;
     message.lease_answer = &pb;

@@ -38,16 +38,18 @@ struct peer_out *peer_encode_forward(const struct peer_forward *forward, uint32_
 struct peer_out *peer_encode_forward_refused(const struct peer_forward_refused *refused);
 struct peer_out *peer_encode_forward_query(const struct peer_forward_query *query);
 struct peer_out *peer_encode_forward_reach(const struct peer_forward_reach *reach);
-struct peer_out *peer_encode_ask(const struct peer_ask *ask, uint32_t frame_bytes_max);
+struct peer_out *peer_encode_rpc_request(const struct peer_rpc_request *request,
+                                         uint32_t frame_bytes_max);
 /* Also returns NULL if the error text is too long. */
-struct peer_out *peer_encode_answer(const struct peer_answer *answer, uint32_t frame_bytes_max);
+struct peer_out *peer_encode_rpc_response(const struct peer_rpc_response *response,
+                                          uint32_t frame_bytes_max);
 struct peer_out *peer_encode_join_query(const struct peer_join_query *query);
-struct peer_out *peer_encode_join_answer(const struct peer_join_answer *answer);
+struct peer_out *peer_encode_join_response(const struct peer_join_response *response);
 struct peer_out *peer_encode_log_query(const struct peer_log_query *query);
-struct peer_out *peer_encode_log_answer(const struct peer_log_answer *answer,
-                                        uint32_t frame_bytes_max);
-struct peer_out *peer_encode_lease_rpc(const struct peer_lease_rpc *ask);
-struct peer_out *peer_encode_lease_answer(const struct peer_lease_answer *answer);
+struct peer_out *peer_encode_log_response(const struct peer_log_response *response,
+                                          uint32_t frame_bytes_max);
+struct peer_out *peer_encode_lease_rpc(const struct peer_lease_rpc *request);
+struct peer_out *peer_encode_lease_response(const struct peer_lease_response *response);
 struct peer_out *peer_encode_snapshot_chunk(const struct peer_snapshot_chunk *chunk,
                                             uint32_t frame_bytes_max);
 struct peer_out *peer_encode_snapshot_ack(const struct peer_snapshot_ack *ack);
@@ -69,7 +71,8 @@ bool peer_decode_forward(const Holdfastpb__Forward *pb, struct slice attachment,
 bool peer_decode_forward_refused(const Holdfastpb__ForwardRefused *pb,
                                  struct peer_forward_refused *ret_refused);
 bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_query *ret_query);
-bool peer_decode_join_answer(const Holdfastpb__JoinAnswer *pb, struct peer_join_answer *ret_answer);
+bool peer_decode_join_response(const Holdfastpb__JoinAnswer *pb,
+                               struct peer_join_response *ret_response);
 bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query *ret_query);
 bool peer_decode_snapshot_chunk(const Holdfastpb__SnapshotChunk *pb, struct block *block,
                                 struct slice attachment, struct peer_snapshot_chunk *ret_chunk);

@@ -92,7 +92,7 @@ static void conn_on_timer(void *owner)
         net->counters.connections_silent++;
         peer_conn_lose(c);
         break;
-    case PEER_CONN_LAST_WORDS:
+    case PEER_CONN_CLOSING:
         peer_conn_lose(c);
         break;
     case PEER_CONN_UP:
@@ -364,7 +364,7 @@ static void out_sent(struct peer_conn *c, size_t size)
     c->out_frame = NULL;
     if (!out_is_empty(c))
         peer_conn_flush(c);
-    else if (c->state == PEER_CONN_LAST_WORDS)
+    else if (c->state == PEER_CONN_CLOSING)
         final_frame_sent(c);
 }
 
@@ -414,7 +414,7 @@ static struct peer_out *hello_to(const struct peer_conn *c, uint64_t to, const c
     return peer_encode_hello(&hello, text, why);
 }
 
-void peer_conn_say_hello(struct peer_conn *c, uint64_t to)
+void peer_conn_send_hello(struct peer_conn *c, uint64_t to)
 {
     if (!peer_conn_queue(c, hello_to(c, to, NULL, PEER_UNWELCOME_NOW)))
         peer_conn_lose(c);
@@ -432,7 +432,7 @@ void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum p
 
 void peer_conn_end_with(struct peer_conn *c, struct peer_out *out)
 {
-    c->state = PEER_CONN_LAST_WORDS;
+    c->state = PEER_CONN_CLOSING;
     bool has_timer = conn_timer_set(c, c->net->options.handshake_timeout_ms);
     if (!peer_conn_queue(c, out) || !has_timer)
         peer_conn_lose(c);
@@ -468,7 +468,7 @@ static bool on_message(struct peer_conn *c, const Holdfastpb__PeerMessage *messa
         return false;
     if (is_to_source(c))
         return message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER &&
-               peer_log_on_answer(c, message->log_answer, block, attachment);
+               peer_log_on_response(c, message->log_answer, block, attachment);
     if (c->is_dialled)
         return is_hello && c->state == PEER_CONN_HELLO && peer_link_on_hello(c, message->hello);
     if (!c->member)

@@ -118,7 +118,7 @@ static const char *authenticate(const struct peer_conn *c, const struct request 
 static void reject(struct peer_conn *c, const struct request *request, const char *why)
 {
     struct peer_net *net = c->net;
-    struct peer_join_answer join = { .cluster_id = 0 };
+    struct peer_join_response join = { .cluster_id = 0 };
     net->counters.authentications_failed++;
     peer_observe(c, request->message, PEER_OUTCOME_UNAUTHENTICATED);
     switch (request->type) {
@@ -127,11 +127,12 @@ static void reject(struct peer_conn *c, const struct request *request, const cha
         break;
     case REQUEST_JOIN:
         snprintf(join.refusal, sizeof join.refusal, "%s", why);
-        peer_conn_end_with(c, peer_encode_join_answer(&join));
+        peer_conn_end_with(c, peer_encode_join_response(&join));
         break;
     case REQUEST_LOG:
-        peer_conn_end_with(c, peer_encode_log_answer(&(struct peer_log_answer){ .refusal = why },
-                                                     net->options.frame_bytes_max));
+        peer_conn_end_with(c,
+                           peer_encode_log_response(&(struct peer_log_response){ .refusal = why },
+                                                    net->options.frame_bytes_max));
         break;
     }
 }
@@ -145,7 +146,7 @@ const char *peer_hello_decode(const Holdfastpb__Hello *pb, struct peer_hello *re
     return peer_decode_hello(pb, ret_hello) ? NULL : "the peer sent a malformed Hello";
 }
 
-const char *peer_hello_judge(const struct peer_conn *c, const struct peer_hello *hello,
+const char *peer_hello_check(const struct peer_conn *c, const struct peer_hello *hello,
                              enum peer_unwelcome *ret_why)
 {
     const struct peer_hello *self = &c->net->options.self;
@@ -209,7 +210,7 @@ static void accept_urgent(struct peer_conn *c, const struct peer_hello *hello)
     c->member = m;
     m->accepted_urgent = c;
     memcpy(c->process, hello->process, PEER_INCARNATION_BYTES);
-    peer_conn_say_hello(c, m->id);
+    peer_conn_send_hello(c, m->id);
     if (c->state == PEER_CONN_HELLO)
         peer_conn_up(c);
 }
@@ -217,7 +218,7 @@ static void accept_urgent(struct peer_conn *c, const struct peer_hello *hello)
 static void accept_member(struct peer_conn *c, const struct peer_hello *hello)
 {
     enum peer_unwelcome why = PEER_UNWELCOME_NOW;
-    const char *text = peer_hello_judge(c, hello, &why);
+    const char *text = peer_hello_check(c, hello, &why);
     if (c->state != PEER_CONN_HELLO)
         return; /* the handler has closed the net */
     struct peer_member *m = peer_net_find(c->net, hello->member_id);
@@ -234,23 +235,23 @@ static void accept_member(struct peer_conn *c, const struct peer_hello *hello)
     c->member = m;
     m->accepted = c;
     memcpy(c->process, hello->process, PEER_INCARNATION_BYTES);
-    peer_conn_say_hello(c, m->id);
+    peer_conn_send_hello(c, m->id);
     if (c->state == PEER_CONN_HELLO)
         peer_conn_up(c);
     if (c->state == PEER_CONN_UP)
-        peer_member_met(m, c);
+        peer_member_on_hello(m, c);
 }
 
 static void serve_join(struct peer_conn *c, const struct request *request)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_join_answer response = { .member_id = 0 };
+    struct peer_join_response response = { .member_id = 0 };
     h->on_join(h->owner, &request->join, &response);
     enum peer_outcome outcome =
         response.member_id != 0 ? PEER_OUTCOME_ACCEPTED : PEER_OUTCOME_PENDING;
     peer_observe(c, request->message, response.refusal[0] != '\0' ? PEER_OUTCOME_REFUSED : outcome);
     if (c->state == PEER_CONN_HELLO)
-        peer_conn_end_with(c, peer_encode_join_answer(&response));
+        peer_conn_end_with(c, peer_encode_join_response(&response));
 }
 
 static bool serve_reader(struct peer_conn *c, const struct request *request)

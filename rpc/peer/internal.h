@@ -27,7 +27,7 @@ enum {
     PEER_SEND_TICKS_MAX = 10,    /* ticks that one send may take */
     PEER_GATHER_BYTES = 1 << 17, /* small frames are coalesced up to this size */
     PEER_LISTENERS_MAX = 16,
-    PEER_FAMILIAR_HOSTS_MAX = 64,
+    PEER_KNOWN_HOSTS_MAX = 64,
     PEER_HOST_SLOTS = 4,          /* handshake slots reserved for each known host */
     PEER_DECRYPT_BURST_US = 1000, /* per pool; beyond this, decryption gets a quarter of the time */
     PEER_READERS_MAX = 16,
@@ -39,16 +39,16 @@ enum {
 enum peer_conn_state {
     PEER_CONN_HELLO, /* waiting for the peer's Hello */
     PEER_CONN_UP,
-    PEER_CONN_LAST_WORDS, /* sending a final frame, such as a refusal */
-    PEER_CONN_CLOSED,     /* waiting for its operations to complete */
+    PEER_CONN_CLOSING, /* sending a final frame, such as a refusal */
+    PEER_CONN_CLOSED,  /* waiting for its operations to complete */
 };
 
 /* Which limit an accepted connection counts against. */
 enum peer_pool {
-    PEER_POOL_NONE,      /* dialled, or a member's */
-    PEER_POOL_FAMILIAR,  /* handshaking, in a slot reserved for its host */
-    PEER_POOL_STRANGERS, /* handshaking, without a reserved slot */
-    PEER_POOL_READERS,   /* an authenticated standby reading the log */
+    PEER_POOL_NONE,        /* dialled, or a member's */
+    PEER_POOL_KNOWN_HOSTS, /* handshaking, in a slot reserved for its host */
+    PEER_POOL_STRANGERS,   /* handshaking, without a reserved slot */
+    PEER_POOL_READERS,     /* an authenticated standby reading the log */
     PEER_POOL_COUNT,
 };
 
@@ -62,14 +62,14 @@ struct peer_pool_time {
 };
 
 /* A known host: a member's, or one from which a connection has authenticated. */
-struct peer_familiar {
+struct peer_known_host {
     struct addr_host host;
     uint32_t slots_used; /* held until the connection is freed; inherited if the entry is reused */
     uint64_t serial;     /* lower is less recent; 0: the entry is empty */
 };
 
-struct peer_familiars {
-    struct peer_familiar hosts[PEER_FAMILIAR_HOSTS_MAX];
+struct peer_known_hosts {
+    struct peer_known_host hosts[PEER_KNOWN_HOSTS_MAX];
     uint64_t last_serial;
 };
 
@@ -88,7 +88,7 @@ struct peer_conn {
     struct list pool_link;              /* net->strangers.open or net->readers */
     struct list source_link;            /* same_source->open */
     struct peer_strangers *same_source; /* in PEER_POOL_STRANGERS */
-    struct peer_familiar *familiar;     /* in PEER_POOL_FAMILIAR */
+    struct peer_known_host *known_host; /* in PEER_POOL_KNOWN_HOSTS */
     struct addr_host host;
     struct list done_link;      /* net->done */
     struct list link;           /* net->conns */
@@ -197,7 +197,7 @@ struct peer_listener {
 struct peer_log_channel {
     struct peer_member *source; /* NULL: none; always connected when no request is pending */
     char url[PEER_URL_BYTES_MAX + 1];
-    struct peer_log_ask *ask; /* the pending request, or NULL */
+    struct peer_log_request *request; /* the pending request, or NULL */
 };
 
 struct peer_log {
@@ -229,7 +229,7 @@ struct peer_net {
     struct list conns;
     struct list done;    /* connections that peer_net_leave will free */
     struct list readers; /* open reader connections, oldest first */
-    struct peer_familiars familiars;
+    struct peer_known_hosts known_hosts;
     struct peer_strangers strangers;
     struct map strangers_by_source; /* struct peer_strangers */
     struct peer_pool_time pool_time[PEER_POOL_COUNT];
@@ -263,7 +263,7 @@ void peer_member_remove(struct peer_member *m);
 
 /* Records that the member has sent its Hello on `c`, from process c->process. Closes the member's
  * connections to any other process, which are now stale. */
-void peer_member_met(struct peer_member *m, struct peer_conn *c);
+void peer_member_on_hello(struct peer_member *m, struct peer_conn *c);
 
 /* Reports, once, that the member's process has died. */
 void peer_member_died(struct peer_member *m);
@@ -287,7 +287,7 @@ struct peer_conn *peer_conn_new(struct peer_net *net, int fd, struct wire_filter
 bool peer_conn_queue(struct peer_conn *c, struct peer_out *out);
 
 void peer_conn_flush(struct peer_conn *c);
-void peer_conn_say_hello(struct peer_conn *c, uint64_t to);
+void peer_conn_send_hello(struct peer_conn *c, uint64_t to);
 
 /* Marks the handshake complete. */
 void peer_conn_up(struct peer_conn *c);
@@ -347,7 +347,7 @@ const char *peer_hello_decode(const Holdfastpb__Hello *pb, struct peer_hello *re
 
 /* Checks an authenticated sender's Hello, first against the generic rules and then with the owner's
  * on_hello. Returns the reason for refusing it, or NULL to accept it. */
-const char *peer_hello_judge(const struct peer_conn *c, const struct peer_hello *hello,
+const char *peer_hello_check(const struct peer_conn *c, const struct peer_hello *hello,
                              enum peer_unwelcome *ret_why);
 
 /* Decides how far to trust a refusal received on the dialled connection `c`. */
@@ -363,8 +363,8 @@ void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *mess
 
 /* Handles an authenticated reader's query. Returns false if the frame is invalid. */
 bool peer_log_on_query(struct peer_conn *c, const struct peer_log_query *query);
-bool peer_log_on_answer(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
-                        struct slice segment);
+bool peer_log_on_response(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
+                          struct slice segment);
 void peer_log_on_connected(struct peer_conn *c);
 /* Fails the pending request and removes the source, without redialling. */
 void peer_log_on_lost(struct peer_member *source, const char *why);

@@ -86,13 +86,13 @@ static bool channel_handshake(struct channel *ch, struct wire_filter *filter, co
     ch->state = ch->ops->open(filter, WIRE_DIALLED, host);
     if (!ch->state)
         return error_set(error, "out of memory");
-    enum wire_greeting result;
+    enum wire_handshake result;
     bool is_ok;
     do {
-        result = ch->ops->greet(ch->state);
+        result = ch->ops->handshake(ch->state);
         is_ok = channel_flush(ch);
-    } while (result == WIRE_GREETING_GOES_ON && is_ok && channel_fill(ch));
-    if (result == WIRE_GREETING_DONE && is_ok)
+    } while (result == WIRE_HANDSHAKE_PENDING && is_ok && channel_fill(ch));
+    if (result == WIRE_HANDSHAKE_DONE && is_ok)
         return true;
     const char *reason = ch->ops->why(ch->state);
     return error_set(error, "the TLS handshake failed%s%s", reason[0] ? ": " : "", reason);
@@ -144,19 +144,19 @@ static bool channel_receive(struct channel *ch, uint8_t *bytes, size_t size)
 
 /* ---- the response ---- */
 
-static bool response_decode(struct slice head, struct peer_join_answer *ret_answer)
+static bool response_decode(struct slice head, struct peer_join_response *ret_response)
 {
     struct arena a;
     arena_init(&a, 2 * (size_t)RESPONSE_BYTES_MAX);
     const Holdfastpb__PeerMessage *message = peer_decode(head, &a);
     bool is_ok = message &&
                  message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER &&
-                 peer_decode_join_answer(message->join_answer, ret_answer);
+                 peer_decode_join_response(message->join_answer, ret_response);
     arena_done(&a);
     return is_ok;
 }
 
-static bool receive_response(struct channel *ch, struct peer_join_answer *ret_answer,
+static bool receive_response(struct channel *ch, struct peer_join_response *ret_response,
                              struct error *error)
 {
     uint8_t header[PEER_FRAME_HEADER_BYTES];
@@ -170,13 +170,14 @@ static bool receive_response(struct channel *ch, struct peer_join_answer *ret_an
     struct slice bytes = slice_of(body, (size_t)frame.head_bytes + frame.attachment_bytes);
     bool is_ok = body && channel_receive(ch, body, bytes.size) &&
                  peer_frame_body_is_intact(&frame, bytes) &&
-                 response_decode(slice_of(body, frame.head_bytes), ret_answer);
+                 response_decode(slice_of(body, frame.head_bytes), ret_response);
     free(body);
     return is_ok || error_set(error, "cannot read the response");
 }
 
-bool peer_join_ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
-                   uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *error)
+bool peer_join_request(const char *url, struct wire_filter *filter,
+                       const struct peer_join_query *query, uint32_t timeout_ms,
+                       struct peer_join_response *ret_response, struct error *error)
 {
     struct channel channel = { .fd = -1 };
     struct peer_out *out = peer_encode_join_query(query);
@@ -184,7 +185,7 @@ bool peer_join_ask(const char *url, struct wire_filter *filter, const struct pee
                      : error_set(error, "out of memory");
     if (is_ok)
         is_ok = channel_send(&channel, out->bytes, out->size)
-                    ? receive_response(&channel, ret_answer, error)
+                    ? receive_response(&channel, ret_response, error)
                     : error_set(error, "cannot send the request");
     free(out);
     channel_close(&channel);

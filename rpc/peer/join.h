@@ -9,8 +9,8 @@
 #include "rpc/peer/peer.h"
 
 /* `url` is a member's peer URL. `filter` is used for https, and may be NULL. */
-bool peer_join_ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
-                   uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *error)
-    MUST_USE;
+bool peer_join_request(const char *url, struct wire_filter *filter,
+                       const struct peer_join_query *query, uint32_t timeout_ms,
+                       struct peer_join_response *ret_response, struct error *error) MUST_USE;
 
 #endif

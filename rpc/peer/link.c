@@ -199,7 +199,7 @@ static void link_on_connected(void *owner, int32_t result)
         else if (m->is_source)
             peer_log_on_connected(c);
         else
-            peer_conn_say_hello(c, m->id);
+            peer_conn_send_hello(c, m->id);
     }
     peer_net_leave(net);
 }
@@ -220,7 +220,7 @@ static void urgent_on_connected(void *owner, int32_t result)
     if (c) {
         c->is_urgent = true;
         m->urgent = c;
-        peer_conn_say_hello(c, m->id);
+        peer_conn_send_hello(c, m->id);
     }
     peer_net_leave(net);
 }
@@ -273,7 +273,7 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
     enum peer_unwelcome why = PEER_UNWELCOME_NOW;
     const char *text = peer_hello_decode(pb, &hello);
     if (!text)
-        text = peer_hello_judge(c, &hello, &why);
+        text = peer_hello_check(c, &hello, &why);
     if (c->state != PEER_CONN_HELLO)
         return true; /* the handler has removed the member */
     if (text) {
@@ -286,7 +286,7 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
     m->dial.backoff_ms = net->options.backoff_min_ms;
     peer_conn_up(c);
     if (c->state == PEER_CONN_UP)
-        peer_member_met(m, c);
+        peer_member_on_hello(m, c);
     m->dial.was_up = true;
     if (c->state == PEER_CONN_UP) {
         peer_urgent_dial(m);

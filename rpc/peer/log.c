@@ -23,7 +23,8 @@ static struct peer_conn *reader_find(const struct peer_net *net, uint64_t reader
     return NULL;
 }
 
-void peer_log_answer(struct peer_net *net, uint64_t reader, const struct peer_log_answer *response)
+void peer_log_respond(struct peer_net *net, uint64_t reader,
+                      const struct peer_log_response *response)
 {
     ASSERT(reader != 0);
     struct peer_conn *c = reader_find(net, reader);
@@ -32,7 +33,7 @@ void peer_log_answer(struct peer_net *net, uint64_t reader, const struct peer_lo
     ASSERT(c->awaits_log);
     peer_net_enter(net);
     c->awaits_log = false;
-    if (!peer_conn_queue(c, peer_encode_log_answer(response, net->options.frame_bytes_max)))
+    if (!peer_conn_queue(c, peer_encode_log_response(response, net->options.frame_bytes_max)))
         peer_conn_close(c);
     peer_net_leave(net);
 }
@@ -46,7 +47,7 @@ static bool is_ready_for_query(const struct peer_conn *c)
 
 bool peer_log_on_query(struct peer_conn *c, const struct peer_log_query *query)
 {
-    static const struct peer_log_answer not_served = {
+    static const struct peer_log_response not_served = {
         .refusal = "the node is a standby, has no --backup-repository, or is shutting down"
     };
     struct peer_net *net = c->net;
@@ -62,7 +63,7 @@ bool peer_log_on_query(struct peer_conn *c, const struct peer_log_query *query)
     if (net->log.on_query)
         net->log.on_query(net->log.owner, c->reader, query);
     else
-        peer_log_answer(net, c->reader, &not_served);
+        peer_log_respond(net, c->reader, &not_served);
     return true;
 }
 
@@ -85,9 +86,10 @@ void peer_log_hang_up(struct peer_net *net, uint32_t channel)
     peer_net_leave(net);
 }
 
-static void request_finish(struct peer_log_channel *channel, const struct peer_log_answer *response)
+static void request_finish(struct peer_log_channel *channel,
+                           const struct peer_log_response *response)
 {
-    struct peer_log_ask *request = channel->request;
+    struct peer_log_request *request = channel->request;
     channel->request = NULL;
     if (request)
         request->done(request, response);
@@ -98,7 +100,7 @@ void peer_log_on_lost(struct peer_member *source, const char *why)
     struct peer_log_channel *channel = channel_of(source);
     channel->source = NULL;
     peer_member_remove(source);
-    request_finish(channel, &(struct peer_log_answer){ .refusal = why });
+    request_finish(channel, &(struct peer_log_response){ .refusal = why });
 }
 
 static bool query_send(struct peer_conn *c, const struct peer_log_query *query)
@@ -115,18 +117,18 @@ void peer_log_on_connected(struct peer_conn *c)
         peer_conn_lose(c);
 }
 
-bool peer_log_on_answer(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
-                        struct slice segment)
+bool peer_log_on_response(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
+                          struct slice segment)
 {
     if (!c->awaits_log || !c->member || !c->member->is_source)
         return false;
     c->awaits_log = false;
-    struct peer_log_answer response = { .refusal = pb->refusal,
-                                        .is_level = pb->is_level,
-                                        .segment = segment,
-                                        .block = block,
-                                        .history = slice_of(pb->history.data, pb->history.len),
-                                        .auth_epoch = pb->auth_epoch };
+    struct peer_log_response response = { .refusal = pb->refusal,
+                                          .is_level = pb->is_level,
+                                          .segment = segment,
+                                          .block = block,
+                                          .history = slice_of(pb->history.data, pb->history.len),
+                                          .auth_epoch = pb->auth_epoch };
     if (pb->applied)
         response.applied =
             (struct raft_pos){ .term = pb->applied->term, .index = pb->applied->index };
@@ -151,7 +153,7 @@ static enum peer_err source_dial(struct peer_net *net, uint32_t channel, const c
     return PEER_OK;
 }
 
-enum peer_err peer_log_ask(struct peer_net *net, struct peer_log_ask *request)
+enum peer_err peer_log_request(struct peer_net *net, struct peer_log_request *request)
 {
     ASSERT(!net->closing);
     ASSERT(request->channel < PEER_LOG_CHANNELS);

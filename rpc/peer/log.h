@@ -21,12 +21,12 @@ enum { PEER_LOG_CHANNELS = 17 }; /* one for entries, plus one per probed member 
 struct peer_log_query {
     uint64_t cluster_id;
     struct raft_pos after; /* the reader's newest entry */
-    const char *peer_url;  /* the reader's; filled in by peer_log_ask */
+    const char *peer_url;  /* the reader's; filled in by peer_log_request */
     bool needs_read_index; /* set is_level only after a ReadIndex newer than this query */
     bool is_probe;         /* respond immediately, without entries */
 };
 
-struct peer_log_answer {
+struct peer_log_response {
     const char *refusal;     /* why the query was refused; "": it was not */
     bool is_level;           /* the member serves clients, has a leader and has no more entries */
     struct slice segment;    /* the next entries; empty: none */
@@ -38,7 +38,7 @@ struct peer_log_answer {
 
 /* ---- the member ---- */
 
-/* `reader` identifies the connection for peer_log_answer. */
+/* `reader` identifies the connection for peer_log_respond. */
 typedef void peer_log_query_fn(void *owner, uint64_t reader, const struct peer_log_query *query);
 
 /* Sets the query handler. While it is NULL (the default), queries are refused. */
@@ -46,22 +46,23 @@ void peer_log_serve(struct peer_net *net, peer_log_query_fn *fn, void *owner);
 
 /* Sends the response, copying it. Call once per query, possibly from within the handler. Does
  * nothing if the reader has disconnected. */
-void peer_log_answer(struct peer_net *net, uint64_t reader, const struct peer_log_answer *response);
+void peer_log_respond(struct peer_net *net, uint64_t reader,
+                      const struct peer_log_response *response);
 
 /* ---- the reader ---- */
 
-struct peer_log_ask {
+struct peer_log_request {
     const char *url;  /* the member's; needed only during the call */
     uint32_t channel; /* each channel has its own connection */
     struct peer_log_query query;
-    /* Called once, never from within peer_log_ask. A connection failure is reported as a
+    /* Called once, never from within peer_log_request. A connection failure is reported as a
      * refusal. */
-    void (*done)(struct peer_log_ask *request, const struct peer_log_answer *response);
+    void (*done)(struct peer_log_request *request, const struct peer_log_response *response);
 };
 
 /* Sends a query; only one may be pending per channel. `request` must stay valid until `done`,
  * peer_log_hang_up or peer_net_close. If this returns an error, `done` is not called. */
-enum peer_err peer_log_ask(struct peer_net *net, struct peer_log_ask *request) MUST_USE;
+enum peer_err peer_log_request(struct peer_net *net, struct peer_log_request *request) MUST_USE;
 
 /* Closes the channel's connection, if any, and drops its pending request. */
 void peer_log_hang_up(struct peer_net *net, uint32_t channel);

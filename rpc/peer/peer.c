@@ -65,7 +65,7 @@ uint64_t peer_memory_bytes(const struct peer_options *options)
     uint64_t members = options->members_max;
     uint64_t conns = members * PEER_CONNS_PER_MEMBER + PEER_READERS_MAX;
     uint64_t handshakes =
-        PEER_FAMILIAR_HOSTS_MAX * PEER_HOST_SLOTS + peer_stranger_files(options->strangers_max);
+        PEER_KNOWN_HOSTS_MAX * PEER_HOST_SLOTS + peer_stranger_files(options->strangers_max);
     /* A member's accepted connection receives one frame at a time. Its link has a queue and one
      * frame in flight. */
     uint64_t member_bytes = sizeof(struct peer_member) + options->out_bytes_max +
@@ -294,7 +294,7 @@ static bool process_equal(const uint8_t *a, const uint8_t *b)
     return memcmp(a, b, PEER_INCARNATION_BYTES) == 0;
 }
 
-void peer_member_met(struct peer_member *m, struct peer_conn *c)
+void peer_member_on_hello(struct peer_member *m, struct peer_conn *c)
 {
     bool is_other = m->process_known && !process_equal(m->process, c->process);
     if (is_other)
@@ -378,17 +378,17 @@ static bool dispatch_forward_query(struct peer_conn *c, const Holdfastpb__Forwar
 static bool dispatch_lease_rpc(struct peer_conn *c, const Holdfastpb__LeaseRpc *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_lease_rpc ask = { pb->context, pb->id, pb->renews };
-    h->on_lease_rpc(h->owner, c->member->id, &ask);
+    struct peer_lease_rpc request = { pb->context, pb->id, pb->renews };
+    h->on_lease_rpc(h->owner, c->member->id, &request);
     return true;
 }
 
-static bool dispatch_lease_answer(struct peer_conn *c, const Holdfastpb__LeaseAnswer *pb)
+static bool dispatch_lease_response(struct peer_conn *c, const Holdfastpb__LeaseAnswer *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_lease_answer answer = { pb->context, pb->refused, pb->found, pb->ttl_s,
-                                        pb->remaining_s };
-    h->on_lease_answer(h->owner, c->member->id, &answer);
+    struct peer_lease_response response = { pb->context, pb->refused, pb->found, pb->ttl_s,
+                                            pb->remaining_s };
+    h->on_lease_response(h->owner, c->member->id, &response);
     return true;
 }
 
@@ -400,19 +400,21 @@ static bool dispatch_forward_reach(struct peer_conn *c, const Holdfastpb__Forwar
     return true;
 }
 
-static bool dispatch_ask(struct peer_conn *c, const Holdfastpb__Ask *pb, struct slice question)
+static bool dispatch_rpc_request(struct peer_conn *c, const Holdfastpb__Ask *pb,
+                                 struct slice question)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_ask ask = { pb->id, question };
-    h->on_ask(h->owner, c->member->id, &ask);
+    struct peer_rpc_request request = { pb->id, question };
+    h->on_rpc_request(h->owner, c->member->id, &request);
     return true;
 }
 
-static bool dispatch_answer(struct peer_conn *c, const Holdfastpb__Answer *pb, struct slice bytes)
+static bool dispatch_rpc_response(struct peer_conn *c, const Holdfastpb__Answer *pb,
+                                  struct slice bytes)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_answer answer = { pb->id, slice_of_text(pb->error), pb->index, bytes };
-    h->on_answer(h->owner, c->member->id, &answer);
+    struct peer_rpc_response response = { pb->id, slice_of_text(pb->error), pb->index, bytes };
+    h->on_rpc_response(h->owner, c->member->id, &response);
     return true;
 }
 
@@ -470,13 +472,13 @@ bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, 
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_REACH:
         return attachment.size == 0 && dispatch_forward_reach(c, message->forward_reach);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_ASK:
-        return dispatch_ask(c, message->ask, attachment);
+        return dispatch_rpc_request(c, message->ask, attachment);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_ANSWER:
-        return dispatch_answer(c, message->answer, attachment);
+        return dispatch_rpc_response(c, message->answer, attachment);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RPC:
         return attachment.size == 0 && dispatch_lease_rpc(c, message->lease_rpc);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_ANSWER:
-        return attachment.size == 0 && dispatch_lease_answer(c, message->lease_answer);
+        return attachment.size == 0 && dispatch_lease_response(c, message->lease_answer);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_CHUNK:
         return dispatch_snapshot_chunk(c, message->snapshot_chunk, block, attachment);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_ACK:
@@ -569,31 +571,34 @@ void peer_net_send_forward_reach(struct peer_net *net, uint64_t member,
                "counted; the requests will time out");
 }
 
-bool peer_net_send_ask(struct peer_net *net, uint64_t member, const struct peer_ask *ask)
+bool peer_net_send_rpc_request(struct peer_net *net, uint64_t member,
+                               const struct peer_rpc_request *request)
 {
     struct peer_conn *c = conn_to(net, member);
-    return c && peer_conn_queue(c, peer_encode_ask(ask, net->options.frame_bytes_max));
+    return c && peer_conn_queue(c, peer_encode_rpc_request(request, net->options.frame_bytes_max));
 }
 
-bool peer_net_send_answer(struct peer_net *net, uint64_t member, const struct peer_answer *answer)
+bool peer_net_send_rpc_response(struct peer_net *net, uint64_t member,
+                                const struct peer_rpc_response *response)
 {
     struct peer_conn *c = conn_to(net, member);
-    return c && peer_conn_queue(c, peer_encode_answer(answer, net->options.frame_bytes_max));
+    return c &&
+           peer_conn_queue(c, peer_encode_rpc_response(response, net->options.frame_bytes_max));
 }
 
 bool peer_net_send_lease_rpc(struct peer_net *net, uint64_t member,
-                             const struct peer_lease_rpc *ask)
+                             const struct peer_lease_rpc *request)
 {
     struct peer_conn *c = conn_to(net, member);
-    return c && peer_conn_queue(c, peer_encode_lease_rpc(ask));
+    return c && peer_conn_queue(c, peer_encode_lease_rpc(request));
 }
 
-void peer_net_send_lease_answer(struct peer_net *net, uint64_t member,
-                                const struct peer_lease_answer *answer)
+void peer_net_send_lease_response(struct peer_net *net, uint64_t member,
+                                  const struct peer_lease_response *response)
 {
     struct peer_conn *c = conn_to(net, member);
     if (c)
-        IGNORE(peer_conn_queue(c, peer_encode_lease_answer(answer)),
+        IGNORE(peer_conn_queue(c, peer_encode_lease_response(response)),
                "counted; the requester will time out");
 }
 

@@ -124,12 +124,12 @@ struct peer_forward_reach {
 };
 
 /* A leader RPC and its response. Both payloads are opaque to this layer. */
-struct peer_ask {
+struct peer_rpc_request {
     uint64_t id; /* chosen by the requester */
     struct slice question;
 };
 
-struct peer_answer {
+struct peer_rpc_response {
     uint64_t id;
     struct slice error; /* empty: none */
     uint64_t index;     /* the response is valid once this index is applied */
@@ -143,7 +143,7 @@ struct peer_lease_rpc {
     bool renews;
 };
 
-struct peer_lease_answer {
+struct peer_lease_response {
     uint64_t context;
     bool refused; /* retry; the other fields are meaningless */
     bool found;
@@ -195,7 +195,7 @@ struct peer_join_query {
     struct promotion_point point;
 };
 
-struct peer_join_answer {
+struct peer_join_response {
     uint64_t cluster_id;
     uint64_t member_id;                       /* 0: none yet */
     char refusal[PEER_REFUSAL_BYTES_MAX + 1]; /* if not empty, retrying is pointless */
@@ -232,14 +232,15 @@ struct peer_handlers {
     void (*on_forward_query)(void *owner, uint64_t member, const struct peer_forward_query *query);
     void (*on_forward_reach)(void *owner, uint64_t member, const struct peer_forward_reach *reach);
     void (*on_join)(void *owner, const struct peer_join_query *query,
-                    struct peer_join_answer *ret_answer);
-    void (*on_ask)(void *owner, uint64_t member, const struct peer_ask *ask);
-    void (*on_answer)(void *owner, uint64_t member, const struct peer_answer *answer);
+                    struct peer_join_response *ret_response);
+    void (*on_rpc_request)(void *owner, uint64_t member, const struct peer_rpc_request *request);
+    void (*on_rpc_response)(void *owner, uint64_t member, const struct peer_rpc_response *response);
     void (*on_snapshot_chunk)(void *owner, uint64_t member,
                               const struct peer_snapshot_chunk *chunk);
     void (*on_snapshot_ack)(void *owner, uint64_t member, const struct peer_snapshot_ack *ack);
-    void (*on_lease_rpc)(void *owner, uint64_t member, const struct peer_lease_rpc *ask);
-    void (*on_lease_answer)(void *owner, uint64_t member, const struct peer_lease_answer *answer);
+    void (*on_lease_rpc)(void *owner, uint64_t member, const struct peer_lease_rpc *request);
+    void (*on_lease_response)(void *owner, uint64_t member,
+                              const struct peer_lease_response *response);
 };
 
 struct peer_options {
@@ -340,8 +341,10 @@ void peer_net_send_forward_query(struct peer_net *net, uint64_t member,
 void peer_net_send_forward_reach(struct peer_net *net, uint64_t member,
                                  const struct peer_forward_reach *reach);
 /* These two return false if the message could not be queued. */
-bool peer_net_send_ask(struct peer_net *net, uint64_t member, const struct peer_ask *ask);
-bool peer_net_send_answer(struct peer_net *net, uint64_t member, const struct peer_answer *answer);
+bool peer_net_send_rpc_request(struct peer_net *net, uint64_t member,
+                               const struct peer_rpc_request *request);
+bool peer_net_send_rpc_response(struct peer_net *net, uint64_t member,
+                                const struct peer_rpc_response *response);
 /* Returns false if the link is down or too many chunks are queued; retry later. */
 bool peer_net_send_snapshot_chunk(struct peer_net *net, uint64_t member,
                                   const struct peer_snapshot_chunk *chunk);
@@ -350,9 +353,9 @@ void peer_net_send_snapshot_ack(struct peer_net *net, uint64_t member,
 
 /* Returns false if the message could not be queued. */
 bool peer_net_send_lease_rpc(struct peer_net *net, uint64_t member,
-                             const struct peer_lease_rpc *ask);
-void peer_net_send_lease_answer(struct peer_net *net, uint64_t member,
-                                const struct peer_lease_answer *answer);
+                             const struct peer_lease_rpc *request);
+void peer_net_send_lease_response(struct peer_net *net, uint64_t member,
+                                  const struct peer_lease_response *response);
 
 void peer_net_flush(struct peer_net *net);
 

@@ -120,7 +120,7 @@ static struct budget_principal *principal_ref(struct budget *b, struct budget_id
 {
     struct budget_principal *p = map_get(&b->principals[identity.tier], identity.id);
     if (p) {
-        p->pool->idle[p->is_familiar].count -= !list_is_empty(&p->idle_link);
+        p->pool->idle[p->is_known_address].count -= !list_is_empty(&p->idle_link);
         list_remove(&p->idle_link);
         p->account_count++;
         return p;
@@ -150,7 +150,7 @@ static void principal_retire_if_unused(struct budget *b, struct budget_principal
 {
     if (p->account_count > 0 || p->detached_count > 0)
         return;
-    struct budget_idle *idle = &p->pool->idle[p->is_familiar];
+    struct budget_idle *idle = &p->pool->idle[p->is_known_address];
     list_push_back(&idle->principals, &p->idle_link);
     idle->count++;
     forget_idle(b, idle, BUDGET_IDLE_MAX);
@@ -166,10 +166,10 @@ static void principal_unref(struct budget *b, struct budget_principal *p)
  * of the anonymous pool is reserved for known addresses. */
 static uint64_t used_seen_by(const struct budget_principal *p, enum budget_resource r)
 {
-    if (p->is_familiar) {
-        uint64_t others = p->pool->used[r] - p->pool->familiar_used[r];
+    if (p->is_known_address) {
+        uint64_t others = p->pool->used[r] - p->pool->known_used[r];
         uint64_t others_max = p->budget->ceilings[BUDGET_ANONYMOUS][r] / 4 * 3;
-        return p->pool->familiar_used[r] + (others < others_max ? others : others_max);
+        return p->pool->known_used[r] + (others < others_max ? others : others_max);
     }
     uint64_t used = 0;
     for (enum budget_tier tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
@@ -198,7 +198,7 @@ static void principal_charge(struct budget_principal *p, enum budget_resource r,
     p->pool->holders[r] += p->held[r] == 0 && amount > 0;
     p->pool->used[r] += amount;
     p->pool->tier_used[p->identity.tier][r] += amount;
-    p->pool->familiar_used[r] += p->is_familiar ? amount : 0;
+    p->pool->known_used[r] += p->is_known_address ? amount : 0;
     p->held[r] += amount;
 }
 
@@ -207,19 +207,19 @@ static void principal_release(struct budget_principal *p, enum budget_resource r
     p->held[r] -= amount;
     p->pool->used[r] -= amount;
     p->pool->tier_used[p->identity.tier][r] -= amount;
-    p->pool->familiar_used[r] -= p->is_familiar ? amount : 0;
+    p->pool->known_used[r] -= p->is_known_address ? amount : 0;
     p->pool->holders[r] -= p->held[r] == 0 && amount > 0;
 }
 
-static void address_make_familiar(struct budget *b, uint64_t address)
+static void address_mark_known(struct budget *b, uint64_t address)
 {
     struct budget_principal *p =
         principal_ref(b, (struct budget_identity){ .tier = BUDGET_ANONYMOUS, .id = address });
     if (!p)
         return;
-    for (size_t r = 0; r < BUDGET_RESOURCE_COUNT && !p->is_familiar; r++)
-        p->pool->familiar_used[r] += p->held[r];
-    p->is_familiar = true;
+    for (size_t r = 0; r < BUDGET_RESOURCE_COUNT && !p->is_known_address; r++)
+        p->pool->known_used[r] += p->held[r];
+    p->is_known_address = true;
     principal_unref(b, p);
 }
 
@@ -290,7 +290,7 @@ bool budget_move(struct budget_account *a, struct budget_identity identity)
     /* Only a name proves that credentials were verified. A nameless principal is an address, even
      * in a higher tier (authentication is disabled, or its state is not known yet). */
     if (from->identity.name.size == 0 && identity.name.size > 0)
-        address_make_familiar(a->budget, from->identity.id);
+        address_mark_known(a->budget, from->identity.id);
     struct budget_principal *to = principal_ref(a->budget, identity);
     if (!to)
         return false;
@@ -401,7 +401,7 @@ void budget_detached_release(struct budget_detached *d, uint64_t amount)
 static bool is_candidate(const struct budget_account *a, enum budget_resource r)
 {
     const struct budget_principal *p = a->principal;
-    if (p->is_familiar && 2 * p->pool->familiar_used[r] < p->pool->used[r])
+    if (p->is_known_address && 2 * p->pool->known_used[r] < p->pool->used[r])
         return false;
     return a->held[r] > 0 && 2 * p->held[r] * p->pool->holders[r] >= p->pool->used[r] &&
            2 * a->held[r] * p->account_count >= p->held[r];
@@ -443,9 +443,10 @@ struct budget_account *budget_victim(struct budget *b, enum budget_resource r)
 static struct list *level_of(const struct budget *b, struct budget_principal *p,
                              enum budget_queue q)
 {
-    uint64_t light_us = (uint64_t)BUDGET_LIGHT_US << (p->is_familiar ? BUDGET_FAMILIAR_LEVELS : 0);
+    uint64_t light_us = (uint64_t)BUDGET_LIGHT_US
+                        << (p->is_known_address ? BUDGET_KNOWN_ADDRESS_LEVELS : 0);
     unsigned level = recent_time_level(p->used, b->epoch, light_us);
-    return &p->pool->queues[q].levels[p->is_familiar && level == 0 ? 0 : 1 + level];
+    return &p->pool->queues[q].levels[p->is_known_address && level == 0 ? 0 : 1 + level];
 }
 
 static void principal_dequeue(struct budget_principal *p, enum budget_queue q)

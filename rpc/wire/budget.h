@@ -31,7 +31,7 @@ enum {
     BUDGET_HALF_LIFE_MS = 60 * 1000,
     BUDGET_LIGHT_US = 1000,
     /* A known address has top priority until it has used BUDGET_LIGHT_US << this much time. */
-    BUDGET_FAMILIAR_LEVELS = 12,
+    BUDGET_KNOWN_ADDRESS_LEVELS = 12,
 };
 
 enum budget_resource {
@@ -103,11 +103,11 @@ struct budget_idle {
 struct budget_pool {
     uint64_t used[BUDGET_RESOURCE_COUNT];
     uint64_t tier_used[BUDGET_TIER_COUNT][BUDGET_RESOURCE_COUNT];
-    uint64_t familiar_used[BUDGET_RESOURCE_COUNT]; /* the portion held by known addresses */
-    uint32_t holders[BUDGET_RESOURCE_COUNT];       /* number of principals holding any */
+    uint64_t known_used[BUDGET_RESOURCE_COUNT]; /* the portion held by known addresses */
+    uint32_t holders[BUDGET_RESOURCE_COUNT];    /* number of principals holding any */
     struct list accounts;
     struct budget_waiting queues[BUDGET_QUEUE_COUNT];
-    /* indexed by is_familiar, so a flood cannot displace known addresses */
+    /* indexed by is_known_address, so a flood cannot displace known addresses */
     struct budget_idle idle[2];
 };
 
@@ -126,8 +126,8 @@ struct budget_principal {
     const struct budget *budget;
     uint32_t account_count;
     uint32_t detached_count;
-    bool is_familiar;   /* an anonymous address from which a client has authenticated */
-    uint64_t resume_ms; /* input is throttled until this time (conn_input.c) */
+    bool is_known_address; /* an anonymous address from which a client has authenticated */
+    uint64_t resume_ms;    /* input is throttled until this time (conn_input.c) */
     uint64_t held[BUDGET_RESOURCE_COUNT];
     struct list queues[BUDGET_QUEUE_COUNT]; /* of accounts */
     struct list queue_links[BUDGET_QUEUE_COUNT];

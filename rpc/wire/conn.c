@@ -60,7 +60,7 @@ static bool out_grow(struct conn *c, size_t size)
     return true;
 }
 
-uint8_t *conn_out_room(struct conn *c, size_t size)
+uint8_t *conn_out_reserve(struct conn *c, size_t size)
 {
     ASSERT(!c->sending);
     ASSERT(size <= CONN_OUT_BYTES_MAX - c->out.size);
@@ -256,7 +256,7 @@ static void conn_flush(struct conn *c)
         return;
     if (c->out.size > 0)
         conn_send(c);
-    else if (c->last_answer)
+    else if (c->close_when_sent)
         conn_linger(c);
 }
 
@@ -268,9 +268,9 @@ void conn_mark(struct conn *c)
 
 void conn_close_flushed(struct conn *c)
 {
-    if (c->last_answer)
+    if (c->close_when_sent)
         return; /* otherwise each flush would trigger another */
-    c->last_answer = true;
+    c->close_when_sent = true;
     conn_mark(c);
 }
 
@@ -410,7 +410,7 @@ static void on_timer(void *owner)
     if (c->sending && conn_check_deadline(c, now_ms, stall_ms, CONN_END_STALLED, &next_ms))
         return;
     /* Input after the shutdown, such as a WINDOW_UPDATE, would reset the connection. */
-    if (c->linger_ms && now_ms >= c->linger_ms && c->last_answer && !c->sending &&
+    if (c->linger_ms && now_ms >= c->linger_ms && c->close_when_sent && !c->sending &&
         conn_socket_is_delivering(c))
         c->linger_ms = now_ms + CONN_SOCKET_CHECK_MS;
     if (c->linger_ms && conn_check_deadline(c, now_ms, c->linger_ms, CONN_END_CLOSED, &next_ms))
@@ -437,7 +437,7 @@ void conn_set_init(struct conn_set *set, const struct conn_options *options)
     list_init(&set->dirty);
     list_init(&set->dead);
     list_init(&set->held);
-    list_init(&set->resting);
+    list_init(&set->throttled);
     timer_init(&set->backlog_timer, conn_set_on_backlog_timer, set);
     struct hash_seed seed = hash_seed_random(options->io);
     handshake_queue_init(&set->handshakes[false], options->io, seed);
@@ -494,7 +494,7 @@ static struct budget_identity first_identity(const struct conn *c, unsigned kind
     if (kind & CONN_CONTROL)
         return (struct budget_identity){ .tier = BUDGET_CONTROL };
     return (struct budget_identity){ .tier = BUDGET_ANONYMOUS,
-                                     .id = kind & CONN_ONLY_PAGES ? ~c->address : c->address };
+                                     .id = kind & CONN_MONITORING_ONLY ? ~c->address : c->address };
 }
 
 /* Discards further input but gives responses a short time to go out: one of them may confirm the
@@ -534,7 +534,7 @@ static size_t count_max_for(const struct conn_set *set, const struct budget_acco
     size_t max = set->options.count_max;
     if (a->principal->identity.tier == BUDGET_CONTROL)
         return max + CONN_CONTROL_MAX;
-    if (a->principal->is_familiar)
+    if (a->principal->is_known_address)
         return max;
     return max - (budget_is_heavy(a, BUDGET_CONNECTIONS) ? max / 24 : max / 48);
 }
@@ -561,7 +561,8 @@ static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *f
         free(c);
         return NULL;
     }
-    wire_schedule(&c->stream, &set->handshakes[conn_account(c)->principal->is_familiar], source);
+    wire_schedule(&c->stream, &set->handshakes[conn_account(c)->principal->is_known_address],
+                  source);
     c->stream.on_memory = on_memory;
     c->stream.on_ciphertext = conn_on_ciphertext;
     c->stream.on_read_time = conn_on_read_time;

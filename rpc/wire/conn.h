@@ -5,7 +5,7 @@
  *
  * Input is processed immediately while the connection's pool (budget.h) has time left in this turn.
  * Otherwise it waits in the connection's backlog, and principals are served in rotation,
- * CONN_PIECE_BYTES at a time. Within a chunk, the session checks conn_must_yield after every
+ * CONN_CHUNK_BYTES at a time. Within a chunk, the session checks conn_must_yield after every
  * request or message. Input therefore overruns its time by at most one handler, and the loop gets
  * to peers and other clients promptly (I10).
  *
@@ -60,7 +60,7 @@ enum {
     CONN_SEND_BUFFERS_MAX = 256,
     CONN_RECEIVE_BUFFERS_MAX = 64,
     CONN_SOCKET_CHECK_MS = 1000,
-    CONN_PIECE_BYTES = 2048, /* the most input that a connection processes at a time */
+    CONN_CHUNK_BYTES = 2048, /* the most input that a connection processes at a time */
     /* Time per turn for newly arrived input. Backlogs get the same amount again. */
     CONN_ANONYMOUS_US = 1000,
     CONN_RECEIVE_US = 10, /* kernel time per receive, charged to anonymous callers */
@@ -70,9 +70,9 @@ enum {
 
 /* Flags that a listener sets on its connections. */
 enum conn_kind {
-    CONN_ONLY_PAGES = 1, /* serve only the monitoring endpoints, over HTTP/1.1 */
-    CONN_CONTROL = 2,    /* control socket: CONN_CONTROL_MAX more are admitted to a full set */
-    CONN_MIXED = 4,      /* the filter is optional (WIRE_ACCEPTED_MIXED) */
+    CONN_MONITORING_ONLY = 1, /* serve only the monitoring endpoints, over HTTP/1.1 */
+    CONN_CONTROL = 2,         /* control socket: CONN_CONTROL_MAX more are admitted to a full set */
+    CONN_MIXED = 4,           /* the filter is optional (WIRE_ACCEPTED_MIXED) */
 };
 enum { CONN_CONTROL_MAX = 8 };
 
@@ -136,15 +136,15 @@ struct conn_clock {
 struct conn_set {
     struct conn_options options;
     struct budget budget; /* the owner sets the limits for what its sessions charge */
-    struct handshake_queue handshakes[2]; /* indexed by budget_principal.is_familiar */
+    struct handshake_queue handshakes[2]; /* indexed by budget_principal.is_known_address */
     struct conn_clock clocks[BUDGET_POOL_COUNT];
     uint64_t yield_us; /* deadline for the current chunk of input */
-    bool is_piece_anonymous;
+    bool is_chunk_anonymous;
     uint64_t cpu_us;      /* a recent reading of the loop's CPU time */
     uint64_t cpu_read_us; /* when it was taken */
     struct timer backlog_timer;
-    struct list resting;       /* authenticated principals with a backlog and a resume_ms */
-    uint64_t resting_until_ms; /* their earliest resume_ms */
+    struct list throttled;       /* authenticated principals with a backlog and a resume_ms */
+    uint64_t throttled_until_ms; /* their earliest resume_ms */
     struct list all;
     struct list dirty;
     struct list dead;
@@ -177,16 +177,16 @@ struct conn {
     struct wire_stream stream;
     unsigned kind; /* bits of enum conn_kind */
     enum conn_protocol protocol;
-    bool settled;     /* the handshake is complete */
-    bool reading;     /* a receive is in flight */
-    bool paused;      /* do not receive */
-    bool is_full;     /* the session accepts no input until conn_resume_input */
-    bool sending;     /* a send is in flight: the kernel is using out.data */
-    bool last_answer; /* close once all output is sent */
-    bool read_all;    /* the client has half-closed and is waiting for the response */
-    bool ending;      /* on set->dead, or already torn down */
-    bool may_drain;   /* closing, but output already in the kernel should be delivered */
-    bool is_draining; /* closing, but back on set->all until drained */
+    bool settled;         /* the handshake is complete */
+    bool reading;         /* a receive is in flight */
+    bool paused;          /* do not receive */
+    bool is_full;         /* the session accepts no input until conn_resume_input */
+    bool sending;         /* a send is in flight: the kernel is using out.data */
+    bool close_when_sent; /* close once all output is sent */
+    bool read_all;        /* the client has half-closed and is waiting for the response */
+    bool ending;          /* on set->dead, or already torn down */
+    bool may_drain;       /* closing, but output already in the kernel should be delivered */
+    bool is_draining;     /* closing, but back on set->all until drained */
     uint8_t first_size;
     uint8_t first[CONN_FIRST_BYTES_MAX];
     struct io_remote remote; /* saved at accept, because it is unavailable after a reset */
@@ -262,7 +262,7 @@ static inline bool conn_must_yield(const struct conn *c)
 {
     struct io *io = c->set->options.io;
     /* Once the user is identified, the remaining input is charged to that user. */
-    return (c->set->is_piece_anonymous && !budget_is_anonymous(&c->usage.account)) ||
+    return (c->set->is_chunk_anonymous && !budget_is_anonymous(&c->usage.account)) ||
            io->ops->now_us(io) >= c->set->yield_us;
 }
 
@@ -285,7 +285,7 @@ void conn_wake_by(struct conn *c, uint64_t at_ms);
 
 /* Reserves `size` bytes at the end of the output buffer. Valid only during events->pump. Returns
  * NULL if out of memory. */
-uint8_t *conn_out_room(struct conn *c, size_t size);
+uint8_t *conn_out_reserve(struct conn *c, size_t size);
 
 static inline bool conn_out_is_full(const struct conn *c)
 {

@@ -94,7 +94,7 @@ static void read_resume(struct conn *c)
 /* Rejects an HTTP/1.1 client on a port that serves only gRPC. */
 static void conn_reject_http1(struct conn *c)
 {
-    uint8_t *space = conn_out_room(c, sizeof wrong_version - 1);
+    uint8_t *space = conn_out_reserve(c, sizeof wrong_version - 1);
     if (!space) {
         conn_fail(c, CONN_END_NOMEM);
         return;
@@ -123,7 +123,7 @@ static void conn_detect(struct conn *c, struct slice bytes)
     c->first_size = (uint8_t)(c->first_size + take);
 
     c->protocol = conn_protocol_detect(slice_of(c->first, c->first_size));
-    if ((c->kind & CONN_ONLY_PAGES) && c->protocol == CONN_HTTP2)
+    if ((c->kind & CONN_MONITORING_ONLY) && c->protocol == CONN_HTTP2)
         c->protocol = CONN_FOREIGN;
     switch (c->protocol) {
     case CONN_UNDECIDED:
@@ -256,16 +256,16 @@ static uint64_t slice_us(const struct conn *c, uint64_t until_us)
 
 /* Passes the first chunk of `bytes` to the session and returns the number of bytes consumed. The
  * session yields no later than when its pool has spent `until_us` in this turn. */
-static size_t process_piece(struct conn *c, struct slice bytes, uint64_t until_us)
+static size_t process_chunk(struct conn *c, struct slice bytes, uint64_t until_us)
 {
     struct io *io = c->set->options.io;
     struct budget_identity payer = conn_account(c)->principal->identity;
     uint64_t start_us = io->ops->now_us(io);
     cpu_sample(c->set, start_us);
     c->set->yield_us = start_us + slice_us(c, until_us);
-    c->set->is_piece_anonymous = payer.tier == BUDGET_ANONYMOUS;
-    if (bytes.size > CONN_PIECE_BYTES)
-        bytes.size = CONN_PIECE_BYTES;
+    c->set->is_chunk_anonymous = payer.tier == BUDGET_ANONYMOUS;
+    if (bytes.size > CONN_CHUNK_BYTES)
+        bytes.size = CONN_CHUNK_BYTES;
     size_t taken = bytes.size;
     if (c->protocol == CONN_UNDECIDED)
         conn_detect(c, bytes);
@@ -284,14 +284,14 @@ static void backlog_enqueue(struct conn *c)
 {
     if (!has_backlog(c) || !takes_input(c))
         return;
-    bool is_new = c->processed_bytes < CONN_PIECE_BYTES && c->decrypt_us < CONN_ANONYMOUS_US;
+    bool is_new = c->processed_bytes < CONN_CHUNK_BYTES && c->decrypt_us < CONN_ANONYMOUS_US;
     budget_enqueue(conn_account(c), BUDGET_QUEUE_INPUT, is_new ? BUDGET_FRONT : BUDGET_BACK);
 }
 
 static void backlog_wake(struct conn_set *set)
 {
     struct io *io = set->options.io;
-    uint64_t at_ms = list_is_empty(&set->resting) ? UINT64_MAX : set->resting_until_ms;
+    uint64_t at_ms = list_is_empty(&set->throttled) ? UINT64_MAX : set->throttled_until_ms;
     for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
         if (budget_has_queued(&set->budget, pool, BUDGET_QUEUE_INPUT) &&
             set->clocks[pool].resume_ms < at_ms)
@@ -342,19 +342,19 @@ static bool backlog_decrypt(struct conn *c, uint64_t until_us)
     return c->backlog.size > 0;
 }
 
-static void backlog_process_piece(struct conn *c, uint64_t until_us)
+static void backlog_process_chunk(struct conn *c, uint64_t until_us)
 {
     struct budget_account *account = conn_account(c);
     if (!takes_input(c))
         return;
     if (is_throttled(c)) {
-        budget_skip(account, BUDGET_QUEUE_INPUT, &c->set->resting);
-        if (account->principal->resume_ms < c->set->resting_until_ms)
-            c->set->resting_until_ms = account->principal->resume_ms;
+        budget_skip(account, BUDGET_QUEUE_INPUT, &c->set->throttled);
+        if (account->principal->resume_ms < c->set->throttled_until_ms)
+            c->set->throttled_until_ms = account->principal->resume_ms;
         return;
     }
     if (backlog_decrypt(c, until_us))
-        c->backlog_done_bytes += process_piece(c, backlog_of(c), until_us);
+        c->backlog_done_bytes += process_chunk(c, backlog_of(c), until_us);
     if (c->ending)
         return;
     if (backlog_of(c).size == 0)
@@ -371,14 +371,14 @@ static void backlog_process_piece(struct conn *c, uint64_t until_us)
 void conn_set_on_backlog_timer(void *owner)
 {
     struct conn_set *set = owner;
-    budget_unskip(&set->budget, BUDGET_QUEUE_INPUT, &set->resting);
-    set->resting_until_ms = UINT64_MAX;
+    budget_unskip(&set->budget, BUDGET_QUEUE_INPUT, &set->throttled);
+    set->throttled_until_ms = UINT64_MAX;
     for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
         uint64_t until_us = set->clocks[pool].spent_us + quantum_us(pool);
         struct budget_account *account;
         while (has_time(set, pool, until_us) &&
                (account = budget_next(&set->budget, pool, BUDGET_QUEUE_INPUT)))
-            backlog_process_piece(LIST_ENTRY(account, struct conn, usage.account), until_us);
+            backlog_process_chunk(LIST_ENTRY(account, struct conn, usage.account), until_us);
     }
 }
 
@@ -426,7 +426,7 @@ static void conn_on_bytes(struct conn *c, struct slice bytes)
     c->set->options.counters->received_bytes += bytes.size;
     conn_socket_on_bytes(c, IO_RECEIVE, bytes.size);
     while (bytes.size > 0 && takes_input(c) && may_process_now(c)) {
-        size_t taken = process_piece(c, bytes, quantum_us(pool_of(c)));
+        size_t taken = process_chunk(c, bytes, quantum_us(pool_of(c)));
         bytes = slice_of(bytes.data + taken, bytes.size - taken);
     }
     if (bytes.size == 0 || c->ending)
@@ -449,7 +449,7 @@ static void on_recv(void *owner, struct slice bytes, int32_t result)
             conn_free_if_idle(c);
         return;
     }
-    if (result == 0 && c->last_answer && c->linger_ms == 0) {
+    if (result == 0 && c->close_when_sent && c->linger_ms == 0) {
         c->read_all = true; /* the client has sent its request and is still reading */
         return;
     }

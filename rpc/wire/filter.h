@@ -21,10 +21,10 @@ enum wire_side {
     WIRE_DIALLED,
 };
 
-enum wire_greeting {
-    WIRE_GREETING_GOES_ON, /* needs more bytes */
-    WIRE_GREETING_DONE,
-    WIRE_GREETING_FAILED,
+enum wire_handshake {
+    WIRE_HANDSHAKE_PENDING, /* needs more bytes */
+    WIRE_HANDSHAKE_DONE,
+    WIRE_HANDSHAKE_FAILED,
 };
 
 struct wire_filter;
@@ -33,9 +33,10 @@ struct wire_filter_ops {
     /* `host` is the dialled host, or NULL. Returns NULL if out of memory. */
     void *(*open)(struct wire_filter *filter, enum wire_side side, const char *host);
     void (*close)(void *state);
-    enum wire_greeting (*greet)(void *state);
-    const char *(*why)(const void *state);      /* the reason for a failure, or "" */
-    void (*greeted)(void *state, bool is_good); /* runs on the loop, to count and log the result */
+    enum wire_handshake (*handshake)(void *state);
+    const char *(*why)(const void *state); /* the reason for a failure, or "" */
+    void (*handshake_done)(void *state,
+                           bool is_ok); /* runs on the loop, to count and log the result */
     /* Optional; called after a successful handshake. Returns false if the peer's credentials are
      * revoked. If they are revoked later, `on_revoked` is called once; it must not close any
      * state. */

@@ -28,7 +28,7 @@ struct wire_filtered {
     struct buffer job_input; /* consumed up to job_done_bytes */
     size_t job_done_bytes;
     uint64_t job_cpu_us;
-    enum wire_greeting handshake_result;
+    enum wire_handshake handshake_result;
     atomic_bool is_abandoned; /* shut down: the input is no longer needed */
 
     struct buffer held; /* ciphertext, consumed up to held_done_bytes */
@@ -80,7 +80,7 @@ void wire_prioritize(struct wire_stream *s)
 
 /* ---- held ciphertext ---- */
 
-static struct slice piece_of(const struct buffer *b, size_t done_bytes)
+static struct slice chunk_of(const struct buffer *b, size_t done_bytes)
 {
     size_t left = b->size - done_bytes;
     if (left == 0)
@@ -178,10 +178,10 @@ static bool out_load(struct wire_filtered *f)
     size_t left = f->plain.size - f->plain_done_bytes;
     if (f->out.size > 0 || !f->is_established || f->failed != 0 || !f->send_fn || left == 0)
         return true;
-    size_t piece = left < WIRE_PIECE_BYTES ? left : WIRE_PIECE_BYTES;
-    if (!ops->write(f->state, slice_of(f->plain.data + f->plain_done_bytes, piece)))
+    size_t chunk = left < WIRE_CHUNK_BYTES ? left : WIRE_CHUNK_BYTES;
+    if (!ops->write(f->state, slice_of(f->plain.data + f->plain_done_bytes, chunk)))
         return false;
-    f->plain_done_bytes += piece;
+    f->plain_done_bytes += chunk;
     return ops->drain(f->state, &f->out);
 }
 
@@ -259,18 +259,18 @@ static void hold(struct wire_filtered *f, struct slice bytes)
     report_memory(f);
 }
 
-static void decrypt_piece(struct wire_filtered *f)
+static void decrypt_chunk(struct wire_filtered *f)
 {
-    struct slice piece = piece_of(&f->held, f->held_done_bytes);
-    if (piece.size > 0) {
-        f->held_done_bytes += piece.size;
+    struct slice chunk = chunk_of(&f->held, f->held_done_bytes);
+    if (chunk.size > 0) {
+        f->held_done_bytes += chunk.size;
     } else if (f->fresh.size > 0) {
-        piece = f->fresh;
-        piece.size = piece.size < WIRE_DECRYPT_BYTES ? piece.size : WIRE_DECRYPT_BYTES;
-        f->fresh = slice_of(f->fresh.data + piece.size, f->fresh.size - piece.size);
+        chunk = f->fresh;
+        chunk.size = chunk.size < WIRE_DECRYPT_BYTES ? chunk.size : WIRE_DECRYPT_BYTES;
+        f->fresh = slice_of(f->fresh.data + chunk.size, f->fresh.size - chunk.size);
     }
     f->has_leftover = false;
-    if (piece.size > 0 && !f->filter->ops->take(f->state, piece))
+    if (chunk.size > 0 && !f->filter->ops->take(f->state, chunk))
         fail(f, -EPROTO);
     if (f->held.size > 0 && f->held_done_bytes == f->held.size)
         input_drop(f);
@@ -292,7 +292,7 @@ static void offer(struct wire_filtered *f, struct slice bytes)
     if (f->stream->on_ciphertext)
         f->stream->on_ciphertext(f->stream);
     while (!f->stream->on_ciphertext && has_ciphertext(f))
-        decrypt_piece(f);
+        decrypt_chunk(f);
     f->is_offering = false;
     if (f->fresh.size > 0)
         hold(f, f->fresh);
@@ -357,12 +357,12 @@ static void handshake_run(struct io_job *job)
     const struct wire_filter_ops *ops = f->filter->ops;
     struct io *io = f->stream->io;
     uint64_t start_us = f->queue ? io->ops->cpu_us(io) : 0;
-    f->handshake_result = WIRE_GREETING_GOES_ON;
-    while (f->handshake_result == WIRE_GREETING_GOES_ON && !atomic_load(&f->is_abandoned)) {
-        struct slice piece = piece_of(&f->job_input, f->job_done_bytes);
-        f->job_done_bytes += piece.size;
-        bool is_taken = piece.size == 0 || ops->take(f->state, piece);
-        f->handshake_result = is_taken ? ops->greet(f->state) : WIRE_GREETING_FAILED;
+    f->handshake_result = WIRE_HANDSHAKE_PENDING;
+    while (f->handshake_result == WIRE_HANDSHAKE_PENDING && !atomic_load(&f->is_abandoned)) {
+        struct slice chunk = chunk_of(&f->job_input, f->job_done_bytes);
+        f->job_done_bytes += chunk.size;
+        bool is_taken = chunk.size == 0 || ops->take(f->state, chunk);
+        f->handshake_result = is_taken ? ops->handshake(f->state) : WIRE_HANDSHAKE_FAILED;
         if (f->job_done_bytes == f->job_input.size)
             break;
     }
@@ -394,14 +394,14 @@ static void handshake_finish(struct io_job *job)
     const struct wire_filter_ops *ops = f->filter->ops;
     f->has_job = false;
     f->has_begun = true;
-    f->is_established = f->handshake_result == WIRE_GREETING_DONE;
+    f->is_established = f->handshake_result == WIRE_HANDSHAKE_DONE;
     if (f->queue)
         handshake_queue_finish(f->queue, &f->step, f->job_cpu_us, f->is_established);
     job_input_return(f);
     report_memory(f);
-    if (f->handshake_result != WIRE_GREETING_GOES_ON)
-        ops->greeted(f->state, f->is_established);
-    if (f->handshake_result == WIRE_GREETING_FAILED ||
+    if (f->handshake_result != WIRE_HANDSHAKE_PENDING)
+        ops->handshake_done(f->state, f->is_established);
+    if (f->handshake_result == WIRE_HANDSHAKE_FAILED ||
         (f->is_established && ops->watch && !ops->watch(f->state, on_revoked, f)))
         fail(f, -EPROTO);
     send_more(f);
@@ -501,7 +501,7 @@ void wire_decrypt(struct wire_stream *s)
 {
     struct wire_filtered *f = s->filtered;
     ASSERT(has_ciphertext(f));
-    decrypt_piece(f);
+    decrypt_chunk(f);
     if (f->is_offering)
         return;
     receive_resume(f);

@@ -7,7 +7,7 @@
  * Owner:    the embedding struct. The stream owns the descriptor. Call wire_close only after both
  *           operations have completed.
  * Thread:   the event loop. Handshakes run as jobs.
- * Bounds:   with a filter, up to WIRE_PIECE_BYTES are being sent. Receiving pauses while
+ * Bounds:   with a filter, up to WIRE_CHUNK_BYTES are being sent. Receiving pauses while
  *           WIRE_HELD_BYTES of ciphertext await the handshake or wire_decrypt. Idle streams hold no
  *           buffer.
  * Errors:   a failed handshake, invalid input or revoked credentials fail both operations with
@@ -20,7 +20,7 @@
 #include "rpc/wire/handshake_queue.h"
 
 enum {
-    WIRE_PIECE_BYTES = 128 * 1024,
+    WIRE_CHUNK_BYTES = 128 * 1024,
     WIRE_HELD_BYTES = 16 * 1024,
     WIRE_HELD_RECEIVES = 8,    /* also pauses receiving: even a tiny receive costs time */
     WIRE_DECRYPT_BYTES = 2048, /* the most ciphertext passed to the filter at a time */

@@ -241,29 +241,29 @@ static void unverified_drop(SSL *ssl)
 /* Every TLS handshake starts with this byte, and no HTTP request does. */
 enum { HANDSHAKE_RECORD = 22 };
 
-static enum wire_greeting state_handshake(void *state)
+static enum wire_handshake state_handshake(void *state)
 {
     struct tls_state *s = state;
     s->is_plain = s->may_be_plain && s->in.data[0] != HANDSHAKE_RECORD;
     s->may_be_plain = false;
     if (s->is_plain)
-        return WIRE_GREETING_DONE;
+        return WIRE_HANDSHAKE_DONE;
     ERR_clear_error();
     int rc = SSL_do_handshake(s->ssl);
     unverified_drop(s->ssl);
     if (rc == 1 && !s->refusal) {
         s->is_established = true;
         save_user(s);
-        return WIRE_GREETING_DONE;
+        return WIRE_HANDSHAKE_DONE;
     }
     if (!s->refusal && SSL_get_error(s->ssl, rc) == SSL_ERROR_WANT_READ)
-        return WIRE_GREETING_GOES_ON;
+        return WIRE_HANDSHAKE_PENDING;
     long verified = SSL_get_verify_result(s->ssl);
     save_reason(s,
                 verified != X509_V_OK ? X509_verify_cert_error_string(verified)
                                       : ERR_reason_error_string(ERR_peek_last_error()),
                 "the handshake was aborted");
-    return WIRE_GREETING_FAILED;
+    return WIRE_HANDSHAKE_FAILED;
 }
 
 static const char *state_why(const void *state)
@@ -420,9 +420,9 @@ void tls_end_revoked(struct tls *t)
 static const struct wire_filter_ops tls_ops = {
     .open = state_open,
     .close = state_close,
-    .greet = state_handshake,
+    .handshake = state_handshake,
     .why = state_why,
-    .greeted = state_handshake_done,
+    .handshake_done = state_handshake_done,
     .watch = state_watch,
     .take = state_take,
     .read = state_read,

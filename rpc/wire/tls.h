@@ -26,7 +26,7 @@ struct tls_settings {
     const char *dial_key_file;
     const char *ca_file; /* if set, the peer needs a certificate signed by this CA */
     const char *crl_file;
-    bool must_show_cert;           /* even without ca_file, in which case the system CAs are used */
+    bool requires_cert;            /* even without ca_file, in which case the system CAs are used */
     const char *allowed_cns;       /* comma-separated; excludes allowed_hostnames */
     const char *allowed_hostnames; /* comma-separated; the peer's certificate must match one */
     const char *cipher_suites;     /* comma-separated IANA names, for TLS 1.2 */

@@ -394,7 +394,7 @@ static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct erro
     SSL_CTX_set_max_cert_list(ctx, TLS_CHAIN_BYTES_MAX);
     if (s->speaks_http)
         SSL_CTX_set_alpn_select_cb(ctx, choose_protocol, NULL);
-    if (is_configured(s->ca_file) || s->must_show_cert)
+    if (is_configured(s->ca_file) || s->requires_cert)
         SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     if (is_configured(s->ca_file))
         SSL_CTX_set_client_CA_list(ctx, SSL_load_client_CA_file(s->ca_file));

@@ -93,8 +93,8 @@ static void refuse(struct http1 *h, enum grpc_status status, struct slice text)
     if (h->status != 0)
         return;
     error_write(&body, status, text);
-    http1_answer_text(h, http_status(status), json_type,
-                      status == GRPC_UNAUTHENTICATED ? log_in : NULL, buffer_slice(&body));
+    http1_respond_text(h, http_status(status), json_type,
+                       status == GRPC_UNAUTHENTICATED ? log_in : NULL, buffer_slice(&body));
 }
 
 /* ---- requests ---- */
@@ -303,14 +303,14 @@ static void on_look(struct http1 *h)
     if (grpc_local_next(&g->call, &message)) {
         json_write_begin(&g->answer, g->method->response, message);
         g->is_writing = true;
-        http1_answer_filled(h, 200, json_type, metadata);
+        http1_respond_streamed(h, 200, json_type, metadata);
     } else if (grpc_local_has_ended(&g->call, &status, &message)) {
         if (status == GRPC_OK)
-            http1_answer_text(h, 200, NULL, NULL, slice_of("", 0));
+            http1_respond_text(h, 200, NULL, NULL, slice_of("", 0));
         else if (!(g->method->traits & API_SERVER_STREAMS))
             refuse(h, status, message);
         else
-            http1_answer_filled(h, http_status(status), json_type, NULL);
+            http1_respond_streamed(h, http_status(status), json_type, NULL);
     }
 }
 
@@ -423,7 +423,7 @@ static const struct http1_handler *handler_of(const struct api_method *method)
 void gateway_on_request(struct gateway *gateway, struct http1 *h)
 {
     const struct api_method *method = method_find(gateway, path_of(h));
-    if (http1_asks_for_websocket(h) && !http1_to_websocket(h))
+    if (http1_wants_websocket(h) && !http1_to_websocket(h))
         return;
     if (!method) {
         refuse(h, GRPC_NOT_FOUND, slice_of_text("Not Found"));

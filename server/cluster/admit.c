@@ -122,10 +122,10 @@ static void offer(struct node *node, const struct peer_join_query *query, uint64
 
 /* ---- answering ---- */
 
-static void refuse(struct peer_join_answer *answer, const char *format, const char *a,
+static void refuse(struct peer_join_response *answer, const char *format, const char *a,
                    const char *b) PRINTF_FORMAT(2, 0);
 
-static void refuse(struct peer_join_answer *answer, const char *format, const char *a,
+static void refuse(struct peer_join_response *answer, const char *format, const char *a,
                    const char *b)
 {
     snprintf(answer->refusal, sizeof answer->refusal, format, a, b);
@@ -139,7 +139,7 @@ static bool may_confirm_place(const struct node *node)
 }
 
 static void answer_stranger(struct node *node, const struct peer_join_query *query,
-                            struct peer_join_answer *answer)
+                            struct peer_join_response *answer)
 {
     uint64_t id = id_for(node, query);
     if (query->wish == PEER_WISH_KNOWN)
@@ -159,7 +159,7 @@ static void answer_stranger(struct node *node, const struct peer_join_query *que
  * tells the other its place, which may be in another cluster than the one that that wants to found.
  */
 static void answer_initial_member(struct node *node, const struct peer_join_query *query,
-                                  struct peer_join_answer *answer)
+                                  struct peer_join_response *answer)
 {
     const struct membership_member *member = member_of(&node->membership, query);
     if (may_confirm_place(node) && member && !member->has_incarnation)
@@ -181,7 +181,7 @@ const struct node_call *node_call(const struct node *node)
 }
 
 void node_on_join(void *owner, const struct peer_join_query *query,
-                  struct peer_join_answer *ret_answer)
+                  struct peer_join_response *ret_answer)
 {
     struct node *node = owner;
     ret_answer->cluster_id = node->identity.cluster_id;

@@ -8,7 +8,7 @@
 #include "server/node/replica/module.h"
 
 void node_on_join(void *owner, const struct peer_join_query *query,
-                  struct peer_join_answer *ret_answer);
+                  struct peer_join_response *ret_answer);
 
 /* Another standby of this group founds a cluster, and calls this one to it. */
 struct node_call {

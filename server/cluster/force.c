@@ -96,10 +96,10 @@ static enum exit_code force_begin(struct node *node, struct error *error)
 static bool answers(const struct node *node, const char *url)
 {
     struct peer_join_query query = { .name = node->options.name, .zone = "" };
-    struct peer_join_answer answer;
+    struct peer_join_response answer;
     struct error error;
     query.peer_urls[query.peer_url_count++] = url;
-    return peer_join_ask(url, node->options.peer_filter, &query, ASK_MS, &answer, &error) &&
+    return peer_join_request(url, node->options.peer_filter, &query, ASK_MS, &answer, &error) &&
            (answer.cluster_id == node->identity.cluster_id || answer.cluster_id == 0);
 }
 

@@ -61,9 +61,9 @@ static void on_timeout(void *owner)
 /* True: the question was sent, or is over already. */
 static bool ask_send(struct node *node, struct node_rpc *ask)
 {
-    struct peer_ask sent = { ask->id, ask->question };
+    struct peer_rpc_request sent = { ask->id, ask->question };
     bool leads = node->status.role == RAFT_LEADER;
-    if (!leads && !peer_net_send_ask(node->peers, node->status.leader, &sent))
+    if (!leads && !peer_net_send_rpc_request(node->peers, node->status.leader, &sent))
         return false;
     ask->sent_term = node->status.term;
     if (leads)
@@ -111,9 +111,10 @@ void node_call_member(struct node *node, uint64_t member, struct node_rpc *ask)
 {
     if (!ask_begin(node, ask))
         return;
-    struct peer_ask sent = { ask->id, ask->question };
+    struct peer_rpc_request sent = { ask->id, ask->question };
     ask->to = member;
-    if (!peer_net_is_up(node->peers, member) || !peer_net_send_ask(node->peers, member, &sent))
+    if (!peer_net_is_up(node->peers, member) ||
+        !peer_net_send_rpc_request(node->peers, member, &sent))
         finish(ask, ETCD_E_UNHEALTHY, (struct slice){ 0 });
 }
 
@@ -138,7 +139,7 @@ static struct node_rpc *ask_find(struct node *node, uint64_t id)
     return NULL;
 }
 
-void node_on_answer(void *owner, uint64_t member, const struct peer_answer *answer)
+void node_on_answer(void *owner, uint64_t member, const struct peer_rpc_response *answer)
 {
     struct node *node = owner;
     struct node_rpc *ask = ask_find(node, answer->id);
@@ -220,13 +221,13 @@ static bool advance_one(struct node *node)
 static void answer(struct taken *t, enum etcd_error error, uint64_t index, struct slice bytes)
 {
     struct node *node = t->node;
-    struct peer_answer sent = { t->id, slice_of_text(etcd_error_text(error)), index, bytes };
+    struct peer_rpc_response sent = { t->id, slice_of_text(etcd_error_text(error)), index, bytes };
     list_remove(&t->link);
     node->asks->taken_count--;
     if (t->member == node->identity.member_id)
         node_on_answer(node, node->status.leader, &sent);
     else
-        IGNORE(!peer_net_send_answer(node->peers, t->member, &sent), "its time-out remains");
+        IGNORE(!peer_net_send_rpc_response(node->peers, t->member, &sent), "its time-out remains");
     arena_done(&t->arena);
     free(t);
 }
@@ -350,7 +351,7 @@ static void answer_question(struct taken *t)
     answer(t, ETCD_E_NOT_CAPABLE, 0, (struct slice){ 0 });
 }
 
-void node_on_rpc(void *owner, uint64_t member, const struct peer_ask *ask)
+void node_on_rpc(void *owner, uint64_t member, const struct peer_rpc_request *ask)
 {
     struct node *node = owner;
     struct node_rpcs *asks = node->asks;
@@ -460,8 +461,8 @@ static void ask_done(struct node *node)
 static void set_handlers(struct node *node, struct peer_options *options)
 {
     (void)node;
-    options->handlers.on_ask = node_on_rpc;
-    options->handlers.on_answer = node_on_answer;
+    options->handlers.on_rpc_request = node_on_rpc;
+    options->handlers.on_rpc_response = node_on_answer;
 }
 
 const struct node_module node_rpc_module = {

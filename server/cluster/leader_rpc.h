@@ -7,8 +7,8 @@
 #include "server/node/node.h"
 #include "server/node/replica/module.h"
 
-void node_on_rpc(void *owner, uint64_t member, const struct peer_ask *ask);
-void node_on_answer(void *owner, uint64_t member, const struct peer_answer *answer);
+void node_on_rpc(void *owner, uint64_t member, const struct peer_rpc_request *ask);
+void node_on_answer(void *owner, uint64_t member, const struct peer_rpc_response *answer);
 
 /* Another member reports that this one was removed, which answers the requests for that removal.
  * Returns whether there were any. */

@@ -123,7 +123,7 @@ static enum exit_code ask_around(struct join *join, const struct options *flags,
     bool waits = join->query.wish == PEER_WISH_SPARE;
     for (uint32_t round = 0;; round++) {
         const char *url = url_to_ask(join, flags, round);
-        struct peer_join_answer answer = { .member_id = 0 };
+        struct peer_join_response answer = { .member_id = 0 };
         struct error cause = { "not yet" };
         if (!url) {
             error_set(error, "--initial-cluster names no other member, so there is nobody to join");
@@ -131,7 +131,7 @@ static enum exit_code ask_around(struct join *join, const struct options *flags,
         }
         tls_refresh(tls); /* a spare may wait for months */
         bool is_answered =
-            peer_join_ask(url, tls_filter(tls), &join->query, TIMEOUT_MS, &answer, &cause);
+            peer_join_request(url, tls_filter(tls), &join->query, TIMEOUT_MS, &answer, &cause);
         if (is_answered && answer.refusal[0] != '\0') {
             error_set(error, "cannot join the cluster: %s", answer.refusal);
             return EXIT_CODE_USAGE;

@@ -52,7 +52,7 @@ static enum exit_code listen_on(struct grpc_server *grpc, struct tls *tls,
                                 const struct addr_listen *at, const char *flag, unsigned kind,
                                 struct error *error)
 {
-    bool only_pages = kind & CONN_ONLY_PAGES;
+    bool only_pages = kind & CONN_MONITORING_ONLY;
     struct io_addr bound;
     char text[ADDR_TEXT_BYTES_MAX];
     struct grpc_listen_options options = {
@@ -118,6 +118,7 @@ enum exit_code listeners_open(const struct listeners *l, const struct options *o
     for (size_t i = 0; i < o->listen_http_urls.count && code == EXIT_CODE_OK; i++)
         code = listen_on(grpc, tls, &l->http[i], "listen-client-http-urls", 0, error);
     for (size_t i = 0; i < o->listen_metrics_urls.count && code == EXIT_CODE_OK; i++)
-        code = listen_on(grpc, tls, &l->metrics[i], "listen-metrics-urls", CONN_ONLY_PAGES, error);
+        code = listen_on(grpc, tls, &l->metrics[i], "listen-metrics-urls", CONN_MONITORING_ONLY,
+                         error);
     return code;
 }

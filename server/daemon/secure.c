@@ -89,7 +89,7 @@ static struct tls_settings settings_of(const struct side *side, const struct opt
         .dial_key_file = flags->dial_key_file,
         .ca_file = flags->ca_file,
         .crl_file = flags->crl_file,
-        .must_show_cert = flags->client_cert_auth,
+        .requires_cert = flags->client_cert_auth,
         .allowed_cns = flags->allowed_cn,
         .allowed_hostnames = flags->allowed_hostname,
         .cipher_suites = o->cipher_suites,

@@ -391,7 +391,7 @@ static void send_gathered(struct node *node)
     }
 }
 
-static void on_peer_answer(void *owner, uint64_t member, const struct peer_lease_answer *answer)
+static void on_peer_answer(void *owner, uint64_t member, const struct peer_lease_response *answer)
 {
     struct node *node = owner;
     struct lease_rpc *ask = map_get(&node->lease_rpcs->by_context, answer->context);
@@ -410,7 +410,7 @@ static void on_peer_answer(void *owner, uint64_t member, const struct peer_lease
 static void remote_done(struct lease_rpc *ask, enum etcd_error error)
 {
     struct remote_ask *remote = LIST_ENTRY(ask, struct remote_ask, ask);
-    struct peer_lease_answer answer = {
+    struct peer_lease_response answer = {
         .context = remote->context,
         .refused = error != ETCD_OK,
         .found = ask->answer.found,
@@ -418,7 +418,7 @@ static void remote_done(struct lease_rpc *ask, enum etcd_error error)
         .remaining_s = ask->answer.remaining_s,
     };
     if (error != ETCD_E_STOPPED)
-        peer_net_send_lease_answer(remote->node->peers, remote->member, &answer);
+        peer_net_send_lease_response(remote->node->peers, remote->member, &answer);
     remote->node->lease_rpcs->remote_count--;
     free(remote);
 }
@@ -433,8 +433,8 @@ static void on_peer_request(void *owner, uint64_t member, const struct peer_leas
                        a->remote_count < (size_t)RAFT_MEMBERS_MAX * node->options.requests_max;
     struct remote_ask *remote = is_admitted ? calloc(1, sizeof *remote) : NULL;
     if (!remote) {
-        struct peer_lease_answer refused = { .context = ask->context, .refused = true };
-        peer_net_send_lease_answer(node->peers, member, &refused);
+        struct peer_lease_response refused = { .context = ask->context, .refused = true };
+        peer_net_send_lease_response(node->peers, member, &refused);
         return;
     }
     a->remote_count++;
@@ -554,7 +554,7 @@ static void set_handlers(struct node *node, struct peer_options *options)
 {
     (void)node;
     options->handlers.on_lease_rpc = on_peer_request;
-    options->handlers.on_lease_answer = on_peer_answer;
+    options->handlers.on_lease_response = on_peer_answer;
 }
 
 const struct node_module node_lease_rpc_module = {

@@ -34,8 +34,8 @@ static bool is_get(struct http1 *h)
 {
     if (http1_method(h) == HTTP1_GET)
         return true;
-    http1_answer_text(h, 405, text_type, "Allow: GET\r\nX-Content-Type-Options: nosniff\r\n",
-                      slice_of_text("Method Not Allowed\n"));
+    http1_respond_text(h, 405, text_type, "Allow: GET\r\nX-Content-Type-Options: nosniff\r\n",
+                       slice_of_text("Method Not Allowed\n"));
     return false;
 }
 
@@ -46,13 +46,13 @@ static void answer_version(const struct pages *p, struct http1 *h)
                         "{\"etcdserver\":\"%s\",\"etcdcluster\":\"%s\",\"storage\":\"%s\"}",
                         p->api->options.version, SERVICE_STORAGE_VERSION, SERVICE_STORAGE_VERSION);
     if (is_get(h))
-        http1_answer_text(h, 200, "application/json", NULL, slice_of(text, (size_t)size));
+        http1_respond_text(h, 200, "application/json", NULL, slice_of(text, (size_t)size));
 }
 
 static void answer_not_found(struct http1 *h)
 {
-    http1_answer_text(h, 404, text_type, "X-Content-Type-Options: nosniff\r\n",
-                      slice_of_text("404 page not found\n"));
+    http1_respond_text(h, 404, text_type, "X-Content-Type-Options: nosniff\r\n",
+                       slice_of_text("404 page not found\n"));
 }
 
 /* ---- written as a whole, however long ---- */
@@ -81,9 +81,9 @@ static void answer_written(struct pages *p, struct http1 *h, const char *type, s
         io_now_ms(p->api->options.io) - r->rendered_ms >= REUSE_MS)
         render(p, r, write);
     if (r->text)
-        http1_answer_text(h, 200, type, NULL, slice_of(r->text, r->size));
+        http1_respond_text(h, 200, type, NULL, slice_of(r->text, r->size));
     else
-        http1_answer_text(h, 503, text_type, NULL, slice_of_text("out of memory\n"));
+        http1_respond_text(h, 503, text_type, NULL, slice_of_text("out of memory\n"));
 }
 
 /* ---- other ways to write a path ---- */
@@ -125,7 +125,7 @@ static bool redirect(struct http1 *h)
     }
     char *header = (char *)location.data;
     http1_handle(h, &redirected, header);
-    http1_answer_text(h, 307, NULL, header, slice_of("", 0));
+    http1_respond_text(h, 307, NULL, header, slice_of("", 0));
     return true;
 }
 
@@ -167,9 +167,9 @@ static bool host_is_allowed(const struct pages *p, struct http1 *h)
     if (wire_is_encrypted(&h->conn->stream) || (h->conn->kind & CONN_CONTROL) ||
         list_has(p->hosts, host_of(h)))
         return true;
-    http1_answer_text(h, 421, text_type, "X-Content-Type-Options: nosniff\r\n",
-                      slice_of_text("the Host header is not allowed: use TLS, or add the name to "
-                                    "--host-whitelist\n"));
+    http1_respond_text(h, 421, text_type, "X-Content-Type-Options: nosniff\r\n",
+                       slice_of_text("the Host header is not allowed: use TLS, or add the name to "
+                                     "--host-whitelist\n"));
     return false;
 }
 
@@ -202,12 +202,12 @@ static bool origin_is_allowed(const struct pages *p, struct http1 *h)
 {
     bool has_cert = p->api->options.client_cert_auth && wire_is_encrypted(&h->conn->stream);
     bool only_reads = (http1_method(h) == HTTP1_GET || http1_method(h) == HTTP1_HEAD) &&
-                      !http1_asks_for_websocket(h);
+                      !http1_wants_websocket(h);
     if (!is_cross_origin(h) || list_names(p->origins, http1_header(h, "origin")) ||
         (only_reads && !has_cert))
         return true;
-    http1_answer_text(h, 403, text_type, "X-Content-Type-Options: nosniff\r\n",
-                      slice_of_text("cross-origin request refused: add the origin to --cors\n"));
+    http1_respond_text(h, 403, text_type, "X-Content-Type-Options: nosniff\r\n",
+                       slice_of_text("cross-origin request refused: add the origin to --cors\n"));
     return false;
 }
 
@@ -223,12 +223,12 @@ static enum console_mode console_mode_now(const struct pages *p)
 static void on_request(struct http1 *h)
 {
     struct pages *p = h->env->owner;
-    bool has_all = !(h->conn->kind & CONN_ONLY_PAGES);
+    bool has_all = !(h->conn->kind & CONN_MONITORING_ONLY);
     h->is_bare = !list_has(p->origins, http1_header(h, "origin"));
     if ((has_all && !host_is_allowed(p, h)) || !origin_is_allowed(p, h))
         return;
     if (has_all && http1_method(h) == HTTP1_OPTIONS)
-        http1_answer_text(h, 200, NULL, NULL, slice_of("", 0));
+        http1_respond_text(h, 200, NULL, NULL, slice_of("", 0));
     else if (redirect(h))
         return;
     else if (has_all && (path_begins(h, "/v3/") || path_begins(h, "/v3beta/")))

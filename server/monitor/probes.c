@@ -101,7 +101,7 @@ static const char *check_run(const struct probe *p, enum probe_check check,
 
 static void answer_unavailable(struct http1 *h, struct slice text)
 {
-    http1_answer_text(h, 503, text_type, no_sniffing, text);
+    http1_respond_text(h, 503, text_type, no_sniffing, text);
 }
 
 /* /health: gives at most one reason. */
@@ -116,7 +116,7 @@ static void answer_health(struct probe *p, const char *reason, const char *detai
     if (reason)
         answer_unavailable(p->http, slice_of(text, (size_t)size));
     else
-        http1_answer_text(p->http, 200, text_type, NULL, slice_of(text, (size_t)size));
+        http1_respond_text(p->http, 200, text_type, NULL, slice_of(text, (size_t)size));
 }
 
 static void write_warnings(const struct api *api, struct buffer *out)
@@ -172,7 +172,7 @@ static void answer_checks(struct probe *p, enum etcd_error read_error)
         write_backup(p->probes->archive, &text);
     buffer_add_text(&text, passed ? "ok\n" : "\n");
     if (passed)
-        http1_answer_text(p->http, 200, text_type, no_sniffing, buffer_slice(&text));
+        http1_respond_text(p->http, 200, text_type, no_sniffing, buffer_slice(&text));
     else
         answer_unavailable(p->http, buffer_slice(&text));
 }
@@ -304,8 +304,8 @@ bool probes_on_request(struct probes *probes, struct http1 *h)
     if (checks == 0)
         return false;
     if (http1_method(h) != HTTP1_GET) {
-        http1_answer_text(h, 405, text_type, "Allow: GET\r\nX-Content-Type-Options: nosniff\r\n",
-                          slice_of_text("Method Not Allowed\n"));
+        http1_respond_text(h, 405, text_type, "Allow: GET\r\nX-Content-Type-Options: nosniff\r\n",
+                           slice_of_text("Method Not Allowed\n"));
         return true;
     }
     struct probe *p = calloc(1, sizeof *p);

@@ -32,8 +32,8 @@ void node_follow_on_caught_up(struct node *node);
 
 /* The calls of rpc/peer/log.h, on the links of this node. Not after node_close. */
 void node_log_serve(struct node *node, peer_log_query_fn *fn, void *owner);
-void node_log_answer(struct node *node, uint64_t reader, const struct peer_log_answer *answer);
-enum peer_err node_log_ask(struct node *node, struct peer_log_ask *ask) MUST_USE;
+void node_log_answer(struct node *node, uint64_t reader, const struct peer_log_response *answer);
+enum peer_err node_log_ask(struct node *node, struct peer_log_request *ask) MUST_USE;
 void node_log_hang_up(struct node *node, uint32_t channel);
 
 /* The term of the log's last entry, which may not be committed. */

@@ -122,19 +122,19 @@ static void on_forward_reach(void *owner, uint64_t member, const struct peer_for
 }
 
 static void on_join(void *owner, const struct peer_join_query *query,
-                    struct peer_join_answer *ret_answer)
+                    struct peer_join_response *ret_answer)
 {
     (void)owner;
     ret_answer->cluster_id = query->peer_url_count;
     ret_answer->member_id = strlen(query->name);
 }
 
-static void on_ask(void *owner, uint64_t member, const struct peer_ask *ask)
+static void on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_request *ask)
 {
     (void)owner, (void)member, (void)ask;
 }
 
-static void on_answer(void *owner, uint64_t member, const struct peer_answer *answer)
+static void on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_response *answer)
 {
     (void)owner, (void)member;
     ASSERT(answer->error.data[answer->error.size] == '\0');
@@ -158,7 +158,8 @@ static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_r
     (void)owner, (void)member, (void)ask;
 }
 
-static void on_lease_answer(void *owner, uint64_t member, const struct peer_lease_answer *answer)
+static void on_lease_response(void *owner, uint64_t member,
+                              const struct peer_lease_response *answer)
 {
     (void)owner, (void)member, (void)answer;
 }
@@ -174,8 +175,8 @@ static void on_log_query(void *owner, uint64_t reader, const struct peer_log_que
 {
     (void)owner;
     if (query->after.index % 2 == 0)
-        peer_log_answer(peers, reader,
-                        &(struct peer_log_answer){ .refusal = "", .is_level = true });
+        peer_log_respond(peers, reader,
+                         &(struct peer_log_response){ .refusal = "", .is_level = true });
 }
 
 /* ---- life ---- */
@@ -240,12 +241,12 @@ static void node_make(uint8_t start)
             .on_forward_query = on_forward_query,
             .on_forward_reach = on_forward_reach,
             .on_join = on_join,
-            .on_ask = on_ask,
-            .on_answer = on_answer,
+            .on_rpc_request = on_rpc_request,
+            .on_rpc_response = on_rpc_response,
             .on_snapshot_chunk = on_snapshot_chunk,
             .on_snapshot_ack = on_snapshot_ack,
             .on_lease_rpc = on_lease_rpc,
-            .on_lease_answer = on_lease_answer,
+            .on_lease_response = on_lease_response,
         },
         .members_max = 4,
         .strangers_max = PEER_STRANGERS_MIN,
@@ -304,11 +305,11 @@ static void feed(int fd, struct slice bytes)
 static void join_answer_read(struct slice head)
 {
     struct arena arena;
-    struct peer_join_answer answer;
+    struct peer_join_response answer;
     arena_init(&arena, CHECK_BYTES);
     const Holdfastpb__PeerMessage *m = peer_decode(head, &arena);
     if (m && m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER &&
-        peer_decode_join_answer(m->join_answer, &answer))
+        peer_decode_join_response(m->join_answer, &answer))
         ASSERT(strlen(answer.refusal) < sizeof answer.refusal);
     arena_done(&arena);
 }
@@ -540,13 +541,14 @@ static void seed_questions(fuzz_seed_fn *add, void *owner)
         "n", "z", 1, { "http://a:1" }, PEER_WISH_SPARE, 0, { .hash_count = 2 }
     };
     fuzz_put_u8(&writer, CORE_START_VOTERS);
-    put_frame(peer_encode_ask(&(struct peer_ask){ 1, bytes }, FRAME_BYTES_MAX));
-    put_frame(peer_encode_answer(&(struct peer_answer){ 1, bytes, 1, bytes }, FRAME_BYTES_MAX));
+    put_frame(peer_encode_rpc_request(&(struct peer_rpc_request){ 1, bytes }, FRAME_BYTES_MAX));
+    put_frame(peer_encode_rpc_response(&(struct peer_rpc_response){ 1, bytes, 1, bytes },
+                                       FRAME_BYTES_MAX));
     put_frame(peer_encode_lease_rpc(&(struct peer_lease_rpc){ 1, 1, true }));
-    put_frame(peer_encode_lease_answer(&(struct peer_lease_answer){ 1, false, true, 2, 1 }));
+    put_frame(peer_encode_lease_response(&(struct peer_lease_response){ 1, false, true, 2, 1 }));
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
     put_frame(peer_encode_forward_reach(&(struct peer_forward_reach){ 1, 1, 1 }));
-    put_frame(peer_encode_join_answer(&(struct peer_join_answer){ CLUSTER, 4, "no" }));
+    put_frame(peer_encode_join_response(&(struct peer_join_response){ CLUSTER, 4, "no" }));
     fuzz_put_u8(&writer, PIECE_RECONNECT);
     fuzz_put_u8(&writer, 0);
     put_frame(peer_encode_join_query(&query));
@@ -562,7 +564,7 @@ static void seed_reader(fuzz_seed_fn *add, void *owner)
         put_frame(peer_encode_log_query(
             &(struct peer_log_query){ CLUSTER, { 2, index }, "http://a:1", true, false }));
     put_frame(
-        peer_encode_log_answer(&(struct peer_log_answer){ .refusal = "no" }, FRAME_BYTES_MAX));
+        peer_encode_log_response(&(struct peer_log_response){ .refusal = "no" }, FRAME_BYTES_MAX));
     seed_end(add, owner, "reader");
 }
 

@@ -495,13 +495,13 @@ static struct sim_host *host_at(struct sim *sim, const char *url)
 
 /* A standby calls another to found a cluster together, or asks a member to confirm its place. */
 static bool ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
-                uint32_t timeout_ms, struct peer_join_answer *ret_answer, struct error *error)
+                uint32_t timeout_ms, struct peer_join_response *ret_answer, struct error *error)
 {
     const struct sim_proc *caller = sim_proc_current();
     struct sim_host *h = host_at(caller->host->sim, url);
     (void)filter, (void)timeout_ms;
     error_clear(error);
-    *ret_answer = (struct peer_join_answer){ .cluster_id = 0 };
+    *ret_answer = (struct peer_join_response){ .cluster_id = 0 };
     if (!h || caller->is_dead || h->proc->is_paused || !sim_host_window(h))
         return false;
     struct sim_proc *before = sim_proc_enter(h->proc);

@@ -142,14 +142,14 @@ static void on_forward_reach(void *owner, uint64_t member, const struct peer_for
 }
 
 static void on_join(void *owner, const struct peer_join_query *query,
-                    struct peer_join_answer *ret_answer)
+                    struct peer_join_response *ret_answer)
 {
     (void)owner;
     ret_answer->cluster_id = query->peer_url_count;
     ret_answer->member_id = strlen(query->name);
 }
 
-static void on_ask(void *owner, uint64_t member, const struct peer_ask *ask)
+static void on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_request *ask)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
@@ -159,7 +159,7 @@ static void on_ask(void *owner, uint64_t member, const struct peer_ask *ask)
     memcpy(n->question, ask->question.data, ask->question.size);
 }
 
-static void on_answer(void *owner, uint64_t member, const struct peer_answer *answer)
+static void on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_response *answer)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
@@ -179,7 +179,8 @@ static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_r
     n->lease_rpcs++;
 }
 
-static void on_lease_answer(void *owner, uint64_t member, const struct peer_lease_answer *answer)
+static void on_lease_response(void *owner, uint64_t member,
+                              const struct peer_lease_response *answer)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
@@ -259,8 +260,8 @@ void peer_rig_open(struct peer_rig *rig)
                       .server_version = slice_of_text("0.1.0") },
             .handlers = { n, on_hello, on_refused, on_link, on_process_dead, on_raft, on_formation,
                           on_forward, on_forward_refused, on_complaint, on_forward_query,
-                          on_forward_reach, on_join, on_ask, on_answer, on_snapshot_chunk,
-                          on_snapshot_ack, on_lease_rpc, on_lease_answer },
+                          on_forward_reach, on_join, on_rpc_request, on_rpc_response,
+                          on_snapshot_chunk, on_snapshot_ack, on_lease_rpc, on_lease_response },
             .members_max = 4,
             .strangers_max = PEER_STRANGERS_MIN,
             .out_bytes_max = 1 << 20,

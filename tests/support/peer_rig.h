@@ -59,7 +59,7 @@ struct peer_rig_node {
     int lease_rpcs;
     struct peer_lease_rpc lease_rpc;
     int lease_answers;
-    struct peer_lease_answer lease_answer;
+    struct peer_lease_response lease_answer;
     uint32_t chunks;
     uint64_t chunk_bytes;
     struct peer_snapshot_chunk chunk; /* the last chunk; its bytes are no longer valid */

@@ -49,7 +49,7 @@ static bool put_masked(struct buffer *b, struct slice bytes)
     return true;
 }
 
-static enum wire_greeting split_greet(void *state)
+static enum wire_handshake split_greet(void *state)
 {
     struct state *s = state;
     struct slice greeting = slice_of_text(SPLIT_FILTER_GREETING);
@@ -59,11 +59,11 @@ static enum wire_greeting split_greet(void *state)
         ASSERT(put_masked(&s->out, greeting));
     s->has_spoken = true;
     if (s->in.size < GREETING_BYTES)
-        return WIRE_GREETING_GOES_ON;
+        return WIRE_HANDSHAKE_PENDING;
     if (memcmp(s->in.data, greeting.data, GREETING_BYTES) != 0)
-        return WIRE_GREETING_FAILED;
+        return WIRE_HANDSHAKE_FAILED;
     s->in_done = GREETING_BYTES;
-    return WIRE_GREETING_DONE;
+    return WIRE_HANDSHAKE_DONE;
 }
 
 static const char *split_why(const void *state)
@@ -139,9 +139,9 @@ static bool split_is_encrypted(const void *state)
 static const struct wire_filter_ops split_ops = {
     .open = split_open,
     .close = split_close,
-    .greet = split_greet,
+    .handshake = split_greet,
     .why = split_why,
-    .greeted = split_greeted,
+    .handshake_done = split_greeted,
     .take = split_take,
     .read = split_read,
     .write = split_write,

@@ -123,10 +123,10 @@ static void greeted(struct bench_conn *c)
 
 static void greet(struct bench_conn *c)
 {
-    enum wire_greeting greeting = client_socket_greet(&c->socket);
-    if (greeting == WIRE_GREETING_DONE)
+    enum wire_handshake greeting = client_socket_greet(&c->socket);
+    if (greeting == WIRE_HANDSHAKE_DONE)
         greeted(c);
-    else if (greeting == WIRE_GREETING_FAILED)
+    else if (greeting == WIRE_HANDSHAKE_FAILED)
         bench_conn_fail(c, "cannot connect: the TLS handshake failed");
 }
 

@@ -204,10 +204,10 @@ static int target_connect(const struct client_h2_target *target, uint64_t deadli
 static bool shake_hands(struct client_socket *s, uint64_t deadline_ms,
                         struct client_error *ret_error)
 {
-    enum wire_greeting greeting = client_socket_greet(s);
-    while (greeting == WIRE_GREETING_GOES_ON && client_socket_wait(s->fd, POLLIN, deadline_ms))
+    enum wire_handshake greeting = client_socket_greet(s);
+    while (greeting == WIRE_HANDSHAKE_PENDING && client_socket_wait(s->fd, POLLIN, deadline_ms))
         greeting = client_socket_greet(s);
-    if (greeting == WIRE_GREETING_DONE)
+    if (greeting == WIRE_HANDSHAKE_DONE)
         return true;
     const char *why = client_socket_why(s);
     char text[CLIENT_ERROR_BYTES_MAX];

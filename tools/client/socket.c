@@ -65,22 +65,22 @@ static ssize_t take_more(struct client_socket *s)
     return size;
 }
 
-enum wire_greeting client_socket_greet(struct client_socket *s)
+enum wire_handshake client_socket_greet(struct client_socket *s)
 {
     if (!s->state)
-        return WIRE_GREETING_DONE;
+        return WIRE_HANDSHAKE_DONE;
     for (;;) {
-        enum wire_greeting greeting = s->ops->greet(s->state);
+        enum wire_handshake greeting = s->ops->handshake(s->state);
         /* A handshake fits into any socket's send buffer. */
         if (!out_load(s))
-            return WIRE_GREETING_FAILED;
-        if (greeting != WIRE_GREETING_GOES_ON)
+            return WIRE_HANDSHAKE_FAILED;
+        if (greeting != WIRE_HANDSHAKE_PENDING)
             return greeting;
         ssize_t size = take_more(s);
         if (size < 0 && (errno == EAGAIN || errno == EINTR))
-            return WIRE_GREETING_GOES_ON;
+            return WIRE_HANDSHAKE_PENDING;
         if (size <= 0)
-            return WIRE_GREETING_FAILED;
+            return WIRE_HANDSHAKE_FAILED;
     }
 }
 

@@ -27,8 +27,8 @@ bool client_socket_open(struct client_socket *s, int fd, struct wire_filter *fil
 void client_socket_close(struct client_socket *s);
 
 /* Continues the TLS handshake; without TLS it is done at once. While the result is
- * WIRE_GREETING_GOES_ON, call it again when more bytes have come. */
-enum wire_greeting client_socket_greet(struct client_socket *s);
+ * WIRE_HANDSHAKE_PENDING, call it again when more bytes have come. */
+enum wire_handshake client_socket_greet(struct client_socket *s);
 /* Why TLS failed, in words; "" if it did not. */
 const char *client_socket_why(const struct client_socket *s);
 

@@ -14,7 +14,7 @@ static void call(struct initial_member *m, const struct membership_member *other
         .first_term = m->role.first_term,
         .point = m->role.point,
     };
-    struct peer_join_answer answer;
+    struct peer_join_response answer;
     if (promotion_ask(m->config, other->peer.urls[0], &query, &answer))
         m->is_late |= answer.member_id != 0 && answer.member_id != m->member_id;
 }

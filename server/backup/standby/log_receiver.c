@@ -212,7 +212,7 @@ static void feed(struct log_receiver *t)
 
 /* ---- asking ---- */
 
-static void on_answer(struct peer_log_ask *ask, const struct peer_log_answer *answer)
+static void on_answer(struct peer_log_request *ask, const struct peer_log_response *answer)
 {
     struct log_receiver *t = LIST_ENTRY(ask, struct log_receiver, ask);
     t->is_asking = false;
@@ -249,7 +249,7 @@ static void ask(struct log_receiver *t)
     if (log_receiver_follows(t)) /* so that readiness depends on the source */
         IGNORE(!node_follow(node, NULL, 0), "there is nothing to refuse");
     t->state_hash = machine_state_hash(node_machine_state(node));
-    t->ask = (struct peer_log_ask){
+    t->ask = (struct peer_log_request){
         .url = t->url,
         .query = { .cluster_id = node_status(node).cluster_id,
                    .after = node_machine_state(node)->applied,

@@ -53,7 +53,7 @@ struct log_receiver {
     bool has_history;
     struct history_id history; /* the member's, according to that answer */
     bool is_stopped;
-    struct peer_log_ask ask;
+    struct peer_log_request ask;
     /* Of the job while it runs. */
     struct io_job job;
     struct block *block;

@@ -66,9 +66,9 @@ static const char *why_unconfirmed(const struct query *q)
 
 /* Every response, even a refusal, tells the standby whether its users and roles are superseded
  * (probe.h). What a member has applied is committed, so that needs no leader. */
-static void answer_send(struct node *node, uint64_t reader, const struct peer_log_answer *answer)
+static void answer_send(struct node *node, uint64_t reader, const struct peer_log_response *answer)
 {
-    struct peer_log_answer sent = *answer;
+    struct peer_log_response sent = *answer;
     uint8_t history[HISTORY_ID_BYTES];
     if (node_auth_refusal(node) != ETCD_E_CORRUPT) {
         history_id_encode(&node_log_slots(node)->history, history);
@@ -79,7 +79,7 @@ static void answer_send(struct node *node, uint64_t reader, const struct peer_lo
     node_log_answer(node, reader, &sent);
 }
 
-static void query_end(struct query *q, const struct peer_log_answer *answer)
+static void query_end(struct query *q, const struct peer_log_response *answer)
 {
     answer_send(q->log_sender->options.node, q->reader, answer);
     query_drop(q);
@@ -87,7 +87,7 @@ static void query_end(struct query *q, const struct peer_log_answer *answer)
 
 static void query_refuse(struct query *q, const char *why)
 {
-    query_end(q, &(struct peer_log_answer){ .refusal = why });
+    query_end(q, &(struct peer_log_response){ .refusal = why });
 }
 
 /* ---- segments ---- */
@@ -112,9 +112,9 @@ static void pack_done(struct io_job *job)
         query_refuse(q, "it is out of memory");
     } else {
         r->counters.sent_bytes += q->size;
-        query_end(q, &(struct peer_log_answer){ .refusal = "",
-                                                .is_level = q->is_level,
-                                                .segment = slice_of(q->bytes, q->size) });
+        query_end(q, &(struct peer_log_response){ .refusal = "",
+                                                  .is_level = q->is_level,
+                                                  .segment = slice_of(q->bytes, q->size) });
     }
 }
 
@@ -159,7 +159,7 @@ static void query_wait_end(struct query *q)
     else if (!node_follow_is_applied(node))
         query_refuse(q, "it is behind its leader");
     else
-        query_end(q, &(struct peer_log_answer){ .refusal = "", .is_level = true });
+        query_end(q, &(struct peer_log_response){ .refusal = "", .is_level = true });
 }
 
 /* NULL: the query's log is open. */
@@ -214,11 +214,11 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
     struct log_sender *r = owner;
     if (query->cluster_id != node_status(r->options.node).cluster_id) { /* so: no history */
         node_log_answer(r->options.node, reader,
-                        &(struct peer_log_answer){ .refusal = "it belongs to another cluster" });
+                        &(struct peer_log_response){ .refusal = "it belongs to another cluster" });
         return;
     }
     if (query->is_probe) {
-        answer_send(r->options.node, reader, &(struct peer_log_answer){ .refusal = "" });
+        answer_send(r->options.node, reader, &(struct peer_log_response){ .refusal = "" });
         return;
     }
     struct query *q = r->queries;
@@ -227,7 +227,7 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
     if (q == r->queries + LOG_SENDER_QUERIES_MAX) {
         r->counters.refused++;
         answer_send(r->options.node, reader,
-                    &(struct peer_log_answer){ .refusal = "too many standbys ask it" });
+                    &(struct peer_log_response){ .refusal = "too many standbys ask it" });
         return;
     }
     *q = (struct query){ .log_sender = r,

@@ -46,7 +46,7 @@ static void standby_shut(struct probe *p, const struct probe_report *report)
     node_auth_state_on_superseded(p->node);
 }
 
-void probe_note(struct probe *p, const char *url, const struct peer_log_answer *answer)
+void probe_note(struct probe *p, const char *url, const struct peer_log_response *answer)
 {
     if (answer->history.size != HISTORY_ID_BYTES)
         return;
@@ -111,7 +111,7 @@ static void member_end(struct probe_member *m)
         node_auth_state_hold(p->node, false);
 }
 
-static void on_answer(struct peer_log_ask *ask, const struct peer_log_answer *answer)
+static void on_answer(struct peer_log_request *ask, const struct peer_log_response *answer)
 {
     struct probe_member *m = LIST_ENTRY(ask, struct probe_member, ask);
     probe_note(m->probe, ask->url, answer);

@@ -28,7 +28,7 @@ enum {
 
 struct probe_member {
     struct probe *probe;
-    struct peer_log_ask ask;
+    struct peer_log_request ask;
     uint64_t not_before_ms;
     bool is_asking;
     bool is_heard; /* it has responded or failed since the start, or since probe_refresh */
@@ -59,7 +59,7 @@ void probe_turn_end(struct probe *p); /* after node_turn_end */
 void probe_stop(struct probe *p);
 
 /* Applies the rules to any member's response. The log receiver passes on its own. */
-void probe_note(struct probe *p, const char *url, const struct peer_log_answer *answer);
+void probe_note(struct probe *p, const char *url, const struct peer_log_response *answer);
 
 /* Asks every member again now. */
 void probe_refresh(struct probe *p);

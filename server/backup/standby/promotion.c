@@ -11,7 +11,7 @@ enum {
 };
 
 bool promotion_ask(const struct role_config *config, const char *url, struct peer_join_query *query,
-                   struct peer_join_answer *ret_answer)
+                   struct peer_join_response *ret_answer)
 {
     const struct membership_member *self = membership_by_name(config->group, config->name);
     struct error error;
@@ -89,7 +89,7 @@ uint64_t late_join_member_id(const struct role_config *config, const struct memb
 static bool confirms(const struct late_join *j, const char *url)
 {
     struct peer_join_query query = { .wish = PEER_WISH_KNOWN };
-    struct peer_join_answer answer;
+    struct peer_join_response answer;
     return promotion_ask(j->config, url, &query, &answer) && answer.cluster_id == j->cluster_id &&
            answer.member_id == j->member_id;
 }

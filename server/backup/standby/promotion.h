@@ -28,7 +28,7 @@
 
 /* Sends `query` to a peer URL, after adding this standby's name and URLs. Blocks. */
 bool promotion_ask(const struct role_config *config, const char *url, struct peer_join_query *query,
-                   struct peer_join_answer *ret_answer) MUST_USE;
+                   struct peer_join_response *ret_answer) MUST_USE;
 
 /* The first term of a promotion without a claim. Standbys that are promoted at the same time get
  * the same one only if they have the same data. Terms are public, so no state hash goes into it. */

@@ -15,10 +15,10 @@
 
 enum { ROLE_POLL_MS = 200, ROLE_RETRY_MS = 2000 };
 
-/* peer_join_ask, or the simulator's. */
+/* peer_join_request, or the simulator's. */
 typedef bool promotion_ask_fn(const char *url, struct wire_filter *filter,
                               const struct peer_join_query *query, uint32_t timeout_ms,
-                              struct peer_join_answer *ret_answer, struct error *error);
+                              struct peer_join_response *ret_answer, struct error *error);
 
 /* Builds a new copy of the cluster beside the data directory, in the background, and is called
  * repeatedly. True: a verified copy that is later than `own` is ready, and a restart with

@@ -113,7 +113,7 @@ static bool is_here(const struct http1 *h)
 
 static void refuse(struct http1 *h, enum console_mode mode)
 {
-    http1_answer_text(
+    http1_respond_text(
         h, 403, text_type, headers,
         slice_of_text(mode == CONSOLE_OFF
                           ? "The console is off: --console=off.\n"
@@ -133,13 +133,13 @@ bool console_on_request(enum console_mode mode, struct http1 *h)
     if (file == files + FILE_COUNT)
         return false;
     if (http1_method(h) != HTTP1_GET && http1_method(h) != HTTP1_HEAD) {
-        http1_answer_text(h, 405, text_type, "Allow: GET\r\n",
-                          slice_of_text("Method Not Allowed\n"));
+        http1_respond_text(h, 405, text_type, "Allow: GET\r\n",
+                           slice_of_text("Method Not Allowed\n"));
     } else if (mode == CONSOLE_OFF || (mode == CONSOLE_AUTO && !is_here(h))) {
         refuse(h, mode);
     } else {
         http1_handle(h, &handler, (void *)(uintptr_t)file->begin);
-        http1_answer_filled(h, 200, file->type, headers);
+        http1_respond_streamed(h, 200, file->type, headers);
     }
     return true;
 }

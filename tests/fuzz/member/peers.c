@@ -120,9 +120,10 @@ static int stats_request(void)
 void peer_step_request(struct recipe *r)
 {
     int fd = learner_connection();
-    struct peer_ask ask = { .id = ++peers.last_id,
-                            .question = recipe_message(r, &holdfastpb__question__descriptor) };
-    out_send(HARNESS_PEERS, fd, peer_encode_ask(&ask, FRAME_BYTES_MAX));
+    struct peer_rpc_request ask = { .id = ++peers.last_id,
+                                    .question =
+                                        recipe_message(r, &holdfastpb__question__descriptor) };
+    out_send(HARNESS_PEERS, fd, peer_encode_rpc_request(&ask, FRAME_BYTES_MAX));
 }
 
 void peer_step_forward(struct recipe *r)
@@ -155,12 +156,12 @@ void peer_step_dialled(struct recipe *r)
 void peer_step_response(struct recipe *r)
 {
     int fd = stats_request();
-    struct peer_answer answer = {
+    struct peer_rpc_response answer = {
         .id = asked_id(),
         .error = slice_of_text(""),
         .answer = recipe_message(r, &holdfastpb__member_stats_response__descriptor),
     };
-    out_send(HARNESS_PEERS, fd, peer_encode_answer(&answer, FRAME_BYTES_MAX));
+    out_send(HARNESS_PEERS, fd, peer_encode_rpc_response(&answer, FRAME_BYTES_MAX));
 }
 
 void peer_step_error(struct recipe *r)
@@ -169,6 +170,6 @@ void peer_step_error(struct recipe *r)
     int fd = stats_request();
     struct slice bytes = fuzz_take(&r->bytes, sizeof text - 1);
     memcpy(text, bytes.data, bytes.size);
-    struct peer_answer answer = { .id = asked_id(), .error = slice_of_text(text) };
-    out_send(HARNESS_PEERS, fd, peer_encode_answer(&answer, FRAME_BYTES_MAX));
+    struct peer_rpc_response answer = { .id = asked_id(), .error = slice_of_text(text) };
+    out_send(HARNESS_PEERS, fd, peer_encode_rpc_response(&answer, FRAME_BYTES_MAX));
 }

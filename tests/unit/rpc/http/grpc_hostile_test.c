@@ -504,7 +504,7 @@ Test(grpc_hostile, the_first_request_of_a_user_is_not_charged_to_its_address)
     ann_tier = BUDGET_USER;
     cr_assert(fake_net_bytes(&net, c.fd, BYTES(REQUEST("\1"))));
     cr_assert_eq(served, 1);
-    cr_assert(conn_account(idle)->principal->is_familiar);
+    cr_assert(conn_account(idle)->principal->is_known_address);
     cr_assert_eq(conn_account(idle)->principal->used.us, 0);
 }
 

@@ -53,7 +53,7 @@ static void on_request_end(struct http1 *h)
     struct exchange *x = h->request;
     x->ended = true;
     if (path_is(h, "/echo"))
-        http1_answer_text(h, 200, NULL, NULL, slice_of(x->body, x->size));
+        http1_respond_text(h, 200, NULL, NULL, slice_of(x->body, x->size));
     if (path_is(h, "/stream"))
         http1_wake(h);
 }
@@ -97,7 +97,7 @@ static const struct http1_handler handler = { .body = on_body,
 
 static void on_head(struct http1 *h)
 {
-    if (http1_asks_for_websocket(h) && !http1_to_websocket(h))
+    if (http1_wants_websocket(h) && !http1_to_websocket(h))
         return;
     open_count++;
     struct exchange *x = calloc(1, sizeof *x);
@@ -109,14 +109,14 @@ static void on_head(struct http1 *h)
                             http1_method(h) == HTTP1_HEAD ? "HEAD" : "GET", (int)query.size,
                             (const char *)query.data, header.data ? "x=" : "", (int)header.size,
                             header.data ? (const char *)header.data : "");
-        http1_answer_text(h, 200, "text/plain", "X-More: 1\r\n", slice_of(x->body, (size_t)size));
+        http1_respond_text(h, 200, "text/plain", "X-More: 1\r\n", slice_of(x->body, (size_t)size));
     } else if (path_is(h, "/stream") || path_is(h, "/large")) {
         x->left = 1000000;
-        http1_answer_filled(h, 200, NULL, NULL);
+        http1_respond_streamed(h, 200, NULL, NULL);
     } else if (path_is(h, "/wait")) {
         waiting = h;
     } else if (!path_is(h, "/echo")) {
-        http1_answer_text(h, 404, NULL, NULL, slice_of_text("no"));
+        http1_respond_text(h, 404, NULL, NULL, slice_of_text("no"));
     }
 }
 
@@ -261,7 +261,7 @@ Test(http1, headers_behind_the_body_do_not_change_the_head)
     cr_assert(waiting->request_ended);
     cr_expect_eq(waiting->head.size, size);
     cr_expect_null(http1_header(waiting, "x").data);
-    http1_answer_text(waiting, 200, NULL, NULL, slice_of_text("ok"));
+    http1_respond_text(waiting, 200, NULL, NULL, slice_of_text("ok"));
     turns();
     expect(fd, "HTTP/1.1 200 OK\r\n" DATE "Content-Length: 2\r\n\r\nok");
     client_close(fd);
@@ -273,7 +273,7 @@ Test(http1, requests_that_came_together_are_answered_in_order)
     say(fd, "GET /wait HTTP/1.1\r\n\r\nPOST /echo HTTP/1.1\r\nContent-Length: 1\r\n\r\n1"
             "GET /none HTTP/1.1\r\nConnection: close\r\n\r\nGET /head HTTP/1.1\r\n\r\n");
     expect(fd, "");
-    http1_answer_text(waiting, 503, NULL, NULL, slice_of_text("later"));
+    http1_respond_text(waiting, 503, NULL, NULL, slice_of_text("later"));
     turns();
     expect(fd,
            "HTTP/1.1 503 Service Unavailable\r\n" DATE "Content-Length: 5\r\n\r\nlater"
@@ -297,7 +297,7 @@ Test(http1, what_comes_before_its_turn_is_bounded)
         cr_assert_leq(taken, CONN_BACKLOG_BYTES);
         turns();
     }
-    http1_answer_text(waiting, 200, NULL, NULL, slice_of("", 0));
+    http1_respond_text(waiting, 200, NULL, NULL, slice_of("", 0));
     turns();
     cr_assert(fake_net_bytes(&net, fd, slice_of(many, 1)), "it reads again");
     client_close(fd);
@@ -578,7 +578,7 @@ Test(http1, what_breaks_a_websocket_is_told_so)
 Test(http1, a_websocket_ends_with_its_answer)
 {
     int fd = socket_open("/wait");
-    http1_answer_text(waiting, 404, "text/plain", NULL, slice_of_text("no"));
+    http1_respond_text(waiting, 404, "text/plain", NULL, slice_of_text("no"));
     TALK(fd, FRAME("\x81\x81", "x"), "\x81\x02no\x88\x02\x03\xe8");
     expect_end(fd);
     client_close(fd);

@@ -544,7 +544,7 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
     struct peer_snapshot_chunk chunk;
     struct peer_snapshot_ack ack;
     struct peer_join_query query;
-    struct peer_join_answer answer;
+    struct peer_join_response answer;
     struct peer_log_query log_query;
     switch (m->message_case) {
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RAFT:
@@ -562,7 +562,7 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY:
         return peer_decode_join_query(m->join_query, &query);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER:
-        return peer_decode_join_answer(m->join_answer, &answer);
+        return peer_decode_join_response(m->join_answer, &answer);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY:
         return peer_decode_log_query(m->log_query, &log_query);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER:
@@ -647,12 +647,14 @@ Test(peer_codec, no_bytes_can_hurt_the_decoders)
         "n4", "a", 1, { "http://h4:2380" }, PEER_WISH_FOUND, 7, { { 3, 9 }, 5, 2, { 11, 12 } }
     };
     torture(peer_encode_join_query(&join), &prng);
-    torture(peer_encode_join_answer(&(struct peer_join_answer){ 7, 8, "no" }), &prng);
-    torture(peer_encode_ask(&(struct peer_ask){ 7, slice_of_text("question") }, 4096), &prng);
+    torture(peer_encode_join_response(&(struct peer_join_response){ 7, 8, "no" }), &prng);
     torture(
-        peer_encode_answer(
-            &(struct peer_answer){ 7, slice_of_text("error"), 9, slice_of_text("answer") }, 4096),
+        peer_encode_rpc_request(&(struct peer_rpc_request){ 7, slice_of_text("question") }, 4096),
         &prng);
+    torture(peer_encode_rpc_response(&(struct peer_rpc_response){ 7, slice_of_text("error"), 9,
+                                                                  slice_of_text("answer") },
+                                     4096),
+            &prng);
     torture(peer_encode_forward_refused(&(struct peer_forward_refused){ 7, 3, PEER_REFUSED_BUSY }),
             &prng);
     block_unref(entries.block);

@@ -26,7 +26,7 @@ static uint32_t joins;
 static uint32_t queries;
 
 static void on_join(void *owner, const struct peer_join_query *query,
-                    struct peer_join_answer *ret_answer)
+                    struct peer_join_response *ret_answer)
 {
     (void)owner, (void)query;
     joins++;

@@ -117,13 +117,15 @@ Test(peer_link, the_other_kinds_arrive, .init = pair_up, .fini = rig_done)
     peer_net_send_forward_refused(a->net, b->id, &refused);
     peer_net_send_forward_query(a->net, b->id, &(struct peer_forward_query){ 4, 5 });
     peer_net_send_forward_reach(a->net, b->id, &(struct peer_forward_reach){ 6, 7, 8 });
-    struct peer_ask ask = { 11, slice_of_text("who?") };
-    cr_assert(peer_net_send_ask(a->net, b->id, &ask));
-    struct peer_answer answer = { 12, slice_of_text("no: "), 13, slice_of_text("nobody") };
-    cr_assert(peer_net_send_answer(a->net, b->id, &answer));
+    struct peer_rpc_request ask = { 11, slice_of_text("who?") };
+    cr_assert(peer_net_send_rpc_request(a->net, b->id, &ask));
+    struct peer_rpc_response answer = { 12, slice_of_text("no: "), 13, slice_of_text("nobody") };
+    cr_assert(peer_net_send_rpc_response(a->net, b->id, &answer));
     cr_assert(peer_net_send_lease_rpc(a->net, b->id, &(struct peer_lease_rpc){ 1, -2, true }));
-    struct peer_lease_answer lease = { .context = 3, .found = true, .ttl_s = 60, .remaining_s = 9 };
-    peer_net_send_lease_answer(a->net, b->id, &lease);
+    struct peer_lease_response lease = {
+        .context = 3, .found = true, .ttl_s = 60, .remaining_s = 9
+    };
+    peer_net_send_lease_response(a->net, b->id, &lease);
     peer_rig_run(&rig, all_kinds_came);
     cr_assert(b->ask_id == 11 && b->answer_index == 13);
     cr_assert_str_eq(b->question, "who?");

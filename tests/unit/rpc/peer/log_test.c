@@ -17,7 +17,7 @@ static uint32_t queries;
 static uint64_t reader;
 static struct peer_log_query query;
 
-static struct peer_log_ask ask;
+static struct peer_log_request ask;
 static bool is_done;
 static bool is_level;
 static char refusal[PEER_RIG_TEXT_BYTES];
@@ -31,7 +31,7 @@ static void on_query(void *owner, uint64_t from, const struct peer_log_query *q)
     query = *q;
 }
 
-static void on_done(struct peer_log_ask *a, const struct peer_log_answer *answer)
+static void on_done(struct peer_log_request *a, const struct peer_log_response *answer)
 {
     cr_assert(a == &ask && !is_done);
     is_done = true;
@@ -56,10 +56,10 @@ static void ask_behind(uint64_t index)
 {
     queries = 0;
     is_done = false;
-    ask = (struct peer_log_ask){ .url = url,
-                                 .query = { .cluster_id = 7, .after = { 3, index } },
-                                 .done = on_done };
-    cr_assert_eq(peer_log_ask(standby->net, &ask), PEER_OK);
+    ask = (struct peer_log_request){ .url = url,
+                                     .query = { .cluster_id = 7, .after = { 3, index } },
+                                     .done = on_done };
+    cr_assert_eq(peer_log_request(standby->net, &ask), PEER_OK);
     cr_assert_not(is_done);
 }
 
@@ -93,10 +93,10 @@ Test(peer_log, one_connection_serves_query_after_query)
         cr_assert(query.cluster_id == 7 && query.after.term == 3 && query.after.index == index);
         first_reader = first_reader ? first_reader : reader;
         cr_assert_eq(reader, first_reader);
-        peer_log_answer(member->net, reader,
-                        &(struct peer_log_answer){ .refusal = "",
-                                                   .is_level = index == 12,
-                                                   .segment = slice_of(bytes, sizeof bytes) });
+        peer_log_respond(member->net, reader,
+                         &(struct peer_log_response){ .refusal = "",
+                                                      .is_level = index == 12,
+                                                      .segment = slice_of(bytes, sizeof bytes) });
         peer_rig_run(&rig, has_answer);
         cr_assert_str_empty(refusal);
         cr_assert_eq(segment_bytes, sizeof bytes);
@@ -134,16 +134,16 @@ Test(peer_log, an_answer_to_a_reader_that_has_gone_reaches_no_other)
     peer_log_hang_up(standby->net, 0);
     ask_behind(2);
     peer_rig_run(&rig, has_query);
-    peer_log_answer(member->net, gone, &(struct peer_log_answer){ .refusal = "old" });
-    peer_log_answer(member->net, reader, &(struct peer_log_answer){ .refusal = "new" });
+    peer_log_respond(member->net, gone, &(struct peer_log_response){ .refusal = "old" });
+    peer_log_respond(member->net, reader, &(struct peer_log_response){ .refusal = "new" });
     peer_rig_run(&rig, has_answer);
     cr_assert_str_eq(refusal, "new");
 }
 
 Test(peer_log, needs_a_url_that_can_be_dialled)
 {
-    ask = (struct peer_log_ask){ .url = "https://127.0.0.1:1", .done = on_done };
-    cr_assert_eq(peer_log_ask(standby->net, &ask), PEER_E_ADDRESS);
+    ask = (struct peer_log_request){ .url = "https://127.0.0.1:1", .done = on_done };
+    cr_assert_eq(peer_log_request(standby->net, &ask), PEER_E_ADDRESS);
     ask_behind(1); /* and the net closes while this one is under way */
 }
 

@@ -211,7 +211,7 @@ Test(peer_strangers, include_a_forgotten_host_but_never_a_member, .fini = end)
 {
     begin(false);
     expect_member_gets_in(flood_from(1));
-    for (uint32_t i = 0; i < PEER_FAMILIAR_HOSTS_MAX; i++)
+    for (uint32_t i = 0; i < PEER_KNOWN_HOSTS_MAX; i++)
         authenticate_from(2 + i);
     struct peer_rig_raw *member = flood_from(1);
     struct peer_rig_raw *forgotten = flood_from(2);

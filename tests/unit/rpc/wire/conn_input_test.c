@@ -5,7 +5,7 @@
 #include "tests/support/fake_net.h"
 #include "tests/support/split_filter.h"
 
-enum { FLOOD_BYTES = 5 * CONN_PIECE_BYTES, LONG_MS = 2000 };
+enum { FLOOD_BYTES = 5 * CONN_CHUNK_BYTES, LONG_MS = 2000 };
 
 static struct fake_net net;
 static struct io_ops ops;
@@ -140,7 +140,7 @@ Test(conn_input, anonymous_connections_share_one_quantum_and_users_do_not_wait_f
     send_on(user, slice_of_text("PUT "));
     for (int i = 0; i < 4; i++)
         send_on(fake_net_connect(&net), slice_of(flood, sizeof flood));
-    cr_assert_eq(processed_bytes - user_bytes, CONN_PIECE_BYTES);
+    cr_assert_eq(processed_bytes - user_bytes, CONN_CHUNK_BYTES);
     send_on(user, slice_of_text("more"));
     cr_assert_eq(user_bytes, 8);
     turn(0);
@@ -167,8 +167,8 @@ Test(conn_input, a_user_gains_no_time_by_opening_new_connections)
 {
     memcpy(flood, "PUT ", 4);
     for (int i = 0; i < 8; i++)
-        send_on(fake_net_connect(&net), slice_of(flood, CONN_PIECE_BYTES));
-    cr_assert_eq(processed_bytes, CONN_PIECE_BYTES);
+        send_on(fake_net_connect(&net), slice_of(flood, CONN_CHUNK_BYTES));
+    cr_assert_eq(processed_bytes, CONN_CHUNK_BYTES);
 }
 
 /* Sends a request that takes LONG_MS, and returns how long the next one waits after that. */
@@ -411,7 +411,7 @@ Test(conn_input, only_a_verified_name_makes_an_address_familiar)
     struct conn *c = connect_as(7);
     struct budget_identity provisional = { .tier = BUDGET_USER, .id = c->address };
     cr_assert(budget_move(conn_account(c), provisional));
-    cr_expect_not(conn_account(idle)->principal->is_familiar);
+    cr_expect_not(conn_account(idle)->principal->is_known_address);
     cr_assert(budget_move(conn_account(c), ann));
-    cr_expect(conn_account(idle)->principal->is_familiar);
+    cr_expect(conn_account(idle)->principal->is_known_address);
 }

@@ -63,7 +63,7 @@ static void ends_open(struct loop *l, struct split_filter *filter, struct end en
 
 LOOP_TEST(wire_stream, bytes_cross_whole_and_in_order, .timeout = 600)
 {
-    enum { SIZE = 3 * WIRE_PIECE_BYTES + 11 };
+    enum { SIZE = 3 * WIRE_CHUNK_BYTES + 11 };
     struct loop *l = loop_fixture_open(NULL);
     struct split_filter filter = split_filter_new();
     struct end ends[2];

@@ -112,23 +112,23 @@ static const char *connect_as(SSL_CTX *ctx, SSL_SESSION **session)
     SSL_set_bio(client, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
     SSL_set_connect_state(client);
     cr_assert(SSL_set_session(client, *session));
-    enum wire_greeting greeting = WIRE_GREETING_GOES_ON;
+    enum wire_handshake greeting = WIRE_HANDSHAKE_PENDING;
     for (int i = 0; i < ROUNDS; i++) {
         uint8_t bytes[8192];
         struct buffer out = buffer_growable(BUFFER_UNCAPPED);
         SSL_read(client, bytes, 1); /* drives the handshake, then takes the ticket */
         int size = BIO_read(SSL_get_wbio(client), bytes, sizeof bytes);
-        if (size <= 0 || greeting != WIRE_GREETING_GOES_ON)
+        if (size <= 0 || greeting != WIRE_HANDSHAKE_PENDING)
             continue;
         cr_assert(ops->take(state, slice_of(bytes, (size_t)size)));
-        greeting = ops->greet(state);
+        greeting = ops->handshake(state);
         cr_assert(ops->drain(state, &out));
         BIO_write(SSL_get_rbio(client), out.data, (int)out.size);
         buffer_done(&out);
     }
-    cr_assert_neq(greeting, WIRE_GREETING_GOES_ON);
-    bool is_done = greeting == WIRE_GREETING_DONE;
-    ops->greeted(state, is_done);
+    cr_assert_neq(greeting, WIRE_HANDSHAKE_PENDING);
+    bool is_done = greeting == WIRE_HANDSHAKE_DONE;
+    ops->handshake_done(state, is_done);
     snprintf(user, sizeof user, "%s",
              !is_done           ? "refused"
              : ops->user(state) ? ops->user(state)

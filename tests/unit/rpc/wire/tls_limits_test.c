@@ -155,13 +155,13 @@ static void pass_on(size_t withheld)
     cr_assert_eq(BIO_reset(SSL_get_wbio(other)), 1);
 }
 
-static enum wire_greeting step(size_t withheld)
+static enum wire_handshake step(size_t withheld)
 {
     struct buffer out = buffer_growable(BUFFER_UNCAPPED);
     SSL_do_handshake(other);
     pass_on(withheld);
     is_counting = true;
-    enum wire_greeting greeting = ops->greet(state);
+    enum wire_handshake greeting = ops->handshake(state);
     is_counting = false;
     cr_assert(ops->drain(state, &out));
     BIO_write(SSL_get_rbio(other), out.data, (int)out.size);
@@ -173,7 +173,7 @@ static enum wire_greeting step(size_t withheld)
 static const char *handshake(enum wire_side side)
 {
     connect_as(side);
-    for (int i = 0; i < 4 && step(0) == WIRE_GREETING_GOES_ON; i++)
+    for (int i = 0; i < 4 && step(0) == WIRE_HANDSHAKE_PENDING; i++)
         cr_assert_lt(i, 3);
     SSL_do_handshake(other);
     return ops->why(state);
@@ -312,8 +312,8 @@ Test(tls_limits, an_unfinished_handshake_stays_within_its_documented_memory)
     for (size_t i = 0; i < 2; i++) {
         make_greedy(versions[i]);
         connect_as(WIRE_ACCEPTED);
-        cr_assert_eq(step(0), WIRE_GREETING_GOES_ON);
-        cr_assert_eq(step(1), WIRE_GREETING_GOES_ON);
+        cr_assert_eq(step(0), WIRE_HANDSHAKE_PENDING);
+        cr_assert_eq(step(1), WIRE_HANDSHAKE_PENDING);
         expect_memory("stalled", UNFINISHED_BYTES, STEP_BYTES);
     }
 }
@@ -323,7 +323,7 @@ static void expect_announcement_refused(void)
     /* The header of the message is split between two records. */
     cr_assert(ops->take(state, slice_of("\x16\3\3\0\2\1\2\x16\3\3\0\3\1\x44x", 15)));
     is_counting = true;
-    cr_expect_eq(ops->greet(state), WIRE_GREETING_FAILED);
+    cr_expect_eq(ops->handshake(state), WIRE_HANDSHAKE_FAILED);
     is_counting = false;
     cr_expect_str_eq(ops->why(state), "the ClientHello is too large");
     expect_memory("announced", 100 << 10, 100 << 10);
@@ -339,7 +339,7 @@ Test(tls_limits, the_announced_size_of_a_client_hello_is_not_allocated)
     reset(TLS1_3_VERSION);
     cr_assert(SSL_CTX_set1_groups_list(ctx, "ffdhe2048:P-256"));
     connect_as(WIRE_ACCEPTED);
-    cr_assert_eq(step(0), WIRE_GREETING_GOES_ON);
+    cr_assert_eq(step(0), WIRE_HANDSHAKE_PENDING);
     cr_assert(ops->take(state, slice_of("\x14\3\3\0\1\1", 6))); /* ChangeCipherSpec */
     expect_announcement_refused();
 }

@@ -257,11 +257,11 @@ static bool pass_on(const struct wire_filter_ops *ops, void *state, BIO *from_cl
 static void shake_hands(const struct wire_filter_ops *ops, void *state, SSL *client)
 {
     struct buffer out = buffer_growable(BUFFER_UNCAPPED);
-    enum wire_greeting greeting = WIRE_GREETING_GOES_ON;
-    while (SSL_do_handshake(client) != 1 || greeting == WIRE_GREETING_GOES_ON) {
+    enum wire_handshake greeting = WIRE_HANDSHAKE_PENDING;
+    while (SSL_do_handshake(client) != 1 || greeting == WIRE_HANDSHAKE_PENDING) {
         cr_assert(pass_on(ops, state, SSL_get_wbio(client)));
-        greeting = ops->greet(state);
-        cr_assert_neq(greeting, WIRE_GREETING_FAILED, "%s", ops->why(state));
+        greeting = ops->handshake(state);
+        cr_assert_neq(greeting, WIRE_HANDSHAKE_FAILED, "%s", ops->why(state));
         cr_assert(ops->drain(state, &out));
         BIO_write(SSL_get_rbio(client), out.data, (int)out.size);
         buffer_done(&out);
@@ -318,7 +318,7 @@ Test(tls, a_hello_with_a_huge_list_is_refused, .timeout = 600)
     cr_assert_eq(SSL_get_error(client, SSL_connect(client)), SSL_ERROR_WANT_READ);
     while (BIO_ctrl_pending(SSL_get_wbio(client)) > 0)
         cr_assert(pass_on(ops, state, SSL_get_wbio(client)));
-    cr_expect_eq(ops->greet(state), WIRE_GREETING_FAILED);
+    cr_expect_eq(ops->handshake(state), WIRE_HANDSHAKE_FAILED);
     SSL_free(client);
     SSL_CTX_free(ctx);
     ops->close(state);
