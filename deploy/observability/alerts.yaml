@@ -207,19 +207,19 @@ groups:
           summary: "the leader cannot tell whether a standby has been promoted"
           runbook: docs/runbook.md#holdfastfencecheckfailing
 
-      - alert: HoldfastArchiveSuspicion
-        expr: holdfast_archive_alarm{job="holdfast"} > 0 or increase(holdfast_archive_suspicions_total{job="holdfast"}[1h]) > 0
+      - alert: HoldfastArchiveAnomaly
+        expr: holdfast_archive_alarm{job="holdfast"} > 0 or increase(holdfast_archive_anomalies_total{job="holdfast"}[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "most keys with a prefix were deleted or rewritten, or a prefix has grown tenfold"
-          runbook: docs/runbook.md#holdfastarchivesuspicion
+          runbook: docs/runbook.md#holdfastarchiveanomaly
 
-      - alert: HoldfastArchiveUnproven
-        expr: max by (job) (holdfast_archive_proof_age_seconds{job="holdfast"}) > 7 * 86400
+      - alert: HoldfastArchiveUnverified
+        expr: max by (job) (holdfast_archive_verification_age_seconds{job="holdfast"}) > 7 * 86400
         labels: {severity: warning}
         annotations:
           summary: "nobody has opened the backup for a week: does anybody still have the recovery key?"
-          runbook: docs/runbook.md#holdfastarchiveunproven
+          runbook: docs/runbook.md#holdfastarchiveunverified
 
       # Of any job: scrape standbys apart from the members, or they count for the quorum above.
       - alert: HoldfastStandbyBehind

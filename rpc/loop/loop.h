@@ -66,7 +66,7 @@ struct loop_counters {
     uint64_t submissions_full;    /* times the submission queue filled up within a turn */
     uint64_t transfers_short;     /* sends and writes that took more than one request */
     uint64_t recv_without_buffer; /* receives that found no free buffer in the ring */
-    uint64_t accept_rests;        /* backoffs after a failed accept, such as EMFILE */
+    uint64_t accept_pauses;       /* backoffs after a failed accept, such as EMFILE */
     uint64_t jobs_started;
 };
 

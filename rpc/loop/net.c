@@ -196,7 +196,7 @@ static void accept_back_off(struct loop *l, struct loop_op *op, int32_t result)
         return;
     }
     op->state = LOOP_OP_BACKOFF;
-    l->counters.accept_rests++;
+    l->counters.accept_pauses++;
 }
 
 /* The owner admits or closes each connection before the next is accepted, so no descriptor ever

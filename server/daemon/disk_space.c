@@ -71,7 +71,7 @@ static void old_data_tell(struct disk_space *r)
 {
     if (r->old_bytes_found > 0 && r->old_bytes == 0)
         LOG_WARNF(
-            "old data still takes room: delete DATA_DIR.strayed-* and DATA_DIR.removed-* when "
+            "old data still takes room: delete DATA_DIR.diverged-* and DATA_DIR.removed-* when "
             "nobody needs them",
             log_text("data-dir", r->data_dir), log_number("bytes", r->old_bytes_found));
     r->old_bytes = r->old_bytes_found;

@@ -57,7 +57,7 @@ static bool has_caught_up(const char *copy)
 void old_data_prune(const char *data_dir)
 {
     glob_t found;
-    if (!copies_find(data_dir, ".strayed-[0-9]*[0-9]", &found))
+    if (!copies_find(data_dir, ".diverged-[0-9]*[0-9]", &found))
         return;
     size_t left = found.gl_pathc;
     for (int pass = 0; pass < 2; pass++) {
@@ -75,7 +75,7 @@ void old_data_prune(const char *data_dir)
 
 uint64_t old_data_bytes(const char *data_dir)
 {
-    static const char *const kinds[] = { ".strayed-*", ".removed-*" };
+    static const char *const kinds[] = { ".diverged-*", ".removed-*" };
     uint64_t bytes = 0;
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         glob_t found;

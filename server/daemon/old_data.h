@@ -1,7 +1,7 @@
 /* old_data.h: data directories that this member has set aside, next to its own.
  *
  * A standby that cannot go on with its data begins with a new copy, and a removed member as a blank
- * spare. The old data stays as DATA_DIR.strayed-TIME or DATA_DIR.removed-TIME, in case somebody
+ * spare. The old data stays as DATA_DIR.diverged-TIME or DATA_DIR.removed-TIME, in case somebody
  * needs it. Apart from old_data_prune, only the operator deletes it.
  *
  * Thread: any, but it blocks: in a job. */
@@ -13,7 +13,7 @@
 /* The copy that was just replaced, and one more in case that one is damaged or incomplete. */
 enum { OLD_DATA_STRAYED_MAX = 2 };
 
-/* Deletes DATA_DIR.strayed-TIME directories beyond the limit: first those that never caught up,
+/* Deletes DATA_DIR.diverged-TIME directories beyond the limit: first those that never caught up,
  * then the oldest. */
 void old_data_prune(const char *data_dir);
 

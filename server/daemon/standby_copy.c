@@ -176,7 +176,7 @@ static bool old_data_set_aside(const struct paths *p, struct error *error)
     clock_gettime(CLOCK_REALTIME, &now);
     long long stamp = now.tv_sec;
     do
-        snprintf(aside, sizeof aside, "%s.strayed-%lld", p->data, stamp++);
+        snprintf(aside, sizeof aside, "%s.diverged-%lld", p->data, stamp++);
     while (access(aside, F_OK) == 0);
     if (!standby_data_detach(p->data, error) || !rename_durably(p->data, aside, error))
         return false;

@@ -3,7 +3,7 @@
  * The old data stays in place until the new copy is complete and verified:
  *   1. the copy is built as DATA_DIR.copy; until step 2, a crash or a failure only discards it
  *   2. renaming it to DATA_DIR.replacement commits the replacement, and the process restarts
- *   3. the start renames DATA_DIR to DATA_DIR.strayed-TIME, and the replacement to DATA_DIR.
+ *   3. the start renames DATA_DIR to DATA_DIR.diverged-TIME, and the replacement to DATA_DIR.
  * Every start completes step 3 first, so a standby never finds itself without a data directory,
  * which would make it copy whichever cluster the repository offers.
  *

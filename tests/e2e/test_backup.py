@@ -50,7 +50,7 @@ def test_a_member_refuses_the_recovery_key(backup):
 
 def test_verify_finds_what_was_changed(saved, backup, tmp_path):
     assert "Can be restored: every moment from " in backup.ctl("backup", "verify")
-    assert len(list(backup.root.glob("*/*/proof/*"))) == 1
+    assert len(list(backup.root.glob("*/*/verifications/*"))) == 1
     stranger = tmp_path / "stranger"
     stranger.mkdir()
     other = Backup(stranger)
@@ -94,16 +94,16 @@ def test_a_check_finds_what_is_missing(saved, backup):
 
 def test_members_know_when_the_backup_was_opened_last(saved, backup):
     node = saved.nodes[0]
-    assert metric(node, "holdfast_archive_proof_age_seconds") > 0  # since the line began
-    (proofs := next(backup.root.glob("*/*/line")).parent / "proof").mkdir()
+    assert metric(node, "holdfast_archive_verification_age_seconds") > 0  # since the line began
+    (proofs := next(backup.root.glob("*/*/timeline")).parent / "verifications").mkdir()
     (proofs / f"{1000:020}").touch()  # in 1970
     node.stop()
     node.start().wait_ready()
-    wait_until(lambda: metric(node, "holdfast_archive_proof_age_seconds") > 50 * 365 * 86400)
+    wait_until(lambda: metric(node, "holdfast_archive_verification_age_seconds") > 50 * 365 * 86400)
     backup.ctl("backup", "drill")
     node.stop()
     node.start().wait_ready()
-    wait_until(lambda: 0 < metric(node, "holdfast_archive_proof_age_seconds") < 86400)
+    wait_until(lambda: 0 < metric(node, "holdfast_archive_verification_age_seconds") < 86400)
 
 
 def test_a_marked_moment_without_the_log_behind_it(saved, backup, tmp_path):
@@ -120,7 +120,7 @@ def test_single_files_stand_in_for_a_damaged_large_one(saved, backup):
     holdfastctl(saved.endpoints, "put", "later", "value")
     wait_archived(saved)
     segments = backup.segments()
-    (hours := segments[0].parent.parent / "hours").mkdir()
+    (hours := segments[0].parent.parent / "bundles").mkdir()
     (hours / f"{segments[0].stem}-{int(segments[-1].stem) - 1:020}.tar").write_bytes(b"damaged")
     assert "Works     revision 3" in backup.ctl("backup", "drill")
     assert "the backup has problems: 1" in backup.ctl("backup", "verify", check=False)
@@ -132,7 +132,7 @@ def test_what_is_before_the_damage_comes_back(saved, backup):
         holdfastctl(saved.endpoints, "put", "later", value)
         wait_archived(saved)
     *merged, last = backup.segments()
-    (hours := last.parent.parent / "hours").mkdir()
+    (hours := last.parent.parent / "bundles").mkdir()
     whole = hours / f"{merged[0].stem}-{int(last.stem) - 1:020}.tar"
     with tarfile.open(whole, "w", format=tarfile.USTAR_FORMAT) as tar:
         for segment in merged:
@@ -324,7 +324,7 @@ def test_marks_of_strangers(saved, backup):
     assert "Error: the archive is of cluster " in said
     backup.ctl("backup", "mark", "signed", "--revision", "2", keys=backup.members)
     backup.ctl("backup", "mark", "unsigned", "--revision", "2")
-    signed, = backup.root.glob("*/*/mark/signed")
+    signed, = backup.root.glob("*/*/restore-points/signed")
     shutil.copy(signed, signed.with_name("copied"))
     for name in ("signed", "unsigned", "copied"):
         said = backup.ctl("restore", "--mark", name, "--prefix", "app/", "--into", saved.endpoints,

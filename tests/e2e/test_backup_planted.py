@@ -29,7 +29,7 @@ def stop_with_segments(cluster, backup):
 
 def test_a_restore_does_not_end_silently_before_a_damaged_bundle_does(saved, backup, tmp_path):
     *bundled, last = stop_with_segments(saved, backup)
-    folder = last.parent.parent / "hours"
+    folder = last.parent.parent / "bundles"
     folder.mkdir()
     name = f"{first_index(bundled[0]):020}-{first_index(last) - 1:020}.tar"
     with tarfile.open(folder / name, "w", format=tarfile.USTAR_FORMAT) as bundle:

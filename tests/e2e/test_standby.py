@@ -468,7 +468,7 @@ def test_an_old_cluster_that_comes_back(archived, standby, repository):
     hidden.rename(manifest)
 
     # A later timeline of the promoted cluster does not hide the lost write.
-    promoted = max(root.glob("*/*/line")).parent
+    promoted = max(root.glob("*/*/timeline")).parent
     obstruct_log(promoted, standby)
     holdfastctl(standby.endpoint, "put", "other", "1")
     wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 3, "a new timeline")
@@ -507,7 +507,7 @@ def test_a_standby_that_was_away_for_days(archived, standby, repository):
         holdfastctl(archived.endpoints, "put", "key001", stdin=b"%02d" % i + bytes(1 << 20))
         wait_archived(archived)
     segments = sorted(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))[-17:]
-    hours = segments[0].parent.with_name("hours")
+    hours = segments[0].parent.with_name("bundles")
     hours.mkdir()
     for segment, behind in zip(segments[:-2], segments[1:]):  # the leader looks for the newest one
         with tarfile.open(hours / f"{segment.stem}-{int(behind.stem) - 1:020}.tar", "w",

@@ -25,7 +25,7 @@ def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_p
         holdfastctl(group.nodes[0].endpoint, "standby", "promote")
         wait_until(lambda: takes_writes(group.endpoints), "the standbys take no writes")
         wait_value(group, "from another")
-        [first_line, *_] = sorted(line.parent.name for line in tmp_path.glob("*/*/line"))
+        [first_line, *_] = sorted(line.parent.name for line in tmp_path.glob("*/*/timeline"))
         assert "version 2" in ctl("history", "key", "--repository", repository, "--timeline", first_line)
 
 

@@ -131,7 +131,7 @@ def test_an_interrupted_swap_is_completed(site, is_set_aside):
     shutil.copytree(data, f"{data}.replacement", ignore=shutil.ignore_patterns("*.sock"))
     pathlib.Path(f"{data}.replacement", "witness").touch()
     if is_set_aside:
-        data.rename(f"{data}.strayed-1700000000")
+        data.rename(f"{data}.diverged-1700000000")
     site.standby.start().wait_ready()
     assert (data / "witness").exists() and len(site.copies()) == 1
 
@@ -217,7 +217,7 @@ def test_a_waiting_promotion_does_not_outlive_authentication(site):
         token = root.metadata[0][1]
     control(member, "put", "key", "after the login")
     wait_until(lambda: b"after the login" in control(standby, "get", "--consistency=s", "key").stdout)
-    obstacle = site.segments()[0].parents[2] / "z" / "line"
+    obstacle = site.segments()[0].parents[2] / "z" / "timeline"
     obstacle.parent.mkdir()
     obstacle.symlink_to("nowhere")
     connection = http.client.HTTPConnection(standby.address, standby.client_port, timeout=WAIT_S)
@@ -248,7 +248,7 @@ def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, t
     member.kill()
     control(site.standby, "standby", "promote")
     site.standby.wait_for("a complete state is in the archive").kill()
-    [new] = {line.parent for line in old.parent.glob("*/line")} - {old}
+    [new] = {line.parent for line in old.parent.glob("*/timeline")} - {old}
     hidden = new.rename(tmp_path / "hidden")
 
     # Without its keys, the restart as a standby fails, which leaves time to hide the timeline again.
@@ -283,7 +283,7 @@ def test_a_standby_recovers_its_minimum_recovery_point_from_its_journal(site, tm
 def test_a_failing_fence_check_is_reported(site):
     [member], name = site.cluster.nodes, "holdfast_archive_fence_check_failing"
     assert metric(member, name) == 0
-    planted = site.segments()[0].parents[2] / "z" / "line"
+    planted = site.segments()[0].parents[2] / "z" / "timeline"
     planted.parent.mkdir()
     planted.symlink_to("nowhere")
     member.kill()
@@ -424,7 +424,7 @@ def test_conflicting_tails_are_not_spliced(tmp_path):
 @pytest.mark.parametrize("source", ["archive", "member"])
 def test_the_log_of_another_restore_is_not_applied(site, source):
     """Both restores have the same terms, and the abandoned one has the longer log."""
-    node, first = site.cluster.nodes[0], next(site.root.glob("*/*/line")).parent
+    node, first = site.cluster.nodes[0], next(site.root.glob("*/*/timeline")).parent
 
     restore(site, first)
     for _ in range(20):
@@ -441,7 +441,7 @@ def test_the_log_of_another_restore_is_not_applied(site, source):
     wait_until(lambda: site.read() == "current", "it does not follow")
     site.standby.stop()
     node.kill()
-    (current / "line").unlink()
+    (current / "timeline").unlink()
     if source == "member":
         shutil.rmtree(node.data_dir)
         shutil.move(abandoned, node.data_dir)

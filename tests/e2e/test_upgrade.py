@@ -109,7 +109,7 @@ def test_with_an_archive_and_a_standby(tmp_path):
             writers.stop()
             revision = revision_of(cluster.endpoints)
             wait_archived(cluster)
-            assert len(list(tmp_path.glob("*/*/line"))) == 1
+            assert len(list(tmp_path.glob("*/*/timeline"))) == 1
             run([NEXT_CTL, "backup", "verify", "--repository", url])
             said = run([NEXT_CTL, "backup", "drill", "--repository", url]).stdout
             assert f"Works     revision {revision} ".encode() in said

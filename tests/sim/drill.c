@@ -333,8 +333,8 @@ static void play_rows_and_log(struct story *t)
 /* ---- the list ---- */
 
 static const struct drill drills[] = {
-    { "killed-before-line", play_trap, "/line", FIRST, .harm = FAKE_REPOSITORY_KILL_BEFORE },
-    { "killed-after-line", play_trap, "/line", FIRST, .harm = FAKE_REPOSITORY_KILL_AFTER },
+    { "killed-before-line", play_trap, "/timeline", FIRST, .harm = FAKE_REPOSITORY_KILL_BEFORE },
+    { "killed-after-line", play_trap, "/timeline", FIRST, .harm = FAKE_REPOSITORY_KILL_AFTER },
     { "killed-before-first-rows", play_trap, "/rows-", FIRST, .harm = FAKE_REPOSITORY_KILL_BEFORE },
     { "killed-after-first-rows", play_trap, "/rows-", FIRST, .harm = FAKE_REPOSITORY_KILL_AFTER },
     { "killed-before-first-manifest", play_trap, "/manifest", FIRST,
@@ -356,8 +356,8 @@ static const struct drill drills[] = {
     { "slow-during-base", play_trap, "/rows-", BASE, .harm = FAKE_REPOSITORY_SLOW },
     { "full-during-log", play_trap, ".seg", LOG, .harm = FAKE_REPOSITORY_FULL },
     { "full-during-base", play_trap, "/rows-", BASE, .harm = FAKE_REPOSITORY_FULL },
-    { "missing-line", play_missing, "/line", BASE, .end = WHOLE },
-    { "flipped-line", play_flipped, "/line", BASE, .end = WHOLE },
+    { "missing-line", play_missing, "/timeline", BASE, .end = WHOLE },
+    { "flipped-line", play_flipped, "/timeline", BASE, .end = WHOLE },
     { "missing-rows", play_missing, "/rows-", BASE, .end = WARNED },
     { "flipped-rows", play_flipped, "/rows-", BASE, .end = WARNED },
     { "missing-profile", play_missing, "/profile", BASE, .end = WHOLE },

@@ -387,7 +387,7 @@ void fake_repository_forge_forks(struct fake_repository *v)
     for (size_t i = 0; i < v->count; i++) {
         struct object *object = &v->objects[i];
         struct timeline_record timeline;
-        if (!strstr(object->name, "/line") ||
+        if (!strstr(object->name, "/timeline") ||
             timeline_unpack(NULL, slice_of(object->bytes, object->size), &timeline) != SEALED_OK ||
             timeline.parent_hash == 0)
             continue;
@@ -478,7 +478,7 @@ static size_t count_of(const struct fake_repository *v, const char *name)
 
 size_t fake_repository_timelines(const struct fake_repository *v)
 {
-    return count_of(v, "/line");
+    return count_of(v, "/timeline");
 }
 
 size_t fake_repository_states(const struct fake_repository *v)

@@ -96,7 +96,7 @@ static void play_record_is_not_stored(struct scenario_run *s)
     size_t objects = fake_repository_objects(fake_repository);
     fake_repository_plant_segments(s->sim);
     size_t planted = fake_repository_objects(fake_repository) - objects;
-    fake_repository_trap(fake_repository, FAKE_REPOSITORY_TAKEN, "/line");
+    fake_repository_trap(fake_repository, FAKE_REPOSITORY_TAKEN, "/timeline");
     scenario_run_put(s, scenario_run_leader(s), "key", "after");
     for (uint32_t ms = 0;
          !scenario_run_has_failed(s) && fake_repository_trapped(fake_repository) == 0; ms++) {

@@ -259,7 +259,7 @@ static bool on_restore_point_name(void *owner, const struct repository_entry *en
 bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline,
                         struct anomaly_alarm *ret_alarm, struct error *error)
 {
-    struct object_path folder = path_folder(timeline, "mark");
+    struct object_path folder = path_folder(timeline, "restore-points");
     struct candidates found = { .folder_bytes = strlen(folder.text) };
     uint64_t accepted = 0;
     *ret_alarm = (struct anomaly_alarm){ .revision = 0 };

@@ -75,7 +75,7 @@ static void pause_fenced(struct archive *a)
     struct ship *s = &a->ship;
     LOG_WARNF("archiving is paused: the timeline cannot be continued, and a fenced cluster does "
               "not begin a new one",
-              log_text("line", s->timeline.name));
+              log_text("timeline", s->timeline.name));
     log_close(s);
     s->step = SHIP_FIND;
     s->resume_ms = io_now_ms(a->options.io) + ARCHIVE_LOOK_MS;
@@ -105,7 +105,7 @@ static void begin_timeline(struct archive *a, const char *parent, uint64_t paren
         if (node_digest_at(a->options.node, parent_index, &digest))
             timeline.parent_hash = digest.state_hash;
     }
-    LOG_INFOF("the archive begins a new line", log_text("line", timeline.id.name),
+    LOG_INFOF("the archive begins a new line", log_text("timeline", timeline.id.name),
               log_text("parent", timeline.parent.text));
     begin_with_base(a, &timeline, true);
 }
@@ -114,7 +114,7 @@ static void on_contradiction(struct archive *a)
 {
     struct ship *s = &a->ship;
     LOG_WARNF("the repository has another history than this cluster: a new line begins",
-              log_text("line", s->timeline.name), log_number("index", s->theirs.first_index));
+              log_text("timeline", s->timeline.name), log_number("index", s->theirs.first_index));
     begin_timeline(a, timeline_id_text(&s->timeline).text, s->theirs.first_index - 1);
 }
 
@@ -182,7 +182,7 @@ void ship_tell_moved(struct archive *a)
     if (is_fenced(a))
         return;
     LOG_WARNF("another cluster has taken over from this one, which refuses writes from now on",
-              log_text("line", a->ship.timeline.name));
+              log_text("timeline", a->ship.timeline.name));
     a->moved_request = (struct request){ .done = on_moved };
     a->moved_request.command = machine_alarm_command(&alarm, true, a->moved_command);
     a->is_moving = true;
@@ -228,7 +228,7 @@ static void losses_tell(struct archive *a)
     if (s->found.has_all && !lacks_base)
         return;
     LOG_WARNF("the repository has lost files: a complete state follows",
-              log_text("line", s->timeline.name),
+              log_text("timeline", s->timeline.name),
               log_text("of", lacks_base ? "states" : "the log"));
     a->wanted.base_index = 0;
     a->wanted.base_ms = 0;
@@ -261,7 +261,7 @@ static void on_found(struct repository_job *job, bool ok)
     sight_take(&s->sight, &s->sought, &s->found);
     if (!s->found.has_timeline) {
         LOG_WARNF("the archive's line cannot be continued: a new one begins",
-                  log_text("line", s->timeline.name), log_text("why", s->found.why.message));
+                  log_text("timeline", s->timeline.name), log_text("why", s->found.why.message));
         begin_timeline(a, slot->timeline, slot->index);
         return;
     }

@@ -182,7 +182,7 @@ static bool spares_part(struct catalog *c)
 static bool files_list(struct catalog *c)
 {
     struct object_path folder = path_folder(&c->timeline.id, "log");
-    struct object_path bundles = path_folder(&c->timeline.id, "hours");
+    struct object_path bundles = path_folder(&c->timeline.id, "bundles");
     c->segment_count = c->spare_count = 0;
     c->dropped_index = 0;
     if (repository_list(c->repository, folder.text, "", on_segment_name, c) != REPOSITORY_OK ||

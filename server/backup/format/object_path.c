@@ -50,7 +50,7 @@ struct object_path path_folder(const struct timeline_id *timeline, const char *f
 
 struct object_path path_timeline_object(const struct timeline_id *timeline)
 {
-    return name_of(CLUSTER "/%s/line", timeline->cluster_id, timeline->name);
+    return name_of(CLUSTER "/%s/timeline", timeline->cluster_id, timeline->name);
 }
 
 struct object_path path_segment(const struct timeline_id *timeline, uint64_t first_index)
@@ -63,7 +63,7 @@ struct object_path path_log(const struct timeline_id *timeline, struct path_log 
 {
     return log.last_index == 0
                ? path_segment(timeline, log.first_index)
-               : name_of(CLUSTER "/%s/hours/" NUMBER "-" NUMBER ".tar", timeline->cluster_id,
+               : name_of(CLUSTER "/%s/bundles/" NUMBER "-" NUMBER ".tar", timeline->cluster_id,
                          timeline->name, log.first_index, log.last_index);
 }
 
@@ -81,12 +81,13 @@ struct object_path path_base_manifest(const struct timeline_id *timeline, uint64
 
 struct object_path path_restore_point(const struct timeline_id *timeline, const char *name)
 {
-    return name_of(CLUSTER "/%s/mark/%s", timeline->cluster_id, timeline->name, name);
+    return name_of(CLUSTER "/%s/restore-points/%s", timeline->cluster_id, timeline->name, name);
 }
 
 struct object_path path_verification(const struct timeline_id *timeline, uint64_t wall_ms)
 {
-    return name_of(CLUSTER "/%s/proof/" NUMBER, timeline->cluster_id, timeline->name, wall_ms);
+    return name_of(CLUSTER "/%s/verifications/" NUMBER, timeline->cluster_id, timeline->name,
+                   wall_ms);
 }
 
 struct object_path path_note(const struct timeline_id *timeline, const char *note, uint64_t number)
@@ -175,7 +176,7 @@ bool path_parse_segment(const char *name, uint64_t *ret_first_index)
 bool path_parse_bundle(const char *name, struct path_log *ret_log)
 {
     struct timeline_id timeline;
-    const char *at = after_folder(name, "/hours/", &timeline);
+    const char *at = after_folder(name, "/bundles/", &timeline);
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "-", &ret_log->first_index) : NULL;
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, ".tar", &ret_log->last_index) : NULL;
     return at != NULL && ret_log->last_index >= ret_log->first_index &&

@@ -1,14 +1,14 @@
 /* object_path.h: where the objects of the archive are in a repository.
  *
- *   <cluster>/<line>/line                         what the line is (ArchiveTimeline)
+ *   <cluster>/<line>/timeline                         what the line is (ArchiveTimeline)
  *   <cluster>/<line>/log/<first index>.seg        entries of the log (segment.h)
- *   <cluster>/<line>/hours/<first>-<last>.tar     many segments in one file (bundle.h)
+ *   <cluster>/<line>/bundles/<first>-<last>.tar     many segments in one file (bundle.h)
  *   <cluster>/<line>/tail/<number>                the log tail of a demoted member (tail.h)
  *   <cluster>/<line>/base/<index>/<file>          a complete state (base.h)
  *   <cluster>/<line>/base/<index>/manifest        written last: the base is complete
- *   <cluster>/<line>/mark/<name>                  a moment that is kept (restore_point.h)
- *   <cluster>/<line>/proof/<ms since 1970>        somebody has opened the backup (verification.h)
- *   <cluster>/<line>/claim/<number>               who may take over
+ *   <cluster>/<line>/restore-points/<name>                  a moment that is kept (restore_point.h)
+ *   <cluster>/<line>/verifications/<ms since 1970>        somebody has opened the backup
+ * (verification.h) <cluster>/<line>/claim/<number>               who may take over
  * (server/backup/archiver/claim.h) <cluster>/<line>/<note>/<number>              what `backup
  * prune` remembers (note.h) A state is named after its last entry, not after its revision: leases
  * and users change without one. The cluster's id has 16 hexadecimal digits, an index 20 decimal

@@ -118,7 +118,7 @@ enum stored_err restore_points_read(struct repository *r, const struct timeline_
                                     struct restore_point **ret_restore_points, size_t *ret_count,
                                     struct error *error)
 {
-    struct object_path folder = path_folder(timeline, "mark");
+    struct object_path folder = path_folder(timeline, "restore-points");
     struct names names = { .restore_points =
                                calloc(RESTORE_POINTS_MAX, sizeof *names.restore_points),
                            .prefix_bytes = strlen(folder.text) };

@@ -30,7 +30,7 @@ static bool on_name(void *owner, const struct repository_entry *entry)
 {
     uint64_t *newest_ms = owner;
     uint64_t wall_ms;
-    if (path_parse_numbered(entry->name, "proof", &wall_ms))
+    if (path_parse_numbered(entry->name, "verifications", &wall_ms))
         *newest_ms = wall_ms;
     return true;
 }
@@ -39,7 +39,8 @@ enum repository_err verification_find(struct repository *r, const struct timelin
                                       uint64_t *ret_wall_ms)
 {
     *ret_wall_ms = 0;
-    return repository_list(r, path_folder(timeline, "proof").text, "", on_name, ret_wall_ms);
+    return repository_list(r, path_folder(timeline, "verifications").text, "", on_name,
+                           ret_wall_ms);
 }
 
 static bool on_drill_name(void *owner, const struct repository_entry *entry)
@@ -52,5 +53,6 @@ enum repository_err verification_find_drill(struct repository *r,
                                             uint64_t *ret_wall_ms)
 {
     *ret_wall_ms = 0;
-    return repository_list(r, path_folder(timeline, "proof").text, "", on_drill_name, ret_wall_ms);
+    return repository_list(r, path_folder(timeline, "verifications").text, "", on_drill_name,
+                           ret_wall_ms);
 }

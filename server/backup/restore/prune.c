@@ -366,14 +366,14 @@ static bool log_remove(struct prune *p)
 static bool on_verification(void *owner, const struct repository_entry *entry)
 {
     uint64_t wall_ms;
-    return !path_parse_numbered(entry->name, "proof", &wall_ms) || on_file(owner, entry);
+    return !path_parse_numbered(entry->name, "verifications", &wall_ms) || on_file(owner, entry);
 }
 
 /* Of the proofs only the last one says something, and the last of a drill, which is not empty. */
 static bool proofs_remove(struct prune *p)
 {
     struct repository *r = p->catalog->repository;
-    struct object_path folder = path_folder(&p->catalog->timeline.id, "proof");
+    struct object_path folder = path_folder(&p->catalog->timeline.id, "verifications");
     struct files *files = malloc(sizeof *files);
     if (files == NULL)
         return error_set(p->error, "out of memory");

@@ -440,7 +440,7 @@ static void accepts_on_accept(void *owner, int fd)
 static void accepts_on_turn_end(void *owner)
 {
     struct accepts *a = owner;
-    if (a->loop && loop_counters(a->loop)->accept_rests > 0)
+    if (a->loop && loop_counters(a->loop)->accept_pauses > 0)
         cr_assert_eq(setrlimit(RLIMIT_NOFILE, &a->plenty), 0);
 }
 
@@ -473,7 +473,7 @@ LOOP_TEST(loop_net, accepting_survives_a_lack_of_descriptors, .timeout = 600)
     loop_fixture_run(l);
     cr_expect_eq(a.fds, 1);
     cr_expect_eq(a.ended, 0);
-    cr_expect_eq(loop_counters(l)->accept_rests, 1);
+    cr_expect_eq(loop_counters(l)->accept_pauses, 1);
     loop_close(l);
     cr_expect_eq(a.ended, 1);
     cr_expect_eq(a.result, -ECANCELED);
@@ -482,7 +482,7 @@ LOOP_TEST(loop_net, accepting_survives_a_lack_of_descriptors, .timeout = 600)
 static void accepts_on_turn_end_stop(void *owner)
 {
     struct accepts *a = owner;
-    if (a->loop && loop_counters(a->loop)->accept_rests > 0)
+    if (a->loop && loop_counters(a->loop)->accept_pauses > 0)
         loop_stop(a->loop);
 }
 
@@ -497,7 +497,7 @@ LOOP_TEST(loop_net, accepting_can_be_cancelled_while_it_rests, .timeout = 600)
         struct io_ref accept;
         accepts_starve(&a, l, &accept);
         loop_fixture_run(l);
-        cr_assert_eq(loop_counters(l)->accept_rests, 1);
+        cr_assert_eq(loop_counters(l)->accept_pauses, 1);
         if (!by_close) {
             io_cancel(loop_io(l), accept);
             cr_expect_eq(a.ended, 0, "never inside io_cancel");

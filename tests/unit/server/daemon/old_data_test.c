@@ -24,9 +24,9 @@ Test(old_data, is_what_was_set_aside)
     cr_assert_not_null(mkdtemp(dir));
     snprintf(data_dir, sizeof data_dir, "%s/data[1]", dir);
     file_write("data[1]", "identity");
-    file_write("data1.strayed-1", "identity");
+    file_write("data1.diverged-1", "identity");
     cr_assert_eq(old_data_bytes(data_dir), 0, "another member's");
-    file_write("data[1].strayed-1700000000", "identity");
+    file_write("data[1].diverged-1700000000", "identity");
     cr_assert_eq(old_data_bytes(data_dir), 4096);
     file_write("data[1].removed-1700000001", "identity");
     cr_assert_eq(old_data_bytes(data_dir), 8192);
@@ -46,12 +46,12 @@ Test(old_data, keeps_the_newest_copies_that_had_caught_up)
     cr_assert_not_null(mkdtemp(dir));
     snprintf(data_dir, sizeof data_dir, "%s/data", dir);
     file_write("data.removed-1700000000", "identity");
-    file_write("data.strayed-1700000001", "caught-up");
-    file_write("data.strayed-1700000002", "caught-up");
-    file_write("data.strayed-1700000003", "caught-up");
-    file_write("data.strayed-1700000004", "identity");
+    file_write("data.diverged-1700000001", "caught-up");
+    file_write("data.diverged-1700000002", "caught-up");
+    file_write("data.diverged-1700000003", "caught-up");
+    file_write("data.diverged-1700000004", "identity");
     old_data_prune(data_dir);
-    cr_assert(!exists("data.strayed-1700000001") && !exists("data.strayed-1700000004"));
-    cr_assert(exists("data.strayed-1700000002") && exists("data.strayed-1700000003"));
+    cr_assert(!exists("data.diverged-1700000001") && !exists("data.diverged-1700000004"));
+    cr_assert(exists("data.diverged-1700000002") && exists("data.diverged-1700000003"));
     cr_assert(exists("data.removed-1700000000"));
 }

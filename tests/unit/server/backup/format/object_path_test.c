@@ -8,7 +8,7 @@ static const struct timeline_id timeline = { 0x1c5e9a07d3b2f481, "20261221T04010
 
 Test(place, names_stay_as_they_are)
 {
-    cr_assert_str_eq(path_timeline_object(&timeline).text, TIMELINE "/line");
+    cr_assert_str_eq(path_timeline_object(&timeline).text, TIMELINE "/timeline");
     cr_assert_str_eq(path_segment(&timeline, 4711).text, TIMELINE "/log/00000000000000004711.seg");
     cr_assert_str_eq(path_base_manifest(&timeline, 99).text,
                      TIMELINE "/base/00000000000000000099/manifest");
@@ -62,9 +62,9 @@ Test(place, only_canonical_names_are_accepted)
     cr_assert_not(path_parse_base_file(TIMELINE "/base/00000000000000000099/x/rows", &index));
     cr_assert_not(path_parse_segment(TIMELINE "/log/18446744073709551616.seg", &index));
     cr_assert_not(
-        path_parse_bundle(TIMELINE "/hours/00000000000000000001-99999999999999999999.tar", &log));
+        path_parse_bundle(TIMELINE "/bundles/00000000000000000001-99999999999999999999.tar", &log));
     cr_assert_not(
-        path_parse_bundle(TIMELINE "/hours/00000000000000000000-00000000000000000000.tar", &log));
+        path_parse_bundle(TIMELINE "/bundles/00000000000000000000-00000000000000000000.tar", &log));
     cr_assert(
-        path_parse_bundle(TIMELINE "/hours/00000000000000000001-18446744073709551615.tar", &log));
+        path_parse_bundle(TIMELINE "/bundles/00000000000000000001-18446744073709551615.tar", &log));
 }

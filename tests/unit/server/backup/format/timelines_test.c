@@ -159,7 +159,7 @@ Test(timelines, a_promotion_without_a_base_backup_is_reported)
     char planted[REPOSITORY_NAME_BYTES_MAX];
     struct timeline_id promoted = record_add(first, PROMOTED, FORK);
     timeline_add(first, CONTINUED, FORK);
-    snprintf(planted, sizeof planted, "%.16s/z/line", timeline_id_text(&first).text);
+    snprintf(planted, sizeof planted, "%.16s/z/timeline", timeline_id_text(&first).text);
     cr_assert_eq(repository_put(rig.repository, planted, REPOSITORY_IF_ABSENT, slice_of_text("x")),
                  REPOSITORY_OK);
     archive_rig_catalog(&rig, &catalog);

@@ -104,7 +104,7 @@ static void log_expect(struct catalog *catalog, const char *when)
 
 static void merged_expect(void)
 {
-    cr_assert_str_eq(archive_rig_names(&rig, "hours"),
+    cr_assert_str_eq(archive_rig_names(&rig, "bundles"),
                      "1-00000000000000000010.tar 11-00000000000000000022.tar ");
     cr_assert_str_eq(archive_rig_names(&rig, "log"),
                      "23.seg 26.seg 29.seg 32.seg 35.seg 38.seg 41.seg ");
@@ -167,7 +167,7 @@ Test(merge, a_damaged_file_replaces_nothing)
 
 static void on_counted_problem(void *owner, const char *text)
 {
-    cr_assert_not_null(strstr(text, "hours/"), "%s", text);
+    cr_assert_not_null(strstr(text, "bundles/"), "%s", text);
     (*(int *)owner)++;
 }
 

@@ -161,8 +161,8 @@ Test(planted, a_copied_restore_point_does_not_outrank_the_original)
     archive_rig_catalog(&rig, &catalog);
     restore_point.revision = 41;
     cr_assert_eq(restore_point_put(rig.repository, &other, &restore_point, &error), STORED_OK);
-    snprintf(from, sizeof from, "%s/%s", rig.root, path_folder(&other, "mark").text);
-    snprintf(to, sizeof to, "%s/%s", rig.root, path_folder(&rig.timeline, "mark").text);
+    snprintf(from, sizeof from, "%s/%s", rig.root, path_folder(&other, "restore-points").text);
+    snprintf(to, sizeof to, "%s/%s", rig.root, path_folder(&rig.timeline, "restore-points").text);
     cr_assert_eq(rename(from, to), 0);
     cr_assert(recovery_target_restore_point_find("m", &catalog, &recovery_target));
     cr_assert_eq(recovery_target.revision, 20);
@@ -286,7 +286,7 @@ Test(planted, a_time_in_the_first_of_two_timelines_without_a_base_backup_is_unav
 
 Test(planted, a_bundle_name_that_overflows_hides_nothing)
 {
-    struct object_path name = path_folder(&rig.timeline, "hours");
+    struct object_path name = path_folder(&rig.timeline, "bundles");
     size_t size = strlen(name.text);
     snprintf(name.text + size, sizeof name.text - size,
              "00000000000000000011-99999999999999999999.tar");
@@ -325,7 +325,8 @@ Test(planted, a_damaged_restore_point_does_not_hide_the_others)
               catalog.error->message);
     cr_assert_eq(recovery_target.revision, 20);
     cr_assert_not(recovery_target_restore_point_find("x", &catalog, &recovery_target));
-    cr_assert_not_null(strstr(catalog.error->message, "mark/x"), "%s", catalog.error->message);
+    cr_assert_not_null(strstr(catalog.error->message, "restore-points/x"), "%s",
+                       catalog.error->message);
 }
 
 Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_points)

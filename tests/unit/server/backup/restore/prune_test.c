@@ -141,7 +141,7 @@ Test(prune, keeps_the_last_verification)
     cr_assert_eq(prune(99 * DAY_MS, 99 * DAY_MS, false).objects_removed, 2);
     cr_assert_eq(verification_find(rig.repository, &rig.timeline, &proved_ms), REPOSITORY_OK);
     cr_assert_eq(proved_ms, 3 * DAY_MS);
-    expect("proof", "259200000 ");
+    expect("verifications", "259200000 ");
 }
 
 Test(prune, keeps_the_last_drill)
@@ -151,7 +151,7 @@ Test(prune, keeps_the_last_drill)
         cr_assert_eq(verification_put(rig.repository, &rig.timeline, i, i <= 2 ? 700 : 0),
                      REPOSITORY_OK);
     prune(99 * DAY_MS, 99 * DAY_MS, false);
-    expect("proof", "2 4 ");
+    expect("verifications", "2 4 ");
     cr_assert_eq(verification_find_drill(rig.repository, &rig.timeline, &drilled_ms),
                  REPOSITORY_OK);
     cr_assert_eq(drilled_ms, 2);
@@ -176,7 +176,7 @@ Test(prune, a_damaged_restore_point_stops_it)
                                            .worker_pool = rig.worker_pool,
                                            .now_ms = 99 * DAY_MS };
     cr_assert_not(prune_run(&options, &result, &error));
-    cr_assert_not_null(strstr(error.message, "mark/bad"), "%s", error.message);
+    cr_assert_not_null(strstr(error.message, "restore-points/bad"), "%s", error.message);
     expect("base", BASES);
     catalog_done(&catalog);
 }

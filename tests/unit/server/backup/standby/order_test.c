@@ -70,7 +70,7 @@ static void timeline_add(int i)
 
 static void part_toggle(int part)
 {
-    static const char *const names[PARTS] = { "line", "log", "base" };
+    static const char *const names[PARTS] = { "timeline", "log", "base" };
     char shown[512], hidden[512];
     snprintf(shown, sizeof shown, "%s/%s/%s", rig.root,
              timeline_id_text(&places[part / PARTS]).text, names[part % PARTS]);
