@@ -83,5 +83,5 @@ class Copies:
         done = run([HOLDFASTCTL, "backup", "drill", "--repository", self.url], check=False,
                    timeout_s=10 * HELD_S)
         said = (done.stdout + done.stderr).decode()
-        works = re.search(r"Works +revision (\d+)", said)
+        works = re.search(r"Passed +revision (\d+)", said)
         return int(works[1]) if works else 0, said

@@ -55,13 +55,13 @@ def test_what_may_fail(page):
     with Cluster(3, FAST) as cluster:
         node, *others = cluster.start().nodes
         page.open(console(node))
-        page.shows("h1", "Any one member may fail")
+        page.shows("h1", "Healthy: tolerates 1 failure")
         assert page.run("document.querySelectorAll('table.stacks tbody tr').length") == 3
         others[0].kill()
-        page.shows("h1", "No member may fail now")
-        page.wait_for("document.querySelector('.findings').innerText.includes('n2 does not answer')")
+        page.shows("h1", "Degraded: one more failure loses quorum")
+        page.wait_for("document.querySelector('.findings').innerText.includes('n2 is unreachable')")
         others[1].kill()
-        page.shows("h1", "The cluster takes no writes")
+        page.shows("h1", "Unavailable: quorum is lost")
         page.click(".findings a")
         page.wait_for("document.querySelector('.finding[open]').innerText.includes('start the members')")
         page.errors()  # calls that found no quorum
@@ -113,7 +113,7 @@ def test_a_change_never_hides_another(node, page):
     write(page, "mine")
     put(node, b"edit", b"theirs")
     page.click(".editor .primary")
-    page.wait_for("document.querySelector('.note').innerText.startsWith('Somebody changed the key')")
+    page.wait_for("document.querySelector('.note').innerText.startsWith('Another client modified this key')")
     assert page.run("document.querySelector('textarea').value") == "mine"
     page.click(".editor .primary")
     page.shows("pre", "mine")
@@ -132,7 +132,7 @@ def test_the_difference_between_two_revisions(node, page):
 
 def test_a_prefix_is_watched(node, page):
     page.open(console(node, "watch/live/"))
-    page.shows("main [role=status]", "No change yet.")
+    page.shows("main [role=status]", "No events yet.")
     put(node, b"live/a", b"1")
     page.shows(".events .key a", "live/a")
 
@@ -168,7 +168,7 @@ def test_users_log_in(page):
         page.wait_for("document.querySelector('#login-error').innerText.startsWith('authentication failed')")
         page.press(Keys.CONTROL + "a")
         page.press("secret", Keys.ENTER)
-        page.shows("#user", "Log out ann")
+        page.shows("#user", "Sign out ann")
         page.shows(".note", "permission denied")
         page.click("#user")
         page.wait_for("document.querySelector('dialog').open")
@@ -182,7 +182,7 @@ def test_until_when_the_backup_reaches(tmp_path, page):
         node = cluster.start().nodes[0]
         put(node, b"key", b"value")
         page.open(console(node, "backups"))
-        page.wait_for("/^Restorable until [-\\d]{10} [:\\d]{8}Z$/.test(document.querySelector('h1').innerText)")
+        page.wait_for("/^Latest restore point: [-\\d]{10} [:\\d]{8}Z$/.test(document.querySelector('h1').innerText)")
 
 
 @pytest.mark.parametrize("width", [1280, 390])

@@ -114,7 +114,7 @@ def the_region_comes_back(cluster, second):
     copied = sum("begins again with a new copy" in node.log for node in cluster.nodes)
     say(f"the first region is back, as a standby; {copied} of its members needed a new copy")
     said = holdfastctl(cluster.endpoints, "standby", "switch", "--from", second.endpoints)
-    stood = said.stdout.decode().split("stood still for ")[1].split(".")[0]
+    stood = said.stdout.decode().split("were paused for ")[1].split(".")[0]
     say(f"standby switch: it is the cluster again; writers stood still for {stood}")
     return takes_writes(cluster)
 

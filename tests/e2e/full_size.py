@@ -68,7 +68,7 @@ def highest_while(bench, figure):
 
 
 def all_are_well(node):
-    return b"3 of 3 voters are well" in holdfastctl(node.endpoint, "survive", check=False).stdout
+    return b"3 of 3 voters are healthy" in holdfastctl(node.endpoint, "survive", check=False).stdout
 
 
 @contextlib.contextmanager
@@ -173,7 +173,7 @@ def migrate():
         with Rpc(old) as there, Rpc(new) as here:
             assert there.status().header.revision == here.status().header.revision
         print(f"1 GB moves from etcd beside 2000 puts/s, and is compared, in {took}:",
-              next(line for line in said.splitlines() if "Taken over" in line))
+              next(line for line in said.splitlines() if "Cutover complete" in line))
 
 
 # ---- recovery ----
@@ -254,7 +254,7 @@ def standby():
             with puts(leader.endpoint, *at_rate(BUSY_PER_S), *UNTIL_STOPPED):
                 time.sleep(1)
                 said = ctl("--endpoints", second.endpoints, "standby", "switch", "--from", first.endpoints)
-        stood = said.split("stood still for ")[1].split(".")[0]
+        stood = said.split("were paused for ")[1].split(".")[0]
         print(f"a standby is at most {lag_s:.2f} s behind {rate(busy.result())}; at a switch writers "
               f"stand still for {stood}")
 

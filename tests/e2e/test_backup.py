@@ -18,12 +18,12 @@ from harness.metrics import metric
 
 def test_a_recovery_key_that_nobody_stored_makes_no_backup(backup):
     code, said = backup.init(lambda key: key.lower())
-    assert code == 1 and "this is not the key; nothing was made" in said
+    assert code == 1 and "the key does not match, so no files were created" in said
     assert not backup.members.exists()
     assert backup.init()[0] == 0
     again = run([HOLDFASTCTL, "backup", "init", "--repository", backup.url, "--keys",
                  backup.members], check=False)
-    assert b"its backup has been set up" in again.stderr  # its keys are never replaced
+    assert b"already exists; to generate new keys" in again.stderr  # its keys are never replaced
 
 
 def test_only_the_recovery_key_opens_the_backup(saved, backup):
@@ -49,7 +49,7 @@ def test_a_member_refuses_the_recovery_key(backup):
 
 
 def test_verify_finds_what_was_changed(saved, backup, tmp_path):
-    assert "Can be restored: every moment from " in backup.ctl("backup", "verify")
+    assert "Recoverable to any point in time from " in backup.ctl("backup", "verify")
     assert len(list(backup.root.glob("*/*/verifications/*"))) == 1
     stranger = tmp_path / "stranger"
     stranger.mkdir()
@@ -62,7 +62,7 @@ def test_verify_finds_what_was_changed(saved, backup, tmp_path):
     content[-20] ^= 1
     segment.write_bytes(content)
     said = backup.ctl("backup", "verify", check=False)
-    assert f"{segment.name}: the file is damaged" in said and "Error: the backup has" in said
+    assert f"{segment.name}: the file is damaged" in said and "Error: problems found in the backup" in said
 
 
 def test_a_standby_has_a_key_of_its_own(backup, tmp_path):
@@ -79,14 +79,14 @@ def test_a_standby_has_a_key_of_its_own(backup, tmp_path):
             assert b"a secret" in holdfastctl(second.endpoints, "get", "app/name").stdout
             holdfastctl(second.endpoints, "put", "app/name", "another one")
             wait_archived(second)
-    assert "Works     revision 3" in backup.ctl("backup", "drill")  # with the recovery key
+    assert "Passed    revision 3" in backup.ctl("backup", "drill")  # with the recovery key
 
 
 def test_a_check_finds_what_is_missing(saved, backup):
     assert "Nothing is missing from " in backup.ctl("backup", "check")
     assert "Read      0 files" in backup.ctl("backup", "verify", "--days", "7")  # tomorrow
-    assert "a number from 1 to 365" in backup.ctl("backup", "verify", "--days", "0", check=False)
-    assert "Restorable until " in backup.ctl("backup", "status")
+    assert "must be between 1 and 365" in backup.ctl("backup", "verify", "--days", "0", check=False)
+    assert "Latest restore point: " in backup.ctl("backup", "status")
     next(backup.root.glob("*/*/base/*/rows-*")).unlink()
     assert "Nothing can be restored" in backup.ctl("backup", "status")
     assert "-000000: it is missing" in backup.ctl("backup", "check", check=False)
@@ -122,8 +122,8 @@ def test_single_files_stand_in_for_a_damaged_large_one(saved, backup):
     segments = backup.segments()
     (hours := segments[0].parent.parent / "bundles").mkdir()
     (hours / f"{segments[0].stem}-{int(segments[-1].stem) - 1:020}.tar").write_bytes(b"damaged")
-    assert "Works     revision 3" in backup.ctl("backup", "drill")
-    assert "the backup has problems: 1" in backup.ctl("backup", "verify", check=False)
+    assert "Passed    revision 3" in backup.ctl("backup", "drill")
+    assert "problems found in the backup: 1" in backup.ctl("backup", "verify", check=False)
 
 
 def test_what_is_before_the_damage_comes_back(saved, backup):
@@ -141,7 +141,7 @@ def test_what_is_before_the_damage_comes_back(saved, backup):
         damaged = tar.getmembers()[-1].offset_data + 300
     for segment in merged:
         segment.unlink()
-    assert "Works     revision 5" in backup.ctl("backup", "drill")
+    assert "Passed    revision 5" in backup.ctl("backup", "drill")
     content = bytearray(whole.read_bytes())
     content[damaged] ^= 1
     whole.write_bytes(content)
@@ -149,14 +149,14 @@ def test_what_is_before_the_damage_comes_back(saved, backup):
     assert f"{whole.name}: " in said
     revision = re.search(r"can be restored: --revision (\d+)", said).group(1)
     assert int(revision) > 2  # not only what is before the file
-    assert f"Works     revision {revision}" in backup.ctl("backup", "drill", "--revision", revision)
+    assert f"Passed    revision {revision}" in backup.ctl("backup", "drill", "--revision", revision)
 
 
 def test_marks_and_pruning(saved, backup):
     run([HOLDFASTCTL, "--endpoints", saved.endpoints, "backup", "mark", "deploy-7", "--repository",
          backup.url, "--keys", backup.members])
-    assert "Mark      deploy-7: revision 2, made " in backup.ctl("backup", "status")
-    assert "Until     revision 2\n" in backup.ctl("backup", "drill", "--mark", "deploy-7")
+    assert "Named     restore point deploy-7: revision 2, created " in backup.ctl("backup", "status")
+    assert "Target    revision 2\n" in backup.ctl("backup", "drill", "--mark", "deploy-7")
     assert "there is no mark deploy-8" in backup.ctl("backup", "drill", "--mark", "deploy-8",
                                                      check=False)
     assert "choose another name" in backup.ctl("backup", "mark", "deploy-7", "--revision", "2",
@@ -165,7 +165,7 @@ def test_marks_and_pruning(saved, backup):
     before = sorted(backup.root.rglob("*"))
     said = backup.ctl("backup", "prune", "--window", "1s", "--days", "0", "--weeks", "0", "--months",
                       "0", "--force")
-    assert "Removed    0 files, 0 B; 0 complete states, 1 stay" in said  # the newest always stays
+    assert "Removed    0 files, 0 B; 0 base backups, 1 kept" in said  # the newest always stays
     note, = backup.root.glob("*/*/window/*")
     assert note.read_text() == "1000\n"
     assert sorted(backup.root.rglob("*")) == sorted([*before, note.parent, note])
@@ -177,13 +177,13 @@ def test_a_machine_with_all_keys_makes_the_next_state(saved, backup, tmp_path):
     both.touch(0o600)
     both.write_text(backup.recovery.read_text() + backup.members.read_text())
     assert "revision 2: " in backup.ctl("backup", "roll", keys=both)
-    assert "Nothing is new" in backup.ctl("backup", "roll", keys=both)
+    assert "No changes since" in backup.ctl("backup", "roll", keys=both)
     assert all(b"a secret" not in path.read_bytes() for path in backup.root.glob("*/*/base/*/*"))
-    assert "Replayed  2 complete states; 1 followed from the one before" in backup.ctl(
+    assert "Replayed  2 base backups; 1 matched the replay of the previous one" in backup.ctl(
         "backup", "verify", "--replay")
-    assert "with 0 entries of the log; a server answered after" in backup.ctl("backup", "drill")
+    assert "replaying 0 log entries; a server responded after" in backup.ctl("backup", "drill")
     backup.ctl("backup", "verify")
-    assert "a server answered after" in backup.ctl("backup", "status")
+    assert "a server responded after" in backup.ctl("backup", "status")
 
 
 def test_a_standby_writes_the_backup_as_the_members_did(saved, backup, tmp_path):
@@ -201,7 +201,7 @@ def test_a_standby_writes_the_backup_as_the_members_did(saved, backup, tmp_path)
     holdfastctl(node.endpoint, "put", "app/name", "a secret, too")
     node.wait_for("a complete state is in the archive")
     wait_until(lambda: metric(node, "holdfast_archive_behind_seconds") == 0, "it stays behind")
-    assert "Works     revision 1000000003" in backup.ctl("backup", "drill")
+    assert "Passed    revision 1000000003" in backup.ctl("backup", "drill")
     assert all(b"a secret" not in path.read_bytes() for path in backup.root.rglob("*.seg"))
     node.stop()
 
@@ -244,23 +244,23 @@ def test_services_come_back_together(saved, backup, tmp_path):
     assert done.read_text().split() == ["database", "app"] * 2
 
     services.write_text("app after nothing: false\n")
-    assert "app comes after a service that does not exist" in backup.ctl(*mark, check=False)
+    assert "app has an unknown or circular dependency" in backup.ctl(*mark, check=False)
     services.write_text("app: echo no room >&2; exit 3;\n")
     mark[2] = "alone"
-    assert "app failed, status 3: no room" in backup.ctl(*mark, check=False)
+    assert "app failed with status 3: no room" in backup.ctl(*mark, check=False)
     assert "alone" not in backup.ctl("backup", "status")
 
 
 def test_a_restore_does_only_what_was_asked(saved, backup, tmp_path):
     target = ["restore", "--data-dir", tmp_path / "new"]
     said = backup.ctl(*target, "--dry-run")
-    assert "Takes     about 1 s" in said
-    assert "Would make " in said and not list(tmp_path.glob("new*"))
+    assert "Estimate  about 1 s" in said
+    assert "Would create " in said and not list(tmp_path.glob("new*"))
     backup.ctl("backup", "mark", "default", "--revision", "1", keys=backup.members)
     assert "add --mark default" in backup.ctl(*target, "--name", "default", check=False)
     assert "Restored  revision 2" in backup.ctl(*target, "--name", "default", "--time", "latest")
     into = ["restore", "--prefix", "app/", "--into", saved.endpoints, "--name"]
-    assert "Until     revision 1\n" in backup.ctl(*into, "default")
+    assert "Target    revision 1\n" in backup.ctl(*into, "default")
     assert "there is no mark other" in backup.ctl(*into, "other", check=False)
 
 
@@ -321,7 +321,7 @@ def test_large_values_come_back_from_before_a_gap(saved, backup):
 def test_marks_of_strangers(saved, backup):
     with Cluster(1) as other:
         said = backup.ctl("backup", "mark", "wrong", "--endpoints", other.start().endpoints, check=False)
-    assert "Error: the archive is of cluster " in said
+    assert "Error: the archive belongs to cluster " in said
     backup.ctl("backup", "mark", "signed", "--revision", "2", keys=backup.members)
     backup.ctl("backup", "mark", "unsigned", "--revision", "2")
     signed, = backup.root.glob("*/*/restore-points/signed")
@@ -343,7 +343,7 @@ def test_a_restore_point_includes_changes_of_users(saved, backup):
         holdfastctl(saved.endpoints, *words.split())
     backup.ctl("backup", "mark", "m", "--endpoints", saved.endpoints, "--user", "root:secret",
                keys=backup.members)
-    wait_until(lambda: "Works" in backup.ctl("backup", "drill", "--mark", "m", check=False))
+    wait_until(lambda: "Passed" in backup.ctl("backup", "drill", "--mark", "m", check=False))
     fork = fork_at(saved, backup, "m")
     try:
         read = holdfastctl(fork.start().wait_ready().endpoint, "get", "app/name", check=False)

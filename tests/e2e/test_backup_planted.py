@@ -70,7 +70,7 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     assert gap in backup.ctl("history", "k")
     assert gap in backup.ctl("blame", "k")
     plan = backup.ctl("restore", *into, "--time", "latest", "--dry-run")
-    base_time = datetime.strptime(re.search(r"the state of (\S+),", plan)[1], "%Y-%m-%dT%H:%M:%S.%fZ")
+    base_time = datetime.strptime(re.search(r"base backup of (\S+),", plan)[1], "%Y-%m-%dT%H:%M:%S.%fZ")
     time = (base_time - timedelta(milliseconds=1)).isoformat(timespec="milliseconds") + "Z"
     said = backup.ctl("restore", "--time", time, *into, check=False)
     assert f"cannot restore a point between revision {revision - 1} " in said

@@ -90,7 +90,7 @@ def test_members_and_clients_find_the_cluster(node_class, suffix, flags):
             assert found.stdout.count(b"is healthy") == 3
             refused = run(asking(cluster.directory, [
                 HOLDFASTCTL, "-d", DOMAIN, "--insecure-discovery=false", "endpoint", "health"]), check=False)
-            assert b"only servers without TLS" in refused.stderr
+            assert b"none of the servers uses TLS" in refused.stderr
             # Without DNS a member goes on with what it knows; a new one says what is missing.
             node = cluster.nodes[0]
         node.stop()

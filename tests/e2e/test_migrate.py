@@ -80,7 +80,7 @@ def test_from_a_live_etcd_and_back(old, tmp_path):
         new.start().wait_ready()
         said = migrate(new.endpoint, old.endpoint)
         writer.expect_refusal(b"database space exceeded")
-        assert "Taken over at revision" in said and "DIFFER" not in said
+        assert "Cutover complete at revision" in said and "DIFFER" not in said
         revision, there = keys(old.endpoint)
         assert keys(new.endpoint) == (revision, there)
         assert keys(new.endpoint, revision - 10)[1] == keys(old.endpoint, revision - 10)[1]
@@ -103,7 +103,7 @@ def test_a_target_that_is_not_a_copy_is_refused(old):
             etcdctl(new.endpoint, "put", "own", str(i))
         said = holdfastctl(new.endpoint, "migrate", "--from", old.endpoint, check=False)
         assert said.returncode == 1
-        assert b"the target has revision 4, the source only 1" in said.stderr
+        assert b"the target is at revision 4, ahead of the source's 1" in said.stderr
 
 
 def read_until(stream, text):
@@ -122,12 +122,12 @@ def test_it_waits_for_clusters_that_do_not_answer():
                  "--from", there.endpoint],
                 stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as follower:
             try:
-                read_until(follower.stderr, "trying again")
+                read_until(follower.stderr, "retrying")
                 here.start().wait_ready()
                 read_until(follower.stdout, "equal")
                 for node, value in ((there, "1"), (here, "2")):
                     node.kill()
-                    read_until(follower.stderr, "trying again")
+                    read_until(follower.stderr, "retrying")
                     node.start().wait_ready()
                     holdfastctl(there.endpoint, "put", "key", value)
                     wait_until(lambda: keys(here.endpoint) == keys(there.endpoint),

@@ -27,17 +27,17 @@ def ctl(cluster, *arguments, check=True):
 
 
 def test_survive_says_what_may_fail(trio):
-    wait_until(lambda: "3 of 3 voters are well, 2 are needed" in ctl(trio, "survive", check=False),
+    wait_until(lambda: "3 of 3 voters are healthy; quorum is 2" in ctl(trio, "survive", check=False),
                "somebody is not well")
 
     def rows_now():
         lines = [line.rsplit("  ", 1) for line in ctl(trio, "survive").splitlines() if "  " in line]
         return {what.strip(): then.strip() for what, then in lines}
-    wait_until(lambda: "STOPS" in rows_now().get("zone a", "") and "zone b" in rows_now(),
+    wait_until(lambda: "UNAVAILABLE" in rows_now().get("zone a", "") and "zone b" in rows_now(),
                "the zones are not known")
     rows = rows_now()
-    stops = "STOPS: 1 of 3 voters would be left, 2 are needed"
-    assert rows["n1"] == rows["n2"] == rows["n3"] == rows["zone b"] == "goes on"
+    stops = "UNAVAILABLE: 1 of 3 voters would remain; quorum is 2"
+    assert rows["n1"] == rows["n2"] == rows["n3"] == rows["zone b"] == "available"
     assert rows["zone a"] == rows["n1 and n2"] == stops
     trio.nodes[2].kill()
     wait_until(lambda: "n3 is down" in ctl(trio, "survive", check=False), "n3 is not missed")
@@ -52,9 +52,9 @@ def test_without_a_quorum_the_next_step_is_named(trio):
 
     def is_named():
         late = holdfastctl(alone.endpoint, "--command-timeout=1s", "survive", check=False)
-        return b"`holdfastctl top --once` shows which members do" in late.stderr
+        return b"run `holdfastctl top --once` to see which members are up" in late.stderr
     wait_until(is_named, "the next step is not named")  # a leader leads on for a moment
-    assert b"The cluster takes no writes" in holdfastctl(alone.endpoint, "top", "--once").stdout
+    assert b"Unavailable: quorum is lost" in holdfastctl(alone.endpoint, "top", "--once").stdout
 
 
 def test_a_refusal_says_what_would_have_happened(trio):
@@ -94,7 +94,7 @@ def test_replace_with_one_command(trio):
     client_port, peer_port = free_ports(2)
     new = Node("n4", trio.directory, client_port, peer_port, ["--join", trio.nodes[0].peer_url])
     said = ctl(trio, "member", "replace", "n1", new.peer_url)
-    assert "takes the place of n1 when it has caught up" in said and new.peer_url in said
+    assert "will replace n1 once it has caught up" in said and new.peer_url in said
     trio.nodes.append(new.start())
     new.wait_ready()
     wait_until(lambda: sorted(members(trio)) == ["n2", "n3", "n4"], "n1 is still a member")
@@ -109,7 +109,7 @@ def test_a_member_without_its_disk_begins_anew(trio):
     put(trio, "k", "v")
     lost, other = trio.nodes[0], trio.nodes[1]
     wait_until(lambda: sorted(members(trio)) == ["n1", "n2", "n3"], "they have no names")
-    assert "n1 is up: stop it first" in ctl(trio, "member", "replace", "n1", check=False)
+    assert "n1 is still running: stop it first" in ctl(trio, "member", "replace", "n1", check=False)
     lost.kill()
     shutil.rmtree(lost.data_dir)
     assert lost.start().wait_exit() == EXIT_BLANK_DISK
@@ -122,7 +122,7 @@ def test_a_member_without_its_disk_begins_anew(trio):
     shutil.rmtree(lost.data_dir)
     lost.start().wait_ready()
     assert get(lost, "k") == "v"
-    wait_until(lambda: "3 of 3 voters are well" in ctl(trio, "survive", check=False), "it gets no vote")
+    wait_until(lambda: "3 of 3 voters are healthy" in ctl(trio, "survive", check=False), "it gets no vote")
 
 
 def test_rolling_restart(trio, tmp_path):
@@ -150,7 +150,7 @@ open({str(tmp_path)!r} + "/" + name + ".pid", "w").write(str(new.pid))
                     f"{script} {{name}}"]).stdout.decode()
         done = order.read_text().split()
         assert sorted(done) == ["n1", "n2", "n3"] and done[-1] == last
-        assert said.count("has caught up") == 3
+        assert said.count("up and caught up") == 3
         put(trio, "after", "all")
     finally:
         for n in trio.nodes:
@@ -172,7 +172,7 @@ def test_rolling_restart_of_a_systemd_unit(trio, tmp_path):
     ssh = tmp_path / "ssh"
     ssh.write_text(f'#!/bin/sh\necho "$@" >>{tmp_path}/told\nexit 1\n')
     ssh.chmod(0o755)
-    wait_until(lambda: "3 of 3 voters are well" in ctl(trio, "survive", check=False), "somebody is not well")
+    wait_until(lambda: "3 of 3 voters are healthy" in ctl(trio, "survive", check=False), "somebody is not well")
     done = run([HOLDFASTCTL, f"--endpoints={trio.endpoints}", "rolling-restart", "--unit", "holdfast"],
                check=False, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
     assert done.returncode == 1 and b"the command failed for" in done.stderr
@@ -184,7 +184,7 @@ def test_rolling_restart_waits_for_the_restart(trio):
     """A command may end before the member does. Ctrl-C then leaves nobody in maintenance."""
     def is_shown(text):
         return text in ctl(trio, "survive", check=False)
-    wait_until(lambda: is_shown("3 of 3 voters are well"), "somebody is not well")
+    wait_until(lambda: is_shown("3 of 3 voters are healthy"), "somebody is not well")
     with subprocess.Popen([HOLDFASTCTL, f"--endpoints={trio.endpoints}", "rolling-restart", "true"],
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE) as restart:
         wait_until(lambda: is_shown("is in maintenance"), "nobody is restarted")
@@ -194,7 +194,7 @@ def test_rolling_restart_waits_for_the_restart(trio):
             return restart.poll() is not None
         wait_until(has_ended, "it goes on")
         assert restart.returncode == 1
-        assert b"the command has not restarted the member" in restart.stderr.read()
+        assert b"the command did not restart the member" in restart.stderr.read()
         assert restart.stdout.read().count(b": true") == 1
     assert not is_shown("is in maintenance")
 
@@ -205,12 +205,12 @@ def test_recover_plan_and_what_it_says(trio):
     put(trio, "last", "2")
     survivor = trio.nodes[0]
     early = ctl(trio, "recover", "plan", trio.nodes[1].data_dir, survivor.data_dir, check=False)
-    assert "stop it first" in early and "Go on from" not in early
+    assert "stop it first" in early and "Recover from" not in early
     survivor.kill()
     trio.nodes[2].kill()
     dirs = [trio.nodes[1].data_dir, survivor.data_dir]
     both = ctl(trio, "recover", "plan", *dirs)
-    assert f"Go on from {survivor.data_dir}" in both and "That is a majority" not in both
+    assert f"Recover from {survivor.data_dir}" in both and "which is a quorum" in both
     plan = ctl(trio, "recover", "plan", survivor.data_dir)
     assert '"last"' in plan and "--force-new-cluster" in plan
     trio.nodes = [survivor]

@@ -27,7 +27,7 @@ def test_a_cluster_that_lost_all_members(archived, repository):
     for node in archived.nodes:
         said = restore_member(node, repository)
         assert f"Restored  revision {revision} of " in said
-        assert f"The cluster begins at revision {revision + BUMP}\n" in said
+        assert f"The cluster starts at revision {revision + BUMP}\n" in said
     archived.start()
     assert keys_of(archived.endpoints) == keys
     assert revision_of(archived.endpoints) == revision + BUMP
@@ -48,7 +48,7 @@ def test_a_cluster_that_lost_all_members(archived, repository):
     for name, flags, bump in [("again", [], 2 * BUMP), ("late", [f"--bump-revision={BUMP}"], BUMP)]:
         said = ctl("restore", "--repository", repository, "--revision", "9", *flags, "--data-dir",
                    f"{archived.directory}/{name}")
-        assert f"The cluster begins at revision {9 + bump}\n" in said
+        assert f"The cluster starts at revision {9 + bump}\n" in said
 
     # A damaged file costs only what it holds.
     first = min(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))
@@ -170,7 +170,7 @@ def test_a_drill(archived, repository, monkeypatch):
     monkeypatch.setenv("ETCD_BACKUP_KEYS", "/another/server's")
     holdfastctl(archived.endpoints, "put", "key", "value")
     wait_archived(archived)
-    assert "Works     revision 2 of " in ctl("backup", "drill", "--repository", repository)
+    assert "Passed    revision 2 of " in ctl("backup", "drill", "--repository", repository)
     manifest = next(tmp for tmp in pathlib.Path(repository[7:]).glob("*/*/base/*/rows-*"))
     manifest.write_bytes(manifest.read_bytes()[:-1])
     said = ctl("backup", "drill", "--repository", repository, check=False)

@@ -294,7 +294,7 @@ def test_etcdutl_by_another_name(etcd_snapshot, tmp_path):
     assert code == 0 and said.endswith(f"at revision {revision + 1000}\n")
     assert call("defrag", "--data-dir", str(tmp_path / "new"))[0] == 0
     assert call("migrate", "--data-dir", str(tmp_path / "new"), "--target-version", "3.6")[0] == 0
-    assert "a data directory of etcd" in call("defrag", "--data-dir", data)[2]
+    assert "an etcd data directory" in call("defrag", "--data-dir", data)[2]
 
 
 def test_status_is_what_etcdctl_says(etcd_snapshot):

@@ -34,12 +34,12 @@ def test_a_standby_takes_over(archived, standby):
     holdfastctl(archived.endpoints, "put", "key002", "leased", f"--lease={lease}")
     wait_until(lambda: has_value(standby, "key002", "leased"), "it does not follow")
     assert has_value(standby, "key001", "newer")
-    assert b"it has everything" in holdfastctl(standby.endpoint, "standby", "status").stdout
+    assert b"caught up with" in holdfastctl(standby.endpoint, "standby", "status").stdout
 
     refused = holdfastctl(standby.endpoint, "put", "key001", "mine", check=False)
     assert b"this is a standby" in refused.stderr
     refused = holdfastctl(standby.endpoint, "standby", "promote", check=False)
-    assert b"two clusters would take writes" in refused.stderr
+    assert b"would cause split brain" in refused.stderr
 
     keys = holdfastctl(archived.endpoints, "get", "", "--from-key").stdout
     revision = revision_of(archived.endpoints)
@@ -152,7 +152,7 @@ def test_a_switch_checks_the_claim_before_it_stops_writes(archived, standby, rep
     claim_folder(repository).mkdir()
     (claim_folder(repository) / "0001").touch()
     said = failed_switch(archived, standby)
-    assert "nothing was stopped" in said and "claim/0001" in said
+    assert "switchover not started" in said and "claim/0001" in said
     assert takes_writes(archived.endpoints)
 
 
@@ -176,13 +176,13 @@ def test_a_rollback_keeps_the_alarm_of_an_earlier_switch(archived, standby, repo
     (claim_folder(repository) / "0001").mkdir(parents=True)
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as first:
-        while b"takes over now" not in first.stdout.readline():
+        while b"Promoting the standby" not in first.stdout.readline():
             assert first.poll() is None
         first.kill()
     standby.kill()
     standby.start().wait_ready()
     said = failed_switch(archived, standby)
-    assert "may still refuse writes" in said and "rolled back" not in said
+    assert "may still reject writes" in said and "rolled back" not in said
     assert not takes_writes(archived.endpoints)
 
 
@@ -203,7 +203,7 @@ def test_another_standby_goes_on(archived, standby, other):
     other.start().wait_ready()
     wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
     said = holdfastctl(standby.endpoint, "standby", "promote", "--force").stdout
-    assert b"The old cluster refuses writes now" in said
+    assert b"The old cluster is fenced" in said
     assert not takes_writes(archived.endpoints)
     standby.wait_for("this member is now the only member")
     wait_until(lambda: holdfastctl(standby.endpoint, "put", "key001", "new", check=False)
@@ -261,7 +261,7 @@ def test_the_first_one_is_lost_right_after_its_promotion(archived, standbys):
         node.kill()
     command = subprocess.Popen([HOLDFASTCTL, "--endpoints", first.endpoint, "standby", "promote"])
     first.wait_for("this standby becomes a cluster")
-    wait_until(lambda: b"waits for a majority of its group" in holdfastctl(
+    wait_until(lambda: b"is waiting for a majority of its group" in holdfastctl(
         f"unix://{first.data_dir}/control.sock", "standby", "status", check=False).stdout,
         "it does not say what it waits for")
     first.kill()
@@ -284,8 +284,8 @@ def test_two_places_are_told_to_take_over(archived, standby, other):
     for node in archived.nodes:
         node.kill()
     said = promote(standby, other)
-    winner, loser = (standby, other) if "It is the cluster now" in said[0] else (other, standby)
-    assert "It is the cluster now" in said[winner is other]
+    winner, loser = (standby, other) if "Promotion complete" in said[0] else (other, standby)
+    assert "Promotion complete" in said[winner is other]
     assert f"{winner.name} ({winner.peer_url}) was promoted before" in said[winner is standby]
     holdfastctl(winner.endpoint, "put", "key001", "new")
     wait_until(lambda: has_value(loser, "key001", "new"), "it does not follow the new cluster")
@@ -333,7 +333,7 @@ def test_a_restart_before_it_takes_over(archived, standby, repository):
     away = root.rename(root.with_name("away"))
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as asked:
-        while b"It takes the rest" not in asked.stdout.readline():
+        while b"Applying the rest" not in asked.stdout.readline():
             assert asked.poll() is None
         standby.kill()
         standby.start()
@@ -352,7 +352,7 @@ def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_p
     standby.start().wait_for("this standby cannot follow")
     wait_until(lambda: metric(standby, "holdfast_standby_behind_seconds") > 0, "it shows no lag")
     said = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
-    assert b"nothing was stopped" in said.stderr and takes_writes(archived.endpoints)
+    assert b"switchover not started" in said.stderr and takes_writes(archived.endpoints)
 
     revision = revision_of(archived.endpoints)
     wait_archived(archived)
@@ -360,11 +360,11 @@ def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_p
         node.kill()
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as asked:
-        while "It takes the rest" not in asked.stdout.readline():
+        while "Applying the rest" not in asked.stdout.readline():
             assert asked.poll() is None
         link.symlink_to(tmp_path)
         said = asked.stdout.read()
-    assert f"up to revision {revision}, of " in said or "up to at least revision" in said
+    assert f"up to revision {revision}, written at " in said or "up to at least revision" in said
 
 
 def test_both_took_over_without_the_archive(archived, standby, other, repository):
@@ -492,7 +492,7 @@ def test_a_restart_before_the_first_complete_state(archived, standby, repository
     standby.start().wait_for("a complete state is in the archive")
     holdfastctl(standby.endpoint, "put", "key001", "here")
     wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "it stays behind")
-    assert "Works" in ctl("backup", "drill", "--repository", repository)
+    assert "Passed" in ctl("backup", "drill", "--repository", repository)
     archived.start()
     wait_until(lambda: b"another cluster has taken over" in holdfastctl(
         archived.endpoints, "put", "key001", "there", check=False).stderr, "it takes writes")
@@ -558,11 +558,11 @@ def test_the_newest_complete_state_is_damaged(archived, standby, repository):
     standby.start().wait_ready()
     assert rows.name in standby.log and has_value(standby, "key019", "text 19")
     for words, result in [
-            (["backup", "drill"], "Error: a complete state is damaged"),
+            (["backup", "drill"], "Error: a base backup is damaged"),
             (["backup", "verify"], "Error: "),
             (["restore", "--data-dir", f"{standby.data_dir}.restored"], "Restored  revision 22"),
             (["restore", "--revision=21", "--prefix=key001", "--into", archived.endpoints], "1 of 1"),
-            (["backup", "roll"], "Made      a complete state")]:
+            (["backup", "roll"], "Created   base backup")]:
         said = ctl(*words, "--repository", repository, check="Error" not in result)
         assert rows.name in said and result in said
 
@@ -599,7 +599,7 @@ def test_its_cluster_is_restored_under_another_id(archived, standby, repository)
         restored.start().nodes[0].wait_for("a complete state is in the archive")
         restored_id = f"{status(restored.nodes[0])['header']['cluster_id']:016x}"
         said = holdfastctl(standby.endpoint, "standby", "switch", "--from", restored.endpoints, check=False)
-        assert b"nothing was stopped" in said.stderr and takes_writes(restored.endpoints)
+        assert b"switchover not started" in said.stderr and takes_writes(restored.endpoints)
         standby.wait_for(f"start with --archive-cluster {restored_id}")
         assert holdfastctl(standby.endpoint, "standby", "status", check=False).returncode == 1
 

@@ -19,7 +19,7 @@ def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository
     obstacle.mkdir(parents=True)
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as first:
-        while b"takes over now" not in first.stdout.readline():
+        while b"Promoting the standby" not in first.stdout.readline():
             assert first.poll() is None
         first.kill()
     standby.kill()
@@ -42,7 +42,7 @@ def test_a_fenced_standby_learns_from_a_member_that_the_fence_is_lifted(archived
         (claim_folder(repository) / "0001").mkdir(parents=True)
         command = [HOLDFASTCTL, "--endpoints", group.endpoints, "standby", "switch", "--from", archived.endpoints]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as switch:
-            while b"takes over now" not in switch.stdout.readline():
+            while b"Promoting the standby" not in switch.stdout.readline():
                 assert switch.poll() is None
             with away(claim_folder(repository).parents[1]):
                 assert b"rolled back" in switch.stdout.read()

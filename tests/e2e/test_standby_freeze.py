@@ -116,7 +116,7 @@ def test_a_later_history_is_heard_before_its_fork(site, successor, tmp_path):
     shutil.copytree(second, shown / second.relative_to(site.root), ignore=shutil.ignore_patterns("base"))
     site.standby.start().wait_for(LATER_HISTORY)
     assert not is_open(site.standby)
-    assert "has everything" not in status(site.standby)
+    assert "caught up with" not in status(site.standby)
 
 
 def test_a_stale_member_does_not_hide_a_current_one(site, successor, tmp_path):
@@ -219,7 +219,8 @@ def test_a_running_standby_follows_into_a_later_history(site, successor, event):
     for i in range(10):
         control(member, "put", "key", f"value {i}")
     wait_until(lambda: site.read() == "value 9", "it does not follow")
-    wait_until(lambda: f"follows the member at {member.peer_url}" in status(standby), "it follows no member")
+    wait_until(lambda: f"replicating from the member at {member.peer_url}" in status(standby),
+               "it follows no member")
 
 
 def test_a_base_backup_does_not_replace_a_longer_log(site):

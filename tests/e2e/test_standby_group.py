@@ -142,7 +142,7 @@ def test_only_a_running_member_confirms_a_place(source, repository):
         wait_until(lambda: "no running member confirms" in late.log or "restarts as a member" in late.log,
                    "it does not find its place")
         assert "restarts as a member" not in late.log
-        wait_until(lambda: "it has everything" in state(late), "it does not follow")
+        wait_until(lambda: "caught up with" in state(late), "it does not follow")
 
 
 def test_a_standby_does_not_carry_its_auth_state_into_a_promotion(source, repository):
@@ -152,7 +152,8 @@ def test_a_standby_does_not_carry_its_auth_state_into_a_promotion(source, reposi
             node.kill()
         urllib.request.urlopen(f"{first.client_url}/v3/holdfast/standby", b'{"promotes": true}').close()
         control = f"unix://{first.data_dir}/control.sock"
-        wait_until(lambda: b"waits for a majority" in holdfastctl(control, "standby", "status", check=False).stdout,
+        wait_until(lambda: b"is waiting for a majority" in holdfastctl(
+            control, "standby", "status", check=False).stdout,
                    "it is not promoted")
         wait_until(lambda: "caught-up" not in last_auth_state(first), "it does not restart")
         assert '"new"' in last_auth_state(first)

@@ -24,16 +24,16 @@ def test_once(cluster):
     node = cluster.nodes[0]
     for _ in range(10):
         holdfastctl(node.endpoint, "put", "key", "value")
-    well = "Any one member may fail. 3 of 3 voters are well, 2 are needed.\n"
+    verdict = "Healthy: tolerates 1 failure. 3 of 3 voters are healthy; quorum is 2.\n"
 
     def rows(text):
-        found = re.findall(r"^(n\d) +- +(leader|follower) +well +[\d.]+ ", text, re.MULTILINE)
+        found = re.findall(r"^(n\d) +- +(leader|follower) +healthy +[\d.]+ ", text, re.MULTILINE)
         return [name for name, _ in found], sorted(role for _, role in found)
 
     def is_shown():
         text = top(node)
-        assert "\nThere is no archive: nothing that is deleted can be restored\n" in text
-        return text.startswith(well) and rows(text) == (
+        assert "\nNo archive is configured: point-in-time recovery is unavailable\n" in text
+        return text.startswith(verdict) and rows(text) == (
             ["n1", "n2", "n3"], ["follower", "follower", "leader"])
     wait_until(is_shown, "the members are not shown, or not well")
 
@@ -41,7 +41,8 @@ def test_once(cluster):
 def test_until_when_the_backup_reaches(tmp_path):
     with Cluster(1, [*FAST, f"--backup-repository=file://{tmp_path}"]) as cluster:
         node = cluster.start().nodes[0]
-        wait_until(lambda: re.search(r"^Restorable until \d{4}-\d\d-\d\d \d\d:\d\d:\d\d$", top(node), re.M))
+        latest = r"^Latest restore point: \d{4}-\d\d-\d\d \d\d:\d\d:\d\d$"
+        wait_until(lambda: re.search(latest, top(node), re.M))
 
 
 def test_in_a_terminal(cluster):
@@ -66,6 +67,6 @@ def test_without_a_leader():
         wait_until(lambda: "n1 " in top(node) and "n2 " in top(node))  # the cluster knows the names
         for other in others:
             other.kill()
-        wait_until(lambda: top(node).startswith("The cluster takes no writes. 1 of 3"))
+        wait_until(lambda: top(node).startswith("Unavailable: quorum is lost. 1 of 3"))
         wait_until(lambda: ["n2", "-", "voter", "down"] in [
             line.split()[:4] for line in top(node).splitlines()], "n2 is not shown as down")

@@ -32,14 +32,14 @@ def restart_all(cluster, program, writers):
         node.program = program
         node.start().wait_ready()
         wait_until(lambda: holdfastctl(cluster.endpoints, "survive", check=False).stdout
-                   .startswith(b"3 of 3 voters are well"), "a member does not catch up")
+                   .startswith(b"3 of 3 voters are healthy"), "a member does not catch up")
         writers.wait(200)
 
 
 def expect_upgrade(cluster, *, is_finished):
     """What the operator sees once all members run the new version."""
     said = holdfastctl(cluster.endpoints, "upgrade").stdout
-    assert (b"No upgrade is under way" if is_finished else b"the old one can still come back") in said
+    assert (b"No upgrade is in progress" if is_finished else b"and you can still roll back") in said
     wait_until(lambda: holdfastctl(cluster.endpoints, "endpoint", "status").stdout
                .count(b", 3.7.0, " if is_finished else b", 3.6.0, ") == 3, "wrong storage version")
     hint = holdfastctl(cluster.endpoints, "endpoint", "status").stderr
@@ -112,7 +112,7 @@ def test_with_an_archive_and_a_standby(tmp_path):
             assert len(list(tmp_path.glob("*/*/timeline"))) == 1
             run([NEXT_CTL, "backup", "verify", "--repository", url])
             said = run([NEXT_CTL, "backup", "drill", "--repository", url]).stdout
-            assert f"Works     revision {revision} ".encode() in said
+            assert f"Passed    revision {revision} ".encode() in said
             refused = run([HOLDFASTCTL, "backup", "drill", "--repository", url], check=False)
             assert refused.returncode != 0 and b"version" in refused.stdout + refused.stderr
             holdfastctl(standby.endpoint, "standby", "switch", "--from", cluster.endpoints)

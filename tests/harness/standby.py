@@ -111,7 +111,7 @@ def state(node):
 
 def wait_linked(group):
     for node in group.nodes:
-        wait_until(lambda n=node: "it follows the member at" in state(n), "it follows no member")
+        wait_until(lambda n=node: "replicating from the member at" in state(n), "it follows no member")
 
 
 def wait_value(group, value):

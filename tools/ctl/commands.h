@@ -5,7 +5,7 @@
 
 #include "tools/ctl/cli/run.h"
 
-/* In the order of the help; ends with NULL. The commands of a group must be adjacent. */
+/* In help order, terminated by NULL. The commands of a group must be adjacent. */
 extern const struct ctl_command *const ctl_commands[];
 
 /* etcd/: the commands of etcdctl and etcdutl */

@@ -1,5 +1,4 @@
-/* The script is generated from the existing commands and flags; the shell picks the matching
- * words. */
+/* completion: generates a shell completion script from the tables of commands and flags. */
 #include <string.h>
 
 #include "tools/ctl/commands.h"
@@ -30,7 +29,7 @@ static void print_flags(FILE *out, const struct ctl_command *command)
         fprintf(out, "--%s ", command->flags[i]->name);
 }
 
-/* Prints the flags that may stand before a command and take the next word as their value. */
+/* Prints the flags that may precede a command and take the next word as their value. */
 static void print_value_flags(FILE *out)
 {
     for (size_t i = 0; i < ctl_global_flags.count; i++) {
@@ -114,14 +113,14 @@ static enum ctl_exit completion_run(struct ctl *ctl)
             return CTL_EXIT_SUCCESS;
         }
     }
-    ctl_fail(&error, CTL_EXIT_ERROR, "name the shell: holdfastctl completion bash, or zsh");
+    ctl_fail(&error, CTL_EXIT_ERROR, "specify a shell: holdfastctl completion bash|zsh");
     return ctl_report(ctl, &error);
 }
 
 const struct ctl_command ctl_completion_command = {
     .name = "completion",
     .arguments = "bash|zsh",
-    .summary = "Prints a script that completes commands and flags",
+    .summary = "Generates a shell completion script",
     .details = "source <(holdfastctl completion bash)",
     .run = completion_run,
 };

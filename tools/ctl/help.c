@@ -13,9 +13,9 @@ static void print_flag(FILE *out, const struct flag *f)
         [FLAG_BOOL] = "",        [FLAG_INT] = " <number>",        [FLAG_UINT] = " <number>",
         [FLAG_TEXT] = " <text>", [FLAG_DURATION] = " <duration>", [FLAG_LIST] = " <list>"
     };
-    int made = f->letter == 0 ? fprintf(out, "      --%s%s", f->name, kinds[f->type])
-                              : fprintf(out, "  -%c, --%s%s", f->letter, f->name, kinds[f->type]);
-    fprintf(out, "%*s%s", made < NAME_COLUMN_BYTES ? NAME_COLUMN_BYTES - made : 1, "", f->help);
+    int width = f->letter == 0 ? fprintf(out, "      --%s%s", f->name, kinds[f->type])
+                               : fprintf(out, "  -%c, --%s%s", f->letter, f->name, kinds[f->type]);
+    fprintf(out, "%*s%s", width < NAME_COLUMN_BYTES ? NAME_COLUMN_BYTES - width : 1, "", f->help);
     if (f->initial[0] != '\0' && strcmp(f->initial, "false") != 0 && strcmp(f->initial, "0") != 0)
         fprintf(out, " (default %s)", f->initial);
     fputc('\n', out);
@@ -26,8 +26,10 @@ static void print_global_flags(FILE *out)
     fputs("\nGLOBAL FLAGS:\n", out);
     for (size_t i = 0; i < ctl_global_flags.count; i++)
         print_flag(out, ctl_global_flags.flags[i]);
-    fputs("\nEach has a twin in the environment, HOLDFASTCTL_ENDPOINTS or ETCDCTL_ENDPOINTS for\n"
-          "--endpoints; the flag wins. A duration is 500ms, 5s or 1m30s.\n",
+    fputs("\n"
+          "Each global flag can also be set in the environment, for example --endpoints as\n"
+          "HOLDFASTCTL_ENDPOINTS or ETCDCTL_ENDPOINTS. The flag takes precedence.\n"
+          "Durations are written as 500ms, 5s or 1m30s.\n",
           out);
 }
 
@@ -73,7 +75,9 @@ static void print_all(FILE *out)
           out);
     print_command_lines(out, slice_of(NULL, 0));
     print_global_flags(out);
-    fputs("\n`holdfastctl help <command>` tells more about a command.\n", out);
+    fputs("\n"
+          "Run `holdfastctl help <command>` for more information about a command.\n",
+          out);
 }
 
 enum ctl_exit ctl_help_run(struct ctl *ctl)
@@ -81,14 +85,14 @@ enum ctl_exit ctl_help_run(struct ctl *ctl)
     FILE *out = ctl->out;
     const struct ctl_args *args = &ctl->args;
     struct ctl_error error;
-    struct ctl_args asked = { 0 };
+    struct ctl_args topic = { 0 };
     struct slice group = args->group;
     const struct ctl_command *command = args->command;
     if (command == &ctl_help_command) {
-        if (!ctl_parse(&asked, ctl_commands, args->arguments, args->argument_count, &error))
+        if (!ctl_parse(&topic, ctl_commands, args->arguments, args->argument_count, &error))
             return ctl_report(ctl, &error);
-        command = asked.command;
-        group = asked.group;
+        command = topic.command;
+        group = topic.group;
     }
     if (command != NULL) {
         print_command(out, command);
@@ -109,7 +113,7 @@ static enum ctl_exit options_run(struct ctl *ctl)
 
 static enum ctl_exit version_run(struct ctl *ctl)
 {
-    if (ctl->alias != NULL) /* scripts look for this */
+    if (ctl->alias != NULL) /* scripts parse this line */
         fprintf(ctl->out, "%s version: " ETCD_VERSION "\n", ctl->alias);
     else
         fputs("holdfastctl version: " HOLDFAST_VERSION "\n", ctl->out);
@@ -125,13 +129,13 @@ const struct ctl_command ctl_version_command = {
 
 const struct ctl_command ctl_options_command = {
     .name = "options",
-    .summary = "Prints the flags that every command takes",
+    .summary = "Prints the global flags",
     .run = options_run,
 };
 
 const struct ctl_command ctl_help_command = {
     .name = "help",
     .arguments = "[command]",
-    .summary = "Prints all commands and global flags, or a command's help",
+    .summary = "Prints help for holdfastctl or for one command",
     .run = ctl_help_run,
 };

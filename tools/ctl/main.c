@@ -72,7 +72,8 @@ static enum ctl_exit run(struct ctl *ctl, const struct slice *words, size_t coun
     return ctl->args.command->call != NULL ? ctl_call_run(ctl) : ctl->args.command->run(ctl);
 }
 
-/* Some scripts know only etcd's names. */
+/* Returns "etcdctl" or "etcdutl" if the program was invoked under that name, as existing scripts
+ * do. */
 static const char *alias_of(const char *path)
 {
     static const char *const aliases[] = { "etcdctl", "etcdutl" };

@@ -1,10 +1,10 @@
-// alarms.js: what is wrong, with the runbook's words on what to do.
+// alarms.js: the Alarms view, which shows each finding with its section of the runbook.
 
 import { findings } from "./checks.js";
 import { onChange } from "./cluster.js";
 import { h, show } from "./dom.js";
 
-let sections; // alert's name: lines of its section
+let sections; // alert name -> lines of its section
 
 async function readRunbook() {
   const text = await (await fetch("/console/runbook.md")).text();
@@ -14,7 +14,7 @@ async function readRunbook() {
   }));
 }
 
-// ---- as much of Markdown as the runbook uses ----
+// ---- the subset of Markdown that the runbook uses ----
 
 function inline(text) {
   return text.split(/(`[^`]+`|\*\*[^*]+\*\*|\[[^\]]+\]\([^)]+\))/).map((part) => {
@@ -56,10 +56,10 @@ export function open(root, path) {
   const draw = () => {
     const found = findings();
     show(root,
-      h("h1", null, found.length === 0 ? "Nothing is wrong" : "What is wrong, and what to do"),
-      found.length === 0 && h("p", null, "These are the checks that one look allows. Prometheus sees more, with deploy/observability/alerts.yaml."),
+      h("h1", null, found.length === 0 ? "No problems detected" : "Problems detected"),
+      found.length === 0 && h("p", null, "The console runs only basic checks. For full coverage, load deploy/observability/alerts.yaml into Prometheus."),
       found.length > 0 && h("section", null, found.map((f) => finding(f, path ? f.alert === path : found.length === 1))),
-      h("section", null, h("h2", null, "All sections of the runbook"),
+      h("section", null, h("h2", null, "Runbook"),
         [...(sections?.keys() ?? [])].map((name) => h("details", { class: "finding", "data-key": name },
           h("summary", null, name.replace(/^Holdfast/, "").replace(/(?!^)([A-Z])/g, (c) => ` ${c.toLowerCase()}`)),
           h("div", { class: "runbook" }, render(sections.get(name)))))));

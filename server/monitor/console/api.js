@@ -1,7 +1,7 @@
-// api.js: calls of the member's JSON API, with the user's token.
+// api.js: requests to the member's JSON API, authenticated with the user's token.
 //
-// Keys and values are bytes. Here they are strings with one character per byte, as atob makes them:
-// these compare and join like the keys in the store.
+// Keys and values are byte strings. They are represented with one character per byte, as atob returns them,
+// so they compare and concatenate like the keys in the store.
 
 let token = sessionStorage.getItem("token");
 let onLogin = async () => {};
@@ -10,16 +10,16 @@ export class ApiError extends Error {
   constructor(status, code, message) {
     super(message.replace(/^etcdserver: /, ""));
     this.status = status;
-    this.code = code; // of gRPC
+    this.code = code; // gRPC status code
   }
 }
 
-// `ask` is called when a user is wanted; the call is made again when it is done.
-export function setLogin(ask) {
-  onLogin = ask;
+// Sets the callback that runs when authentication is required. The request is retried after it resolves.
+export function setLogin(prompt) {
+  onLogin = prompt;
 }
 
-function wantsUser(error) {
+function needsLogin(error) {
   return error.status === 401 || /user name is empty|invalid auth token/.test(error.message);
 }
 
@@ -35,7 +35,7 @@ async function send(path, request, signal) {
   let error = { message: text || response.statusText };
   try {
     error = JSON.parse(text);
-  } catch { /* not from the API: a proxy */ }
+  } catch { /* not JSON: probably a proxy's error page */ }
   throw new ApiError(response.status, error.code, error.message ?? text);
 }
 
@@ -43,7 +43,7 @@ async function sendAsUser(path, request, signal) {
   try {
     return await send(path, request, signal);
   } catch (error) {
-    if (!(error instanceof ApiError) || !wantsUser(error)) throw error;
+    if (!(error instanceof ApiError) || !needsLogin(error)) throw error;
   }
   await onLogin();
   return send(path, request, signal);
@@ -53,8 +53,8 @@ export async function call(path, request = {}, signal = AbortSignal.timeout(1000
   return (await sendAsUser(path, request, signal)).json();
 }
 
-// Calls `take` with each message of a stream, until it ends or the signal says so.
-export async function stream(path, request, signal, take) {
+// Calls `onMessage` for each message of a stream, until the stream ends or `signal` aborts it.
+export async function stream(path, request, signal, onMessage) {
   const response = await sendAsUser(path, request, signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
@@ -66,15 +66,15 @@ export async function stream(path, request, signal, take) {
     for (const line of lines) {
       const message = JSON.parse(line);
       if (message.error) throw new ApiError(0, message.error.code, message.error.message);
-      take(message.result);
+      onMessage(message.result);
     }
   }
 }
 
 export async function logIn(name, password) {
   token = null;
-  const answer = await (await send("/v3/auth/authenticate", { name, password })).json();
-  token = answer.token;
+  const response = await (await send("/v3/auth/authenticate", { name, password })).json();
+  token = response.token;
   sessionStorage.setItem("token", token);
   sessionStorage.setItem("user", name);
 }
@@ -96,7 +96,7 @@ export function toBytes(text) {
   return Uint8Array.from(text, (c) => c.charCodeAt(0));
 }
 
-// As characters; undefined when it is not UTF-8.
+// Decodes a byte string as UTF-8. Returns undefined if it is not valid UTF-8.
 export function toText(text) {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(toBytes(text));
@@ -109,14 +109,14 @@ export function fromText(text) {
   return Array.from(new TextEncoder().encode(text), (b) => String.fromCharCode(b)).join("");
 }
 
-// A key for people: control characters and bytes that are not UTF-8 as \x00.
+// Formats a key for display, escaping control characters and invalid UTF-8 as \x00.
 export function readable(key) {
   const escape = (c) => `\\x${c.charCodeAt(0).toString(16).padStart(2, "0")}`;
   const text = toText(key);
   return text === undefined ? key.replace(/[^ -~]/g, escape) : text.replace(/[\x00-\x1f\x7f-\x9f]/g, escape);
 }
 
-// The first key after all that begin with the prefix; "\0" is the end of all keys.
+// Returns the range end for a prefix. "\0" means the end of the keyspace.
 export function endOf(prefix) {
   for (let i = prefix.length - 1; i >= 0; i--) {
     const byte = prefix.charCodeAt(i);
@@ -125,7 +125,7 @@ export function endOf(prefix) {
   return "\0";
 }
 
-// A key in an address of this page: readable where it can be.
+// Percent-encodes a key for the page's URL, leaving safe characters readable.
 export function toPath(key) {
   return key.replace(/[^\w/.:@-]/g, (c) => `%${c.charCodeAt(0).toString(16).padStart(2, "0")}`);
 }

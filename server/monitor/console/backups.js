@@ -1,11 +1,11 @@
-// backups.js: whether the cluster is archived, and until which moment it could be restored.
+// backups.js: the Backups view, which shows the state of the archive and the latest restore point.
 
 import { cluster, onChange } from "./cluster.js";
-import { h, moment, show, span } from "./dom.js";
+import { h, timestamp, show, span } from "./dom.js";
 
-// The leader's word; without a leader that of any member.
+// Returns the archive status from the leader or, if there is no leader, from any member.
 function backupNow() {
-  const members = cluster.members.filter((m) => m.answers && m.now.backup);
+  const members = cluster.members.filter((m) => m.reachable && m.now.backup);
   return (members.find((m) => m.id === cluster.leader) ?? members[0])?.now.backup;
 }
 
@@ -15,33 +15,33 @@ function archived(b) {
   const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", null, value));
   return [
     h("h1", { class: b.trouble ? "bad" : "good" },
-      b.restorable ? `Restorable until ${moment(b.restorable)}` : "Nothing can be restored yet"),
-    b.trouble && h("p", { class: "note", role: "alert" }, `The repository fails: ${b.trouble}. It is tried again. `,
-      h("a", { href: "#/alarms/HoldfastArchiveBehind" }, "What to do")),
+      b.restorable ? `Latest restore point: ${timestamp(b.restorable)}` : "No restore point yet"),
+    b.trouble && h("p", { class: "note", role: "alert" }, `Repository error: ${b.trouble}. Retrying. `,
+      h("a", { href: "#/alarms/HoldfastArchiveBehind" }, "See the runbook")),
     h("dl", { class: "facts" },
-      fact("Behind", span(b.behind / 1000)),
-      fact("Last complete state", b.baseAge ? ago(b.baseAge) : "none"),
-      fact("Untested for", b.proofAge ? span(b.proofAge / 1000) : "an unknown time")),
-    h("p", null, "A test restores it into a temporary folder, and says how long that takes:"),
+      fact("Archive lag", span(b.behind / 1000)),
+      fact("Last base backup", b.baseAge ? ago(b.baseAge) : "none"),
+      fact("Last verified", b.verificationAge ? ago(b.verificationAge) : "unknown")),
+    h("p", null, "To test a restore into a temporary directory and measure the recovery time, run:"),
     h("pre", { class: "text" }, "holdfastctl backup drill --repository URL"),
-    h("p", { class: "quiet" }, "docs/recovery.md says how to bring back keys, or the whole cluster, as of any moment."),
+    h("p", { class: "quiet" }, "See docs/recovery.md for point-in-time recovery of a key prefix or the whole cluster."),
   ];
 }
 
 function notArchived() {
   return [
     h("h1", { class: "warn" }, "No archive is configured"),
-    h("p", null, "With --backup-repository every change is kept outside the cluster, and any moment can be restored."),
-    h("p", null, "A snapshot holds all keys and their history as of one moment:"),
+    h("p", null, "Set --backup-repository to archive every change outside the cluster and enable point-in-time recovery."),
+    h("p", null, "To save a one-off snapshot of all keys and their history, run:"),
     h("pre", { class: "text" }, `holdfastctl --endpoints=${cluster.members[0]?.url ?? "http://127.0.0.1:2379"} snapshot save backup.db`),
-    h("p", { class: "quiet" }, "docs/backup.md explains both."),
+    h("p", { class: "quiet" }, "See docs/backup.md for both methods."),
   ];
 }
 
 export function open(root) {
   const draw = () => {
     const backup = backupNow();
-    const isKnown = cluster.members.some((m) => m.answers);
+    const isKnown = cluster.members.some((m) => m.reachable);
     show(root, backup ? archived(backup) : isKnown ? notArchived() : h("h1", null, "Backups"));
   };
   draw();

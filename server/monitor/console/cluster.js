@@ -1,22 +1,22 @@
-// cluster.js: what this page knows of the members, asked again and again while it is visible.
+// cluster.js: the state of the cluster and its members, polled while the page is visible.
 //
-// The member that serves the page answers for all: it asks the leader for the state of the cluster,
-// and each other member for its figures.
+// All requests go to the member that serves the page, which fetches the cluster state from the leader and the
+// statistics from each of the other members.
 
 import { call } from "./api.js";
 
 const PERIOD_MS = 5000;
 const HISTORY_MS = 3600 * 1000;
 
-// Bounds of the server's histograms: 62.5 µs, doubled each time (base/histogram.h).
+// The bucket bounds of the server's histograms start at 62.5 µs and double (base/histogram.h).
 const FIRST_BOUND_US = 62.5;
 
 export const cluster = {
-  members: [],  // see renewMember
+  members: [],  // see updateMember
   leader: "0",
   term: 0,
   self: "0",
-  error: "",    // why the state of the cluster is not known now
+  error: "",    // why the cluster state is unavailable
   seenAt: 0,
   reigns: [],   // { at, term, leader }, oldest first
 };
@@ -28,13 +28,13 @@ export function onChange(fn) {
   return () => listeners.delete(fn);
 }
 
-// ---- figures ----
+// ---- statistics ----
 
 const sum = (counts) => counts.reduce((a, b) => a + b, 0);
 
-export function quantile(counts, share) {
+export function quantile(counts, fraction) {
   const total = sum(counts);
-  let rank = share * total;
+  let rank = fraction * total;
   let low = 0;
   let high = FIRST_BOUND_US;
   for (const count of counts.slice(0, -1)) {
@@ -46,7 +46,7 @@ export function quantile(counts, share) {
   return total > 0 ? low : undefined;
 }
 
-function less(counts, before) {
+function subtract(counts, before) {
   return counts.map((count, i) => count - (before?.[i] ?? 0));
 }
 
@@ -54,17 +54,17 @@ function readTimes(times) {
   return (times?.counts ?? []).map(Number);
 }
 
-function readAnswer(answer) {
+function readStats(response) {
   return {
-    at: Number(answer.unix_ms),
-    version: answer.version,
-    backup: answer.backup && readBackup(answer.backup),
-    values: new Map((answer.stats ?? []).map((f) => [f.name, Number(f.value ?? 0)])),
-    times: new Map((answer.times ?? []).map((t) => [t.name, readTimes(t)])),
-    methods: new Map((answer.methods ?? []).map((m) => [m.path, {
+    at: Number(response.unix_ms),
+    version: response.version,
+    backup: response.backup && readBackup(response.backup),
+    values: new Map((response.stats ?? []).map((f) => [f.name, Number(f.value ?? 0)])),
+    times: new Map((response.times ?? []).map((t) => [t.name, readTimes(t)])),
+    methods: new Map((response.methods ?? []).map((m) => [m.path, {
       started: Number(m.started ?? 0), failed: Number(m.failed ?? 0), counts: readTimes(m.times),
     }])),
-    slowest: (answer.slowest ?? []).map((s) => ({
+    slowest: (response.slowest ?? []).map((s) => ({
       at: Number(s.unix_ms), method: s.method, took: Number(s.took_us), waited: Number(s.waited_ms ?? 0),
     })),
   };
@@ -72,7 +72,7 @@ function readAnswer(answer) {
 
 function readBackup(b) {
   return { restorable: Number(b.restorable_ms ?? 0), behind: Number(b.behind_ms ?? 0), baseAge: Number(b.base_age_ms ?? 0),
-    proofAge: Number(b.verification_age_ms ?? 0), trouble: b.trouble ?? "" };
+    verificationAge: Number(b.verification_age_ms ?? 0), trouble: b.trouble ?? "" };
 }
 
 function readSample(s) {
@@ -90,7 +90,8 @@ function readSample(s) {
   };
 }
 
-// What happened between the last two answers. A counter that fell belongs to a new process.
+// Computes rates and latencies between two responses. Returns null if a counter decreased, which means that
+// the member restarted.
 function between(now, before) {
   const seconds = (now.at - before.at) / 1000;
   const methods = [];
@@ -98,7 +99,7 @@ function between(now, before) {
   let counts = Array(19).fill(0);
   for (const [path, m] of now.methods) {
     const old = before.methods.get(path) ?? { started: 0, failed: 0, counts: [] };
-    const took = less(m.counts, old.counts);
+    const took = subtract(m.counts, old.counts);
     const one = { path, rate: (m.started - old.started) / seconds, failed: (m.failed - old.failed) / seconds, counts: took };
     if (one.rate < 0) return null;
     methods.push(one);
@@ -106,7 +107,7 @@ function between(now, before) {
     requests += one.rate;
     counts = counts.map((count, i) => count + (took[i] ?? 0));
   }
-  const sync = less(now.times.get("etcd_disk_wal_fsync_duration_seconds") ?? [],
+  const sync = subtract(now.times.get("etcd_disk_wal_fsync_duration_seconds") ?? [],
     before.times.get("etcd_disk_wal_fsync_duration_seconds"));
   return {
     methods,
@@ -118,29 +119,29 @@ function between(now, before) {
   };
 }
 
-async function renewFigures(member) {
+async function refreshStats(member) {
   const last = member.samples.at(-1)?.at ?? 0;
   try {
-    const answer = await call("/v3/holdfast/member/stats", { id: member.id, after_ms: String(last) },
+    const response = await call("/v3/holdfast/member/stats", { id: member.id, after_ms: String(last) },
       AbortSignal.timeout(PERIOD_MS));
-    if (answer.is_silent) throw new Error("silent");
-    const now = readAnswer(answer);
+    if (response.is_silent) throw new Error("silent");
+    const now = readStats(response);
     member.rates = member.now && now.at > member.now.at ? between(now, member.now) ?? member.rates : member.rates;
     member.now = now;
-    member.answers = true;
-    member.samples.push(...(answer.samples ?? []).map(readSample));
+    member.reachable = true;
+    member.samples.push(...(response.samples ?? []).map(readSample));
     member.samples = member.samples.filter((s) => s.at > now.at - HISTORY_MS);
-    member.reigns = (answer.reigns ?? []).map((r) => (
+    member.reigns = (response.reigns ?? []).map((r) => (
       { at: Number(r.unix_ms), term: Number(r.term ?? 0), leader: r.leader ?? "0" }));
   } catch {
-    member.answers = false;
+    member.reachable = false;
     member.rates = undefined;
   }
 }
 
 // ---- members ----
 
-function renewMember(state) {
+function updateMember(state) {
   const old = cluster.members.find((m) => m.id === state.id);
   return Object.assign(old ?? { samples: [], reigns: [] }, {
     id: state.id,
@@ -150,49 +151,49 @@ function renewMember(state) {
     votes: Boolean(state.votes),
     started: Boolean(state.is_started),
     up: Boolean(state.is_up),
-    well: Boolean(state.is_up && state.is_caught_up),
+    healthy: Boolean(state.is_up && state.is_caught_up),
     behind: Number(state.entries_behind ?? 0),
     inMaintenance: Boolean(state.is_in_maintenance),
     getsVote: Boolean(state.gets_a_vote),
   });
 }
 
-async function renewState() {
+async function refreshState() {
   try {
     const state = await call("/v3/holdfast/cluster/state", {}, AbortSignal.timeout(3000));
     cluster.self = state.header.member_id;
     cluster.term = Number(state.header.raft_term);
     cluster.leader = state.leader ?? "0";
-    cluster.members = (state.members ?? []).map(renewMember)
+    cluster.members = (state.members ?? []).map(updateMember)
       .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
     cluster.error = "";
   } catch (error) {
     cluster.leader = "0";
-    cluster.error = error.name === "TimeoutError" ? "no leader answers" : error.message;
-    if (cluster.members.length === 0) await renewStateAlone();
+    cluster.error = error.name === "TimeoutError" ? "the leader did not respond" : error.message;
+    if (cluster.members.length === 0) await refreshLocalState();
   }
 }
 
-// Without a leader a member still knows who the others are.
-async function renewStateAlone() {
+// Falls back to the member's local member list, which is available without a leader.
+async function refreshLocalState() {
   const list = await call("/v3/cluster/member/list", { linearizable: false }, AbortSignal.timeout(3000));
   cluster.self = list.header.member_id;
-  cluster.members = (list.members ?? []).map((m) => renewMember({
+  cluster.members = (list.members ?? []).map((m) => updateMember({
     id: m.ID, name: m.name, client_urls: m.clientURLs, votes: !m.isLearner, is_started: true,
   }));
 }
 
-// The member that has seen the most knows best.
+// Returns the leader history that reaches furthest back.
 function longestReigns() {
   const all = cluster.members.map((m) => m.reigns).filter((r) => r.length > 0);
   return all.sort((a, b) => a[0].at - b[0].at)[0] ?? [];
 }
 
-async function renew() {
-  await renewState();
-  await Promise.all(cluster.members.map(renewFigures));
+async function refresh() {
+  await refreshState();
+  await Promise.all(cluster.members.map(refreshStats));
   if (cluster.error) {
-    for (const member of cluster.members) member.up = member.well = member.answers;
+    for (const member of cluster.members) member.up = member.healthy = member.reachable;
   }
   cluster.reigns = longestReigns();
   cluster.seenAt = Date.now();
@@ -200,41 +201,41 @@ async function renew() {
 
 let timer = 0;
 
-async function turn() {
+async function poll() {
   clearTimeout(timer);
   try {
-    await renew();
+    await refresh();
   } catch (error) {
-    cluster.error = error.name === "TypeError" ? "this member does not answer" : error.message;
-    for (const member of cluster.members) member.answers = false;
+    cluster.error = error.name === "TypeError" ? "this member is unreachable" : error.message;
+    for (const member of cluster.members) member.reachable = false;
   }
   for (const fn of listeners) fn();
   clearTimeout(timer);
-  if (!document.hidden) timer = setTimeout(turn, PERIOD_MS);
+  if (!document.hidden) timer = setTimeout(poll, PERIOD_MS);
 }
 
 export function begin() {
-  document.addEventListener("visibilitychange", () => !document.hidden && turn());
-  turn();
+  document.addEventListener("visibilitychange", () => !document.hidden && poll());
+  poll();
 }
 
-// ---- what may fail ----
+// ---- fault tolerance ----
 
 export const nameOf = (id) => cluster.members.find((m) => m.id === id)?.name ?? `member ${BigInt(id).toString(16)}`;
 
 export function survival() {
   const voters = cluster.members.filter((m) => m.votes);
   const needed = Math.floor(voters.length / 2) + 1;
-  const well = voters.filter((m) => m.well);
-  const holdsWithout = (isLost) => well.filter((m) => !isLost(m)).length >= needed;
+  const healthy = voters.filter((m) => m.healthy);
+  const holdsWithout = (isLost) => healthy.filter((m) => !isLost(m)).length >= needed;
   const zones = [...new Set(voters.map((m) => m.zone).filter(Boolean))].sort();
   return {
     voters: voters.length,
-    well: well.length,
+    healthy: healthy.length,
     needed,
-    holds: well.length >= needed,
-    spare: well.length - needed, // any so many members may fail
-    vital: voters.filter((m) => m.well && !holdsWithout((other) => other === m)),
-    zones: zones.map((zone) => ({ zone, mayFail: holdsWithout((m) => m.zone === zone) })),
+    holds: healthy.length >= needed,
+    tolerated: healthy.length - needed, // number of failures tolerated
+    critical: voters.filter((m) => m.healthy && !holdsWithout((other) => other === m)),
+    zones: zones.map((zone) => ({ zone, isTolerated: holdsWithout((m) => m.zone === zone) })),
   };
 }

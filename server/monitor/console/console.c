@@ -4,7 +4,7 @@
 #include "base/buffer.h"
 #include "rpc/wire/addr.h"
 
-/* ---- the files, read by the assembler ---- */
+/* ---- files, embedded by the assembler ---- */
 
 #define FILE_BYTES(name, path)                                                                  \
     __asm__(".section .rodata\n" #name ":\n.incbin \"server/monitor/console/" path "\"\n" #name \
@@ -78,9 +78,9 @@ static const char headers[] =
     "Cross-Origin-Resource-Policy: same-origin\r\n"
     "Cache-Control: no-cache\r\n";
 
-/* ---- answers: request is the next byte to send ---- */
+/* ---- responses: h->request points to the next byte to send ---- */
 
-static const struct console_file *file_around(const uint8_t *at)
+static const struct console_file *file_containing(const uint8_t *at)
 {
     for (size_t i = 0; i < FILE_COUNT; i++) {
         if (at >= files[i].begin && at < files[i].end)
@@ -92,7 +92,7 @@ static const struct console_file *file_around(const uint8_t *at)
 static void on_fill(struct http1 *h, struct buffer *out)
 {
     const uint8_t *at = h->request;
-    const struct console_file *file = file_around(at);
+    const struct console_file *file = file_containing(at);
     ASSERT(file);
     struct slice left = slice_of(at, (size_t)(file->end - at));
     buffer_fill(out, &left);
@@ -104,8 +104,8 @@ static void on_fill(struct http1 *h, struct buffer *out)
 
 static const struct http1_handler handler = { .fill = on_fill };
 
-/* Whether the client runs on this machine, as a browser behind a tunnel does. */
-static bool is_here(const struct http1 *h)
+/* Returns true if the client connects from this machine, for example through an SSH tunnel. */
+static bool is_local(const struct http1 *h)
 {
     const struct io_remote *remote = &h->conn->remote;
     return remote->addr.sa_size > 0 && (remote->is_own_address || addr_is_loopback(&remote->addr));
@@ -116,13 +116,14 @@ static void refuse(struct http1 *h, enum console_mode mode)
     http1_respond_text(
         h, 403, text_type, headers,
         slice_of_text(mode == CONSOLE_OFF
-                          ? "The console is off: --console=off.\n"
-                          : "The console is on for this machine only, since there are no users who "
-                            "would have to log in.\nOpen it through a tunnel. ADDRESS is where "
-                            "this member listens for clients:\n\n"
+                          ? "The console is disabled by --console=off.\n"
+                          : "The console accepts only local connections, because "
+                            "authentication is disabled.\n"
+                            "Open it through an SSH tunnel, where ADDRESS is this "
+                            "member's client address:\n\n"
                             "    ssh -L 2379:ADDRESS:2379 ADDRESS\n"
                             "    http://127.0.0.1:2379/console\n\n"
-                            "or start this member with --console=on.\n"));
+                            "Alternatively, start this member with --console=on.\n"));
 }
 
 bool console_on_request(enum console_mode mode, struct http1 *h)
@@ -135,7 +136,7 @@ bool console_on_request(enum console_mode mode, struct http1 *h)
     if (http1_method(h) != HTTP1_GET && http1_method(h) != HTTP1_HEAD) {
         http1_respond_text(h, 405, text_type, "Allow: GET\r\n",
                            slice_of_text("Method Not Allowed\n"));
-    } else if (mode == CONSOLE_OFF || (mode == CONSOLE_AUTO && !is_here(h))) {
+    } else if (mode == CONSOLE_OFF || (mode == CONSOLE_AUTO && !is_local(h))) {
         refuse(h, mode);
     } else {
         http1_handle(h, &handler, (void *)(uintptr_t)file->begin);

@@ -1,23 +1,24 @@
-/* console.h: /console, a page for operators. It asks the JSON gateway of the member that serves it.
+/* console.h: /console, the web console for operators. It uses the JSON gateway of the member that
+ * serves it.
  *
- * Its files (*.html, *.css, *.js beside this one, docs/runbook.md) are in the program. The page
- * loads nothing from elsewhere, and a browser that obeys its headers runs no script but these.
+ * Its files (*.html, *.css and *.js in this directory, and docs/runbook.md) are embedded in the
+ * binary. The page loads nothing from other origins, and its Content-Security-Policy forbids all
+ * other scripts.
  *
- * Lifetime: `c` lives as long as the server.
- * Thread:   the loop's.
- * Bounds:   an answer takes no memory: its bytes come from the program's own file. */
+ * Thread:   the event loop.
+ * Bounds:   a response allocates no memory; its body is read from the binary's read-only data. */
 #ifndef SERVER_MONITOR_CONSOLE_CONSOLE_H
 #define SERVER_MONITOR_CONSOLE_CONSOLE_H
 
 #include "rpc/http/http1.h"
 
 enum console_mode {
-    CONSOLE_AUTO, /* for browsers on this machine */
+    CONSOLE_AUTO, /* enabled for local clients only */
     CONSOLE_ON,
     CONSOLE_OFF,
 };
 
-/* Answers a request for /console or one of its files. False: it is for something else. */
+/* Serves a request for /console or one of its files. Returns false for any other path. */
 bool console_on_request(enum console_mode mode, struct http1 *h);
 
 #endif

@@ -1,8 +1,8 @@
-// diff.js: the lines that differ between two texts, by the longest common subsequence.
+// diff.js: a line diff based on the longest common subsequence.
 
-const CELLS_MAX = 4e6; // of the table below: larger texts are shown as replaced
+const CELLS_MAX = 4e6; // limit on the LCS table; larger texts are shown as replaced entirely
 
-// [{ sign: " ", "-" or "+", text }]
+// Returns [{ sign: " ", "-" or "+", text }].
 export function diffLines(before, after) {
   const a = before.split("\n");
   const b = after.split("\n");
@@ -19,10 +19,10 @@ export function diffLines(before, after) {
 }
 
 function diffMiddle(a, b) {
-  const gone = (text) => ({ sign: "-", text });
-  const come = (text) => ({ sign: "+", text });
+  const removed = (text) => ({ sign: "-", text });
+  const added = (text) => ({ sign: "+", text });
   const width = b.length + 1;
-  if ((a.length + 1) * width > CELLS_MAX) return [...a.map(gone), ...b.map(come)];
+  if ((a.length + 1) * width > CELLS_MAX) return [...a.map(removed), ...b.map(added)];
   // common[i * width + j]: how many lines a[i..] and b[j..] have in common
   const common = new Uint32Array((a.length + 1) * width);
   for (let i = a.length - 1; i >= 0; i--) {
@@ -38,13 +38,13 @@ function diffMiddle(a, b) {
     if (a[i] === b[j]) {
       lines.push({ sign: " ", text: a[i++] });
       j++;
-    } else if (common[(i + 1) * width + j] >= common[i * width + j + 1]) lines.push(gone(a[i++]));
-    else lines.push(come(b[j++]));
+    } else if (common[(i + 1) * width + j] >= common[i * width + j + 1]) lines.push(removed(a[i++]));
+    else lines.push(added(b[j++]));
   }
-  return [...lines, ...a.slice(i).map(gone), ...b.slice(j).map(come)];
+  return [...lines, ...a.slice(i).map(removed), ...b.slice(j).map(added)];
 }
 
-// Without long stretches that are equal: null stands for what was left out.
+// Keeps only the changed lines and their context. Each omitted run is replaced by null.
 export function withContext(lines, context = 3) {
   const isNear = lines.map((_, i) => lines.slice(Math.max(0, i - context), i + context + 1).some((l) => l.sign !== " "));
   const kept = [];

@@ -1,6 +1,6 @@
-// dom.js: builds elements, and brings those on the page up to date.
+// dom.js: builds DOM elements and updates them in place.
 //
-// Whatever comes from the cluster enters the page as text nodes and attributes, never as HTML.
+// Data from the cluster enters the page only as text nodes and attributes, never as HTML.
 
 const SVG = "http://www.w3.org/2000/svg";
 const HANDLERS = ["onclick", "onchange", "oninput", "onkeydown", "onsubmit", "onpointermove", "onpointerleave"];
@@ -25,9 +25,9 @@ export function svg(tag, properties, ...children) {
   return build(document.createElementNS(SVG, tag), properties, children);
 }
 
-// Changes `old` into `fresh` where they differ, so that focus, selection and scrolling stay.
-// An element with data-own looks after its own content.
-function renew(old, fresh) {
+// Patches `old` to match `fresh`, preserving focus, selection and scroll position. An element with data-own
+// manages its own content.
+function patch(old, fresh) {
   if (old.nodeName !== fresh.nodeName || old.dataset?.key !== fresh.dataset?.key) {
     old.replaceWith(fresh);
     return;
@@ -37,7 +37,7 @@ function renew(old, fresh) {
     return;
   }
   if (old.hasAttribute("data-own")) return;
-  const isOurs = (name) => name !== "style" && !(name === "open" && old.nodeName === "DETAILS"); // the reader's
+  const isOurs = (name) => name !== "style" && !(name === "open" && old.nodeName === "DETAILS"); // set by the user
   for (const { name } of [...old.attributes]) {
     if (isOurs(name) && !fresh.hasAttribute(name)) old.removeAttribute(name);
   }
@@ -46,27 +46,27 @@ function renew(old, fresh) {
   }
   if (old.style.cssText !== fresh.style.cssText) old.style.cssText = fresh.style.cssText;
   for (const name of HANDLERS) old[name] = fresh[name];
-  renewChildren(old, [...fresh.childNodes]);
+  patchChildren(old, [...fresh.childNodes]);
 }
 
-function renewChildren(parent, fresh) {
+function patchChildren(parent, fresh) {
   const old = [...parent.childNodes];
-  fresh.forEach((node, i) => (old[i] ? renew(old[i], node) : parent.append(node)));
+  fresh.forEach((node, i) => (old[i] ? patch(old[i], node) : parent.append(node)));
   old.slice(fresh.length).forEach((node) => node.remove());
 }
 
-// Makes these the content of `parent`.
+// Updates the content of `parent` to `children`.
 export function show(parent, ...children) {
-  renewChildren(parent, [...build(document.createDocumentFragment(), null, children).childNodes]);
+  patchChildren(parent, [...build(document.createDocumentFragment(), null, children).childNodes]);
 }
 
-// The head of a table: columns of text, then columns of numbers.
+// Builds a table's header row: text columns, followed by numeric columns.
 export function headRow(texts, numbers = []) {
   return h("tr", null, texts.map((t) => h("th", { scope: "col" }, t)),
     numbers.map((t) => h("th", { scope: "col", class: "number" }, t)));
 }
 
-// ---- numbers for people ----
+// ---- formatting ----
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const precise = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
@@ -75,7 +75,7 @@ export function number(value) {
   return value >= 100 || Number.isInteger(value) ? whole.format(value) : precise.format(value);
 }
 
-// 1234567 as 1.23 M: for labels that have little room.
+// Formats 1234567 as "1.23 M", for narrow labels.
 export function short(value) {
   const units = ["", " k", " M", " G"];
   let i = 0;
@@ -96,7 +96,7 @@ export function duration(us) {
   return `${precise.format(us / 1e6)} s`;
 }
 
-// 3725 seconds as 1 h 2 min.
+// Formats 3725 seconds as "1 h 2 min".
 export function span(seconds) {
   if (seconds < 60) return `${Math.floor(seconds)} s`;
   if (seconds < 3600) return `${Math.floor(seconds / 60)} min`;
@@ -108,13 +108,13 @@ export function clock(ms) {
   return new Date(ms).toLocaleTimeString("en-GB");
 }
 
-// 2026-12-21 04:01:02Z, as `holdfastctl restore --time` takes it on any machine: without the Z it would mean
-// that machine's local time, which may not be the browser's.
-export function moment(ms) {
+// Formats a time as "2026-12-21 04:01:02Z", which can be pasted into `holdfastctl restore --time`. Without
+// the Z, that command would use its own time zone, which may differ from the browser's.
+export function timestamp(ms) {
   return new Date(ms).toISOString().replace("T", " ").replace(/\..*/, "Z");
 }
 
-// a, b and c
+// Joins names as "a, b and c".
 export function list(names) {
   return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }

@@ -1,13 +1,13 @@
-// forms.js: a value as text, as JSON in lines, or as hexadecimal numbers.
+// forms.js: the display formats of a value: text, pretty-printed JSON and hex dump.
 
 import { fromText, toText } from "./api.js";
 
-// Deeper levels are not indented further, or the lines would grow with the square of the depth.
+// Indentation is capped, or the output would grow quadratically with the nesting depth.
 const INDENT_LEVELS_MAX = 20;
 
-// Breaks JSON into lines and leaves each token as it is: numbers keep all their digits.
+// Pretty-prints JSON without altering its tokens, so that large numbers keep all their digits.
 export function jsonLines(text) {
-  JSON.parse(text); // throws when it is none
+  JSON.parse(text); // throws if the JSON is invalid
   const tokens = text.match(/"(?:\\.|[^"\\])*"|[{}[\],:]|[^\s{}[\],:"]+/g);
   let lines = "";
   let depth = 0;
@@ -43,7 +43,7 @@ const plainHex = (value) => (Array.from(value, hexOf).join(" ").match(/.{1,48}/g
 
 function parseHex(text) {
   const digits = text.replace(/\s/g, "");
-  if (!/^([0-9a-f]{2})*$/i.test(digits)) throw new Error("not an even number of hexadecimal digits");
+  if (!/^([0-9a-f]{2})*$/i.test(digits)) throw new Error("expected an even number of hexadecimal digits");
   return digits.replace(/../g, (pair) => String.fromCharCode(parseInt(pair, 16)));
 }
 
@@ -55,7 +55,7 @@ function isJson(value) {
   }
 }
 
-// Each form: its lines, what an editor shows, and the value that an edited text stands for.
+// For each format: how to display a value, how to present it for editing, and how to parse the edited text.
 export const FORMS = {
   Text: { lines: toText, edit: toText, parse: fromText },
   JSON: { lines: (v) => jsonLines(toText(v)), edit: (v) => jsonLines(toText(v)), parse: (t) => { JSON.parse(t); return fromText(t); } },

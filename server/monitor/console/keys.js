@@ -1,7 +1,7 @@
-// keys.js: keys as a tree, split at "/", and the value of one.
+// keys.js: the Keys view: a tree of keys, split at "/", and the value of the selected key.
 //
-// A level is read as it is opened, with limits, and without values: a few requests for each hundred
-// names, whatever lies below them.
+// Each level is loaded when it is expanded, with paginated keys-only ranges. A hundred names take a few
+// requests, regardless of how many keys are below them.
 
 import { call, decode, encode, endOf, fromPath, fromText, readable, toPath } from "./api.js";
 import { h, number, show } from "./dom.js";
@@ -9,9 +9,9 @@ import { valuePane } from "./value.js";
 
 const PAGE = 100;
 const BATCH_MAX = 256;
-const COUNTS_AT_ONCE = 4;
+const COUNT_CONCURRENCY = 4;
 
-// Without a leader a member can still say what it has itself.
+// Falls back to a serializable read if the cluster has no leader.
 async function range(request) {
   try {
     return await call("/v3/kv/range", request, AbortSignal.timeout(3000));
@@ -21,28 +21,28 @@ async function range(request) {
   }
 }
 
-// The part of a key below the prefix: up to the next "/", one at its beginning aside.
+// Truncates a key after the first "/" that follows the prefix, ignoring one directly after the prefix.
 function nameBelow(prefix, key) {
   const slash = key.indexOf("/", prefix.length + 1);
   return slash < 0 ? { key, isLeaf: true } : { key: key.slice(0, slash + 1), isLeaf: false };
 }
 
-// Reads names from `from` on: { entries, next }, where next is undefined at the end.
+// Reads a page of names, starting at `from`. Returns { entries, next }; next is undefined on the last page.
 async function readLevel(prefix, from = prefix) {
   const end = prefix === "" ? "\0" : endOf(prefix);
   const entries = [];
   let next = from === "" ? "\0" : from;
   let batch = 32;
   while (entries.length < PAGE) {
-    const answer = await range({ key: encode(next), range_end: encode(end), limit: String(batch), keys_only: true });
+    const response = await range({ key: encode(next), range_end: encode(end), limit: String(batch), keys_only: true });
     const before = entries.length;
-    for (const kv of answer.kvs ?? []) {
+    for (const kv of response.kvs ?? []) {
       const entry = nameBelow(prefix, decode(kv.key));
       if (entries.at(-1)?.key !== entry.key) entries.push(entry);
       next = entry.isLeaf ? `${entry.key}\0` : endOf(entry.key);
     }
-    if (!answer.more) return { entries, next: undefined };
-    // Many keys below one name: fewer are enough to skip it.
+    if (!response.more) return { entries, next: undefined };
+    // Use smaller batches when most keys fall under the same name, since those keys are skipped anyway.
     batch = entries.length - before > 4 ? Math.min(2 * batch, BATCH_MAX) : Math.max(batch >> 1, 4);
   }
   return { entries, next };
@@ -54,7 +54,7 @@ class Level {
   constructor(prefix) {
     this.prefix = prefix;
     this.entries = [];
-    this.open = new Map(); // key of an entry: its Level
+    this.open = new Map(); // entry key -> its Level
     this.counts = new Map();
     this.next = prefix;
     this.error = "";
@@ -79,10 +79,10 @@ class Level {
 
   async count(entries, redraw) {
     const left = [...entries];
-    await Promise.allSettled(Array.from({ length: COUNTS_AT_ONCE }, async () => {
+    await Promise.allSettled(Array.from({ length: COUNT_CONCURRENCY }, async () => {
       for (let e = left.shift(); e; e = left.shift()) {
-        const answer = await range({ key: encode(e.key), range_end: encode(endOf(e.key)), count_only: true });
-        this.counts.set(e.key, Number(answer.count ?? 0));
+        const response = await range({ key: encode(e.key), range_end: encode(endOf(e.key)), count_only: true });
+        this.counts.set(e.key, Number(response.count ?? 0));
         redraw();
       }
     }));
@@ -95,7 +95,7 @@ function rowsOf(level, depth, state, rows = []) {
     rows.push({ entry, level, depth, below, place: i + 1, count: level.counts.get(entry.key) });
     if (below) rowsOf(below, depth + 1, state, rows);
   });
-  if (level.isReading) rows.push({ text: "Reading…", depth });
+  if (level.isReading) rows.push({ text: "Loading…", depth });
   else if (level.error) rows.push({ text: level.error, depth, isBad: true });
   else if (level.next !== undefined) rows.push({ more: level, depth });
   return rows;
@@ -118,7 +118,7 @@ function choose(row, state) {
   else if (row.entry) toggle(row, state);
 }
 
-// The keys of a tree view (WAI-ARIA: Tree View Pattern).
+// Handles keyboard navigation (WAI-ARIA Tree View Pattern).
 function onKey(event, rows, state) {
   const i = rows.findIndex((row) => idOf(row) === event.target.id);
   const row = rows[i];
@@ -155,7 +155,7 @@ function rowView(row, state, rows) {
 
 // ---- the view ----
 
-// Opens the levels above the key that the address names.
+// Expands the ancestors of the key in the URL.
 async function reveal(root, key, state) {
   let level = root;
   while (level.entries.length > 0) {
@@ -169,7 +169,7 @@ async function reveal(root, key, state) {
   }
 }
 
-const tree = { root: new Level("") }; // stays open while other views are shown
+const tree = { root: new Level("") }; // keeps its state while other views are shown
 
 export function open(root, path) {
   const state = { key: fromPath(path), active: "", redraw: () => {} };
@@ -190,9 +190,9 @@ export function open(root, path) {
       h("div", { class: `browser ${state.key ? "has-key" : ""}` },
         h("div", { class: "tree" },
           h("form", { class: "go", onsubmit: go },
-            h("input", { name: "key", "aria-label": "Key", placeholder: "Go to a key", value: readable(state.key), spellcheck: "false", autocapitalize: "off" }),
+            h("input", { name: "key", "aria-label": "Key", placeholder: "Go to key", value: readable(state.key), spellcheck: "false", autocapitalize: "off" }),
             h("button", null, "Go"), h("button", { type: "button", onclick: restart }, "Reload")),
-          rows.length === 0 ? h("p", { class: "quiet" }, "There are no keys yet.") :
+          rows.length === 0 ? h("p", { class: "quiet" }, "No keys.") :
             h("ul", { role: "tree", "aria-label": "Keys", onkeydown: (event) => onKey(event, places, state) },
               rows.map((row) => rowView(row, state, places)))),
         pane));

@@ -1,4 +1,4 @@
-// main.js: which view is shown, the theme, and the log-in.
+// main.js: routing, theme and login.
 
 import { logIn, logOut, setLogin, userName } from "./api.js";
 import { findings } from "./checks.js";
@@ -27,15 +27,15 @@ function route() {
   main.replaceChildren();
   main.className = name || "overview";
   for (const link of document.querySelectorAll("#views a")) {
-    const isHere = link.hash.split("/")[1] === (name ?? "");
-    if (isHere) link.setAttribute("aria-current", "page");
+    const isCurrent = link.hash.split("/")[1] === (name ?? "");
+    if (isCurrent) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }
   close = view.open(main, path ?? "");
   document.title = `${view.title(path ?? "")} – Holdfast`;
 }
 
-// ---- theme: the system's, until one is chosen ----
+// ---- theme: follows the system until the user picks one ----
 
 const THEMES = { system: "light dark", light: "light", dark: "dark" };
 
@@ -51,12 +51,12 @@ function nextTheme() {
   setTheme(names[(names.indexOf(localStorage.getItem("theme")) + 1) % names.length]);
 }
 
-// ---- log-in ----
+// ---- login ----
 
-let asking;
+let pendingLogin;
 
-function askForUser() {
-  asking ??= new Promise((resolve) => {
+function promptLogin() {
+  pendingLogin ??= new Promise((resolve) => {
     const dialog = byId("login");
     const form = dialog.querySelector("form");
     form.onsubmit = async (event) => {
@@ -67,7 +67,7 @@ function askForUser() {
         form.reset();
         byId("login-error").textContent = "";
         dialog.close();
-        asking = undefined;
+        pendingLogin = undefined;
         showUser();
         resolve();
       } catch (error) {
@@ -76,31 +76,31 @@ function askForUser() {
     };
     dialog.showModal();
   });
-  return asking;
+  return pendingLogin;
 }
 
 function showUser() {
   byId("user").hidden = !userName();
-  byId("user").textContent = `Log out ${userName()}`;
+  byId("user").textContent = `Sign out ${userName()}`;
 }
 
-// ---- what is always in sight ----
+// ---- navigation bar ----
 
 function showBar() {
   const found = findings();
-  show(byId("served"), cluster.self === "0" ? "" : `at ${nameOf(cluster.self)}`);
+  show(byId("served"), cluster.self === "0" ? "" : `via ${nameOf(cluster.self)}`);
   const link = document.querySelector('#views a[href="#/alarms"]');
   link.dataset.count = found.length || "";
   link.dataset.level = found[0]?.level ?? "";
-  byId("notice").hidden = !cluster.error || cluster.members.some((m) => m.answers);
-  byId("notice").textContent = cluster.error && `What you see is old: ${cluster.error}.`;
+  byId("notice").hidden = !cluster.error || cluster.members.some((m) => m.reachable);
+  byId("notice").textContent = cluster.error && `The data shown is stale: ${cluster.error}.`;
 }
 
 setTheme(localStorage.getItem("theme"));
 byId("theme").onclick = nextTheme;
 byId("user").onclick = logOut;
 document.querySelector(".skip").onclick = (event) => { event.preventDefault(); byId("main").focus(); };
-setLogin(askForUser);
+setLogin(promptLogin);
 showUser();
 onChange(showBar);
 addEventListener("hashchange", route);

@@ -1,34 +1,34 @@
-// overview.js: the members, what may fail now, and how the cluster does.
+// overview.js: the Cluster view: fault tolerance, members, requests and limits.
 
 import { cluster, nameOf, onChange, quantile, survival } from "./cluster.js";
 import { findings } from "./checks.js";
-import { bytes, clock, duration, h, headRow, list, number, plural, show } from "./dom.js";
+import { bytes, clock, duration, h, headRow, number, plural, show } from "./dom.js";
 import { colorOf, strips } from "./strips.js";
 
-// ---- what may fail ----
+// ---- fault tolerance ----
 
 function verdict(s) {
-  if (s.voters === 0) return "Asking the members";
-  if (!s.holds) return "The cluster takes no writes";
+  if (s.voters === 0) return "Connecting…";
+  if (!s.holds) return "Unavailable: quorum is lost";
   if (cluster.leader === "0") return "No leader";
-  if (s.spare === 0) return s.voters === 1 ? "One member: it must not fail" : "No member may fail now";
-  return s.spare === 1 ? "Any one member may fail" : `Any ${s.spare} members may fail`;
+  if (s.tolerated === 0) return s.voters === 1 ? "Single member: no fault tolerance" : "Degraded: one more failure loses quorum";
+  return s.tolerated === 1 ? "Healthy: tolerates 1 failure" : `Healthy: tolerates ${s.tolerated} failures`;
 }
 
 function reasons(s) {
-  const texts = [`${s.well} of ${plural(s.voters, "voter")} ${s.well === 1 ? "is" : "are"} well, ${s.needed} ${s.needed === 1 ? "is" : "are"} needed.`];
-  const vital = s.zones.filter((z) => !z.mayFail).map((z) => z.zone);
-  const safe = s.zones.filter((z) => z.mayFail).map((z) => z.zone);
-  if (s.holds && s.zones.length > 1 && vital.length === 0) texts.push("Any zone may fail.");
+  const texts = [`${s.healthy} of ${plural(s.voters, "voter")} ${s.healthy === 1 ? "is" : "are"} healthy; quorum is ${s.needed}.`];
+  const critical = s.zones.filter((z) => !z.isTolerated).map((z) => z.zone);
+  const safe = s.zones.filter((z) => z.isTolerated).map((z) => z.zone);
+  if (s.holds && s.zones.length > 1 && critical.length === 0) texts.push("Tolerates the loss of any one zone.");
   else if (s.holds && s.zones.length > 1) {
-    texts.push(`Zone ${list(vital)} must not fail${safe.length > 0 ? `; ${list(safe)} may` : ""}.`);
+    texts.push(`Losing zone ${critical.join(" or ")} loses quorum${safe.length > 0 ? `; losing ${safe.join(" or ")} does not` : ""}.`);
   }
   return texts.join(" ");
 }
 
 function headline() {
   const s = survival();
-  const level = s.voters === 0 ? "" : !s.holds || cluster.leader === "0" ? "bad" : s.spare === 0 && s.voters > 1 ? "warn" : "good";
+  const level = s.voters === 0 ? "" : !s.holds || cluster.leader === "0" ? "bad" : s.tolerated === 0 && s.voters > 1 ? "warn" : "good";
   const found = findings();
   return h("section", { class: "headline" },
     h("h1", { class: level }, verdict(s)),
@@ -44,13 +44,13 @@ function stateOf(m) {
   if (!m.started) return ["warn", "never started"];
   if (!m.up) return ["bad", "down"];
   if (m.inMaintenance) return ["warn", "in maintenance"];
-  if (!m.well) return ["warn", `${number(m.behind)} entries behind`];
-  return ["good", "well"];
+  if (!m.healthy) return ["warn", `${number(m.behind)} entries behind`];
+  return ["good", "healthy"];
 }
 
 function roleOf(m) {
   if (m.id === cluster.leader) return "leader";
-  return m.votes ? "follower" : m.getsVote ? "learner, gets a vote" : "learner";
+  return m.votes ? "follower" : m.getsVote ? "learner, to be promoted" : "learner";
 }
 
 function storeOf(m) {
@@ -59,23 +59,23 @@ function storeOf(m) {
   if (used === undefined) return "–";
   if (!quota) return bytes(used);
   return [`${bytes(used)} `, h("span", { class: "quiet" }, `of ${bytes(quota)}`),
-    h("meter", { value: used, max: quota, high: quota * 0.8, "aria-label": `Store of ${m.name}` })];
+    h("meter", { value: used, max: quota, high: quota * 0.8, "aria-label": `Store usage of ${m.name}` })];
 }
 
 function memberRow(m) {
   const [level, state] = stateOf(m);
-  const recent = m.answers ? m.rates ?? m.samples.at(-1) : undefined;
+  const recent = m.reachable ? m.rates ?? m.samples.at(-1) : undefined;
   const memory = m.now?.values.get("process_resident_memory_bytes");
   const cell = (label, ...content) => h("td", { "data-label": label, class: "number" }, content);
   return h("tr", { "data-key": m.id },
     h("th", { scope: "row" }, h("span", { class: `dot ${colorOf(m.id)}` }, m.name),
-      m.id === cluster.self && h("span", { class: "quiet" }, " serves this page")),
+      m.id === cluster.self && h("span", { class: "quiet" }, " (serving this page)")),
     h("td", { "data-label": "Zone" }, m.zone || "–"),
     h("td", { "data-label": "Role", class: m.id === cluster.leader ? "leads" : "" }, h("span", null, roleOf(m))),
     h("td", { "data-label": "State" }, h("span", { class: `state ${level}` }, state)),
     cell("Requests/s", recent ? number(recent.requests) : "–"),
     cell("Latency p99", recent?.p99 ? duration(recent.p99) : "–"),
-    cell("Journal p99", recent?.sync ? duration(recent.sync) : "–"),
+    cell("Fsync p99", recent?.sync ? duration(recent.sync) : "–"),
     cell("Store", storeOf(m)),
     cell("Memory", memory === undefined ? "–" : bytes(memory)));
 }
@@ -84,17 +84,17 @@ function memberTable() {
   return h("section", { "aria-labelledby": "members-title" },
     h("h2", { id: "members-title" }, "Members"),
     h("table", { class: "stacks" },
-      h("thead", null, headRow(["Member", "Zone", "Role", "State"], ["Requests/s", "Latency p99", "Journal p99", "Store", "Memory"])),
+      h("thead", null, headRow(["Member", "Zone", "Role", "State"], ["Requests/s", "Latency p99", "Fsync p99", "Store", "Memory"])),
       h("tbody", null, cluster.members.map(memberRow))));
 }
 
-// ---- calls ----
+// ---- requests ----
 
 const methodName = (path) => path.slice(path.lastIndexOf("/") + 1);
 
-const isOwn = (path) => path.startsWith("/holdfastpb."); // asked by this page
+const isOwn = (path) => path.startsWith("/holdfastpb."); // sent by this page
 
-// The calls of clients at all members, by method.
+// Sums the client requests of all members by method.
 function sumOfCalls() {
   const all = new Map();
   for (const m of cluster.members.flatMap((member) => member.rates?.methods ?? [])) {
@@ -109,8 +109,8 @@ function sumOfCalls() {
 }
 
 function callRow(m) {
-  const within = (share) => {
-    const us = quantile(m.counts, share);
+  const within = (fraction) => {
+    const us = quantile(m.counts, fraction);
     return us === undefined ? "–" : duration(us);
   };
   return h("tr", { "data-key": m.path },
@@ -125,44 +125,44 @@ function callTable() {
   const rows = sumOfCalls();
   const isCounted = cluster.members.some((m) => m.rates);
   return h("section", { "aria-labelledby": "calls-title" },
-    h("h2", { id: "calls-title" }, "Calls"),
-    rows.length === 0 ? h("p", { class: "quiet" }, isCounted ? "No client has called in the last seconds." : "Counting…") :
+    h("h2", { id: "calls-title" }, "Requests"),
+    rows.length === 0 ? h("p", { class: "quiet" }, isCounted ? "No client requests in the last few seconds." : "Collecting data…") :
       h("table", null, h("thead", null, headRow(["Method"], ["Per second", "p50", "p99", "Failed"])),
         h("tbody", null, rows.slice(0, 10).map(callRow))));
 }
 
 function slowTable() {
-  const rows = cluster.members.flatMap((m) => (m.answers ? m.now.slowest.map((s) => ({ ...s, member: m })) : []))
+  const rows = cluster.members.flatMap((m) => (m.reachable ? m.now.slowest.map((s) => ({ ...s, member: m })) : []))
     .filter((s) => !isOwn(s.method)).sort((a, b) => b.took - a.took).slice(0, 10);
   return h("section", { "aria-labelledby": "slow-title" },
-    h("h2", { id: "slow-title" }, "Slowest calls of five minutes"),
-    rows.length === 0 ? h("p", { class: "quiet" }, "None took a millisecond.") :
+    h("h2", { id: "slow-title" }, "Slowest requests (last 5 min)"),
+    rows.length === 0 ? h("p", { class: "quiet" }, "No request took 1 ms or more.") :
       h("table", null,
-        h("thead", null, headRow(["At", "Method", "Member"], ["Took", "Waited"])),
+        h("thead", null, headRow(["Time", "Method", "Member"], ["Duration", "Raft wait"])),
         h("tbody", null, rows.map((s) => h("tr", null,
           h("td", { class: "quiet" }, clock(s.at)), h("td", { class: "method" }, methodName(s.method)),
           h("td", null, h("span", { class: `dot ${colorOf(s.member.id)}` }, s.member.name)),
           h("td", { class: "number" }, duration(s.took)),
-          h("td", { class: "number quiet", title: "for the other members to agree" }, `${s.waited} ms`))))));
+          h("td", { class: "number quiet", title: "Time spent waiting for consensus" }, `${s.waited} ms`))))));
 }
 
 // ---- limits ----
 
-// What is limited; the metrics of what is in use, of the limit, and of what was refused at it.
+// Each row: title; the metrics for usage, limit and rejections; formatter.
 const LIMITS = [
   ["Connections", "holdfast_connections_open", "holdfast_connections_max", "holdfast_connections_refused_total", number],
-  ["Calls", "holdfast_calls_open", "holdfast_calls_max", "holdfast_calls_refused_total", number],
-  ["Waiting writes", "holdfast_writes_waiting", "holdfast_waiting_max", "holdfast_requests_refused_total", number],
-  ["Waiting reads", "holdfast_reads_waiting", "holdfast_waiting_max", "holdfast_requests_refused_total", number],
-  ["Requests", "holdfast_request_bytes", "holdfast_request_bytes_max", "holdfast_calls_refused_total", bytes],
-  ["Answers", "holdfast_response_bytes", "holdfast_response_bytes_max", "holdfast_responses_refused_total", bytes],
+  ["Open requests", "holdfast_calls_open", "holdfast_calls_max", "holdfast_calls_refused_total", number],
+  ["Pending writes", "holdfast_writes_waiting", "holdfast_waiting_max", "holdfast_requests_refused_total", number],
+  ["Pending reads", "holdfast_reads_waiting", "holdfast_waiting_max", "holdfast_requests_refused_total", number],
+  ["Request memory", "holdfast_request_bytes", "holdfast_request_bytes_max", "holdfast_calls_refused_total", bytes],
+  ["Response memory", "holdfast_response_bytes", "holdfast_response_bytes_max", "holdfast_responses_refused_total", bytes],
 ];
 
-// As it is at the member that has used the largest share.
+// Reports a limit for the member with the highest utilization.
 function readLimit([title, used, max, refused, format]) {
   const value = (m, name) => m.now?.values.get(name) ?? 0;
-  const shareOf = (m) => value(m, used) / value(m, max);
-  const [fullest] = cluster.members.filter((m) => value(m, max) > 0).sort((a, b) => shareOf(b) - shareOf(a));
+  const utilization = (m) => value(m, used) / value(m, max);
+  const [fullest] = cluster.members.filter((m) => value(m, max) > 0).sort((a, b) => utilization(b) - utilization(a));
   return fullest && { title, format, member: fullest, used: value(fullest, used), max: value(fullest, max),
     refused: cluster.members.reduce((n, m) => n + value(m, refused), 0) };
 }
@@ -179,7 +179,7 @@ function limitRow(r) {
 function limitTable() {
   return h("section", { "aria-labelledby": "limits-title" },
     h("h2", { id: "limits-title" }, "Limits"),
-    h("table", null, h("thead", null, headRow(["Limit", "Fullest at"], ["In use", "Refused"])),
+    h("table", null, h("thead", null, headRow(["Limit", "Busiest member"], ["In use", "Rejected"])),
       h("tbody", null, LIMITS.map(readLimit).filter(Boolean).map(limitRow))));
 }
 
@@ -190,4 +190,4 @@ export function open(root) {
   return onChange(draw);
 }
 
-export const title = () => (cluster.leader === "0" ? "No leader" : `Led by ${nameOf(cluster.leader)}`);
+export const title = () => (cluster.leader === "0" ? "No leader" : `Leader: ${nameOf(cluster.leader)}`);

@@ -1,31 +1,31 @@
-// strips.js: the last hour as strips above one another, like those of a chart recorder. One cursor
-// goes through all of them, so that a slow disk and a change of the leader are seen to coincide.
+// strips.js: stacked strip charts of the last hour. They share one cursor, which makes it easy to correlate,
+// say, a slow disk with a leader change.
 
 import { cluster, nameOf } from "./cluster.js";
 import { bytes, clock, duration, h, number, short, svg } from "./dom.js";
 
 const WIDTH = 1000;
 const HEIGHT = 100;
-const GAP_MS = 45000; // a line does not cross the time in which a member was down
+const GAP_MS = 45000; // a longer gap between samples breaks the line: the member was down
 
-const took = (us) => (us > 0 ? duration(us) : "–"); // 0: there was nothing to measure
+const took = (us) => (us > 0 ? duration(us) : "–"); // 0: no data
 
 const STRIPS = [
   { title: "Requests per second", name: "requests", format: number, axis: short },
   { title: "Latency, p99", name: "p99", format: took, axis: duration },
-  { title: "Journal write, p99", name: "sync", format: took, axis: duration },
-  { title: "Round trip between members, p99", name: "trip", format: took, axis: duration },
-  { title: "Store in use", name: "store", format: bytes, axis: bytes, isBinary: true },
+  { title: "Journal fsync, p99", name: "sync", format: took, axis: duration },
+  { title: "Peer round-trip time, p99", name: "trip", format: took, axis: duration },
+  { title: "Store size", name: "store", format: bytes, axis: bytes, isBinary: true },
 ];
 
 const SHOWN_MS_MIN = 120 * 1000;
 
-// shownMs: less than what was chosen while the members have not run for that long.
+// shownMs is less than the selected spanMs until the members have been running that long.
 const view = { spanMs: 600 * 1000, shownMs: 600 * 1000, cursor: null };
 
 export const colorOf = (id) => `member-${cluster.members.findIndex((m) => m.id === id) % 9}`;
 
-// The next of 1, 2, 5, 10, ...; of 1, 2, 4, 8, ... for bytes.
+// Rounds up to 1, 2, 5, 10, ..., or to a power of two for bytes.
 function roundUp(value, isBinary) {
   if (value <= 0) return 1;
   if (isBinary) return 2 ** Math.ceil(Math.log2(value));
@@ -87,7 +87,7 @@ function leaderStrip(begin, end) {
     h("div", { class: "strip-head" }, h("h3", null, "Leader"),
       h("dl", { class: "readings" }, h("div", null,
         h("dt", { class: now && now.leader !== "0" ? `dot ${colorOf(now.leader)}` : "" },
-          !now ? "not known" : now.leader === "0" ? "none" : nameOf(now.leader)),
+          !now ? "unknown" : now.leader === "0" ? "none" : nameOf(now.leader)),
         h("dd", null, now ? `term ${now.term}` : "")))),
     h("div", { class: "plot band" }, reigns.map((r) => h("div", {
       class: `reign ${r.leader === "0" ? "none" : colorOf(r.leader)}`,
@@ -98,7 +98,7 @@ function leaderStrip(begin, end) {
 
 function hours(begin, end) {
   const step = [1, 2, 5, 10].find((n) => n * 60e3 * 7 > view.shownMs) * 60e3;
-  const edge = view.shownMs / 20; // a time there would stand out of the page
+  const edge = view.shownMs / 20; // a label closer to the edge would overflow the page
   const marks = [];
   for (let at = Math.ceil((begin + edge) / step) * step; at <= end - edge; at += step) marks.push(at);
   return h("div", { class: "strip hours", "aria-hidden": "true" }, h("div"), h("div", { class: "plot" },
@@ -114,8 +114,8 @@ function moveTo(at, begin, end, redraw) {
 
 function follow(event, begin, end, redraw) {
   const plots = event.currentTarget.querySelector(".plot").getBoundingClientRect();
-  const share = (event.clientX - plots.left) / plots.width;
-  moveTo(share < 0 || share > 1 ? null : begin + share * view.shownMs, begin, end, redraw);
+  const fraction = (event.clientX - plots.left) / plots.width;
+  moveTo(fraction < 0 || fraction > 1 ? null : begin + fraction * view.shownMs, begin, end, redraw);
 }
 
 function step(event, begin, end, redraw) {
@@ -141,13 +141,13 @@ export function strips(redraw) {
   const cursor = view.cursor === null ? null : (view.cursor - begin) / view.shownMs;
   return h("section", { "aria-labelledby": "strips-title" },
     h("div", { class: "section-head" },
-      h("h2", { id: "strips-title" }, "Over time"),
+      h("h2", { id: "strips-title" }, "History"),
       h("span", { class: "quiet" }, view.cursor === null ? "" : `at ${clock(view.cursor)}`),
-      h("div", { class: "choice", role: "group", "aria-label": "Time span" },
+      h("div", { class: "choice", role: "group", "aria-label": "Time range" },
         choice("10 min", 600e3, redraw), choice("1 hour", 3600e3, redraw))),
     h("div", {
       class: "strips", tabindex: "0", role: "group",
-      "aria-label": "Charts. The arrow keys move through time; the figures beside each chart follow.",
+      "aria-label": "Charts. Use the arrow keys to move through time and update the values beside each chart.",
       onpointermove: (event) => follow(event, begin, end, redraw),
       onpointerleave: () => moveTo(null, begin, end, redraw),
       onkeydown: (event) => step(event, begin, end, redraw),

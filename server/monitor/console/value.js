@@ -1,14 +1,14 @@
-// value.js: one key: its value, its history, and changes to it.
+// value.js: the pane that shows and edits one key's value and history.
 //
-// A change is a transaction that compares the revision that was shown, so nobody's work is
-// overwritten unseen.
+// Every change is a transaction conditional on the displayed revision, so a concurrent write is never
+// silently overwritten.
 
 import { call, decode, encode, readable } from "./api.js";
 import { diffLines, withContext } from "./diff.js";
 import { bytes, h, headRow, number, plural, show } from "./dom.js";
 import { FORMS, formsOf } from "./forms.js";
 
-const VERSIONS = 10; // read at a time
+const VERSIONS = 10; // versions per page
 const SHOWN_BYTES = 64 * 1024;
 
 function readKv(kv) {
@@ -18,10 +18,10 @@ function readKv(kv) {
   };
 }
 
-// undefined: the key does not exist, or did not at that revision.
+// Returns undefined if the key does not exist at that revision.
 async function readKey(key, revision = 0) {
-  const answer = await call("/v3/kv/range", { key: encode(key), revision: String(revision) });
-  return answer.kvs?.[0] && readKv(answer.kvs[0]);
+  const response = await call("/v3/kv/range", { key: encode(key), revision: String(revision) });
+  return response.kvs?.[0] && readKv(response.kvs[0]);
 }
 
 class Pane {
@@ -50,7 +50,7 @@ class Pane {
     if (this.kv) await this.readOlder();
   }
 
-  // Each version lies just before the revision of the next one.
+  // Loads older versions by reading the key one revision before each modification.
   async readOlder() {
     const wanted = this.versions.length + VERSIONS;
     try {
@@ -61,24 +61,24 @@ class Pane {
       }
     } catch (error) {
       if (!/compacted/.test(error.message)) this.note = error.message;
-      this.oldest = "older versions are compacted";
+      this.oldest = "older versions have been compacted";
     }
     this.draw();
   }
 
-  // `revision`: the one that the key must still have; 0: it must not exist.
+  // Applies `request` if the key's mod revision is still `revision` (0: if the key does not exist).
   async change(request, revision) {
     try {
-      const answer = await call("/v3/kv/txn", {
+      const response = await call("/v3/kv/txn", {
         compare: [{ key: encode(this.key), target: "MOD", result: "EQUAL", mod_revision: String(revision) }],
         success: [request],
         failure: [{ request_range: { key: encode(this.key) } }],
       });
-      if (answer.succeeded) return true;
-      const kv = answer.responses?.[0]?.response_range?.kvs?.[0];
+      if (response.succeeded) return true;
+      const kv = response.responses?.[0]?.response_range?.kvs?.[0];
       this.conflict = kv ? readKv(kv) : { revision: 0 };
-      this.note = kv ? `Somebody changed the key at revision ${number(this.conflict.revision)}. Your text is kept below.`
-        : "Somebody deleted the key. Your text is kept below.";
+      this.note = kv ? `Another client modified this key at revision ${number(this.conflict.revision)}. Your edits are kept below.`
+        : "Another client deleted this key. Your edits are kept below.";
     } catch (error) {
       this.note = error.message;
     }
@@ -93,7 +93,7 @@ class Pane {
     try {
       value = FORMS[this.form].parse(this.draft.replace(/\r\n/g, "\n"));
     } catch (error) {
-      this.note = `This is no valid ${this.form}: ${error.message}`;
+      this.note = `Invalid ${this.form}: ${error.message}`;
       this.draw();
       return;
     }
@@ -128,17 +128,17 @@ class Pane {
     show(this.root, this.view());
   }
 
-  // ---- what is shown ----
+  // ---- rendering ----
 
   view() {
-    if (this.key === "") return h("p", { class: "quiet hint" }, "Choose a key.");
+    if (this.key === "") return h("p", { class: "quiet hint" }, "Select a key.");
     const title = h("h2", null, readable(this.key));
     const note = this.note && h("p", { class: "note", role: "alert" }, this.note);
-    if (!this.isRead) return [title, note || h("p", { class: "quiet" }, "Reading…")];
+    if (!this.isRead) return [title, note || h("p", { class: "quiet" }, "Loading…")];
     if (this.draft !== null) return [title, note, this.editor()];
     if (!this.kv) {
-      return [title, note, h("p", null, "There is no such key."),
-        h("p", { class: "actions" }, h("button", { type: "button", onclick: () => { this.form = "Text"; this.edit(""); } }, "Create it"))];
+      return [title, note, h("p", null, "Key not found."),
+        h("p", { class: "actions" }, h("button", { type: "button", onclick: () => { this.form = "Text"; this.edit(""); } }, "Create key"))];
     }
     return [title, this.facts(), note, this.actions(), this.content(), this.history()];
   }
@@ -155,7 +155,7 @@ class Pane {
   actions() {
     const one = this.to === this.from;
     return h("div", { class: "actions" },
-      h("div", { class: "choice", role: "group", "aria-label": "Form" }, formsOf(this.kv.value).map((form) => h("button", {
+      h("div", { class: "choice", role: "group", "aria-label": "Format" }, formsOf(this.kv.value).map((form) => h("button", {
         type: "button", "aria-pressed": String(form === this.form), onclick: () => { this.form = form; this.draw(); },
       }, form))),
       h("button", { type: "button", onclick: () => this.read() }, "Reload"),
@@ -175,7 +175,7 @@ class Pane {
     if (from === to) {
       return h("div", null,
         h("pre", { class: `text ${this.form.toLowerCase()}`, tabindex: "0", "aria-label": "Value" }, this.linesOf(to)),
-        to.value.length > SHOWN_BYTES && h("p", { class: "quiet" }, `The first ${bytes(SHOWN_BYTES)} of ${bytes(to.value.length)}.`));
+        to.value.length > SHOWN_BYTES && h("p", { class: "quiet" }, `Showing the first ${bytes(SHOWN_BYTES)} of ${bytes(to.value.length)}.`));
     }
     const lines = withContext(diffLines(this.linesOf(from), this.linesOf(to)));
     const names = { "-": "removed", "+": "added", " ": "" };
@@ -191,7 +191,7 @@ class Pane {
     });
     return h("section", null,
       h("h3", null, "History"),
-      this.versions.length > 1 && this.from === this.to && h("p", { class: "quiet" }, "Choose two versions to see what differs."),
+      this.versions.length > 1 && this.from === this.to && h("p", { class: "quiet" }, "Select two versions to compare them."),
       this.versions.length > 1 && h("table", null,
         h("thead", null, headRow(["From", "To"], ["Revision", "Version", "Size"])),
         h("tbody", null, this.versions.map((kv, i) => h("tr", { "data-key": kv.revision },
@@ -207,9 +207,9 @@ class Pane {
     return h("form", { class: "editor", onsubmit: (event) => this.save(event) },
       h("textarea", { name: "text", "aria-label": `Value as ${this.form}`, spellcheck: "false", "data-own": true }, this.draft),
       h("p", { class: "actions" },
-        h("button", { class: "primary" }, this.conflict ? `Write over revision ${number(revision)}` : "Save"),
+        h("button", { class: "primary" }, this.conflict ? `Overwrite revision ${number(revision)}` : "Save"),
         h("button", { type: "button", onclick: () => this.read() }, "Cancel"),
-        h("span", { class: "quiet" }, revision ? `Only if the key is still at revision ${number(revision)}.` : "Only if the key does not exist yet.")));
+        h("span", { class: "quiet" }, revision ? `Saved only if the key is still at revision ${number(revision)}.` : "Saved only if the key does not exist yet.")));
   }
 }
 

@@ -1,4 +1,4 @@
-// watch.js: the changes of all keys below a prefix, as they come.
+// watch.js: the Watch view, a live list of the events under a prefix.
 
 import { decode, encode, endOf, fromPath, fromText, readable, stream, toPath } from "./api.js";
 import { bytes, clock, h, number, plural, show } from "./dom.js";
@@ -19,32 +19,32 @@ class Watch {
       try {
         await stream("/v3/watch", { create_request: {
           key: encode(this.prefix || "\0"), range_end: encode(this.prefix ? endOf(this.prefix) : "\0"), start_revision: String(this.next),
-        } }, this.stop.signal, (message) => this.take(message));
-        this.state = "The stream ended; it is opened again.";
+        } }, this.stop.signal, (message) => this.onMessage(message));
+        this.state = "The stream ended; reconnecting.";
       } catch (error) {
         if (this.stop.signal.aborted) return;
-        this.state = `${error.message}; it is tried again.`;
-        if (error.code === 7) return this.later(); // not permitted: nor will it be
+        this.state = `${error.message}; retrying.`;
+        if (error.code === 7) return this.scheduleRedraw(); // PERMISSION_DENIED: do not retry
       }
-      this.later();
+      this.scheduleRedraw();
       await new Promise((resolve) => { setTimeout(resolve, 2000); });
     }
   }
 
-  take(message) {
+  onMessage(message) {
     if (message.created) this.state = "";
     if (message.canceled) throw new Error(message.cancel_reason || "the watch was cancelled");
-    this.next = Number(message.header.revision) + 1; // after a break it goes on here
+    this.next = Number(message.header.revision) + 1; // resume here after reconnecting
     for (const event of message.events ?? []) {
       this.seen++;
       this.events.unshift({ at: Date.now(), id: this.seen, isDelete: event.type === "DELETE", key: decode(event.kv.key),
         value: decode(event.kv.value), revision: Number(event.kv.mod_revision) });
     }
     this.events.length = Math.min(this.events.length, KEPT);
-    this.later();
+    this.scheduleRedraw();
   }
 
-  later() {
+  scheduleRedraw() {
     this.timer ??= setTimeout(() => {
       this.timer = undefined;
       this.redraw();
@@ -63,7 +63,7 @@ function rowOf(e) {
 export function open(root, path) {
   const prefix = fromPath(path);
   let watch;
-  const begin = () => {
+  const start = () => {
     watch?.stop.abort();
     watch = new Watch(prefix, () => draw());
     draw();
@@ -71,7 +71,7 @@ export function open(root, path) {
   const go = (event) => {
     event.preventDefault();
     const hash = `#/watch/${toPath(fromText(new FormData(event.target).get("prefix")))}`;
-    if (hash === location.hash) begin();
+    if (hash === location.hash) start();
     else location.hash = hash;
   };
   const draw = () => {
@@ -80,17 +80,17 @@ export function open(root, path) {
     show(root,
       h("h1", null, "Watch"),
       h("form", { class: "go", onsubmit: go },
-        h("input", { name: "prefix", "aria-label": "Prefix", placeholder: "Prefix; empty for all keys", value: readable(prefix), spellcheck: "false", autocapitalize: "off" }),
+        h("input", { name: "prefix", "aria-label": "Prefix", placeholder: "Prefix (empty for all keys)", value: readable(prefix), spellcheck: "false", autocapitalize: "off" }),
         h("button", { class: "primary" }, "Watch"),
-        watch && h("button", { type: "button", "aria-pressed": String(Boolean(watch.held)), onclick: hold }, watch.held ? "Go on" : "Hold")),
-      watch && h("p", { class: "quiet", role: "status" }, watch.state || (watch.seen === 0 ? "No change yet."
-        : `${plural(watch.seen, "change")}${watch.seen > KEPT ? `; the last ${KEPT} are here` : ""}.`)),
+        watch && h("button", { type: "button", "aria-pressed": String(Boolean(watch.held)), onclick: hold }, watch.held ? "Resume" : "Pause")),
+      watch && h("p", { class: "quiet", role: "status" }, watch.state || (watch.seen === 0 ? "No events yet."
+        : `${plural(watch.seen, "event")}${watch.seen > KEPT ? `; showing the last ${KEPT}` : ""}.`)),
       events.length > 0 && h("table", { class: "events lines" },
-        h("thead", null, h("tr", null, h("th", { scope: "col" }, "At"), h("th", { scope: "col", class: "number" }, "Revision"),
-          ["Change", "Key", "Value"].map((t) => h("th", { scope: "col" }, t)))),
+        h("thead", null, h("tr", null, h("th", { scope: "col" }, "Time"), h("th", { scope: "col", class: "number" }, "Revision"),
+          ["Type", "Key", "Value"].map((t) => h("th", { scope: "col" }, t)))),
         h("tbody", null, events.map(rowOf))));
   };
-  if (prefix) begin(); // all keys only when asked for
+  if (prefix) start(); // watch all keys only on request
   else draw();
   return () => watch?.stop.abort();
 }

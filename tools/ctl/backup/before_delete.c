@@ -4,11 +4,11 @@
 
 struct search {
     struct slice key;
-    int64_t revision; /* of the last deletion so far; 0: none */
+    int64_t revision; /* of the latest deletion found so far; 0: none */
     uint64_t wall_ms;
-    uint64_t index;         /* of its entry; 0: that entry made earlier revisions, too */
-    uint64_t entry_index;   /* of the entry that is being visited, */
-    int64_t entry_revision; /* and its first revision */
+    uint64_t index;         /* of its entry; 0 if that entry also created earlier revisions */
+    uint64_t entry_index;   /* the entry being visited */
+    int64_t entry_revision; /* its first revision */
 };
 
 static bool on_change(void *owner, const struct kv_record *change, const struct entry_header *entry)
@@ -26,7 +26,8 @@ static bool on_change(void *owner, const struct kv_record *change, const struct 
     return true;
 }
 
-/* Plays the log behind each complete state of the line, the newest first, until it has one. */
+/* Replays the log after each base backup of the timeline, newest first, until a deletion is
+ * found. */
 static bool timeline_search(struct source *s, struct search *search, struct recovery_target until,
                             struct ctl_error *ret_error)
 {
@@ -46,7 +47,7 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
             return false;
         if (!s->played.is_broken && s->played_index < until.index)
             fprintf(s->ctl->errors, "Warning: a later deletion may be missing: the log ends before "
-                                    "the next complete state\n");
+                                    "the next base backup\n");
         until = (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY,
                                           .index = c->bases[i - 1].pos.index };
     }
@@ -63,7 +64,8 @@ bool before_delete(struct source *s, struct slice key, struct recovery_target *r
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     while (has_timeline && search.revision == 0) {
         if (!timeline_search(s, &search, until, ret_error) ||
-            (search.revision == 0 && !source_go_back(s, &until.index, &has_timeline, ret_error)))
+            (search.revision == 0 &&
+             !source_open_parent(s, &until.index, &has_timeline, ret_error)))
             return false;
         if (error_is_set(&s->gap))
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -74,8 +76,8 @@ bool before_delete(struct source *s, struct slice key, struct recovery_target *r
     }
     if (search.revision == 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "the archive has no deletion of this key since revision %" PRId64
-                        "; `holdfastctl blame PREFIX` lists the keys that were deleted",
+                        "the archive contains no deletion of this key since revision %" PRId64
+                        "; run `holdfastctl blame PREFIX` to list deleted keys",
                         s->catalog.bases[0].revision);
     char time[TIME_SPEC_TEXT_BYTES];
     fprintf(s->ctl->out, "Deleted   at revision %" PRId64 ", %s\n", search.revision,

@@ -1,4 +1,4 @@
-/* diff: which keys differ between two moments of the archive. */
+/* diff: lists the keys that differ between two points in time in the archive. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -9,7 +9,7 @@
 
 enum { ARENA_BYTES_MAX = 256 << 20 };
 
-/* The live keys at one of the two moments. */
+/* The live keys at one of the two recovery targets. */
 struct side {
     struct kv_view *view;
     struct kv_cursor *cursor;
@@ -56,7 +56,7 @@ static void side_close(struct side *side)
     arena_done(&side->arena);
 }
 
-static void tell(struct diff *d, const char *what, struct slice key, uint64_t *count)
+static void key_print(struct diff *d, const char *what, struct slice key, uint64_t *count)
 {
     fputs(what, d->out);
     text_print_safe(d->out, key);
@@ -64,7 +64,7 @@ static void tell(struct diff *d, const char *what, struct slice key, uint64_t *c
     (*count)++;
 }
 
-/* Walks over both sides in the order of the keys. */
+/* Merges both sides in key order. */
 static bool walk(struct diff *d)
 {
     while (d->before.found || d->after.found) {
@@ -72,11 +72,11 @@ static bool walk(struct diff *d)
                     : !d->after.found ? -1
                                       : slice_compare(d->before.record.key, d->after.record.key);
         if (order < 0)
-            tell(d, "- ", d->before.record.key, &d->removed);
+            key_print(d, "- ", d->before.record.key, &d->removed);
         else if (order > 0)
-            tell(d, "+ ", d->after.record.key, &d->added);
+            key_print(d, "+ ", d->after.record.key, &d->added);
         else if (d->before.record.mod.main != d->after.record.mod.main)
-            tell(d, "~ ", d->after.record.key, &d->changed);
+            key_print(d, "~ ", d->after.record.key, &d->changed);
         if ((order <= 0 && !side_next(d, &d->before)) || (order >= 0 && !side_next(d, &d->after)))
             return false;
     }
@@ -91,7 +91,7 @@ static bool compare(struct diff *d, struct replay *replay, int64_t from, int64_t
     side_close(&d->before);
     side_close(&d->after);
     if (!ok)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "the replayed state cannot be read");
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
     fprintf(d->out,
             "%" PRIu64 " added, %" PRIu64 " removed, %" PRIu64 " changed, from revision %" PRId64
             " to %" PRId64 "\n",
@@ -99,7 +99,7 @@ static bool compare(struct diff *d, struct replay *replay, int64_t from, int64_t
     return true;
 }
 
-static bool moments_read(const struct ctl *ctl, struct recovery_target *ret_from,
+static bool targets_read(const struct ctl *ctl, struct recovery_target *ret_from,
                          struct recovery_target *ret_to, struct ctl_error *ret_error)
 {
     if (!source_recovery_target(ctl_argument(ctl, 0), ret_from, ret_error) ||
@@ -108,7 +108,8 @@ static bool moments_read(const struct ctl *ctl, struct recovery_target *ret_from
     bool is_swapped = ret_from->kind == RECOVERY_TARGET_LATEST ||
                       (ret_from->kind == ret_to->kind && (ret_from->revision > ret_to->revision ||
                                                           ret_from->wall_ms > ret_to->wall_ms));
-    return !is_swapped || ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "name the earlier moment first");
+    return !is_swapped ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "specify the earlier recovery target first");
 }
 
 static bool run(struct source *s, struct ctl_error *ret_error)
@@ -120,20 +121,20 @@ static bool run(struct source *s, struct ctl_error *ret_error)
     struct plan last;
     struct replay *replay;
     struct diff d = { .out = ctl->out, .prefix = ctl->args.arguments[2] };
-    if (!moments_read(ctl, &from, &to, ret_error))
+    if (!targets_read(ctl, &from, &to, ret_error))
         return false;
     if (!plan_make(&s->catalog, &from, &plan, &s->error) ||
         !plan_make(&s->catalog, &to, &last, &s->error) ||
         !plan_check_timeline(&s->catalog, &to, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     source_plan_warn(s, &plan);
-    error_clear(&s->catalog.damaged); /* said once */
+    error_clear(&s->catalog.damaged); /* warn only once */
     source_plan_warn(s, &last);
     if (!source_replay(s, &plan, NULL, NULL, &replay, ret_error))
         return false;
     replay_keep_history(replay);
     int64_t revision = replay_state(replay)->revision;
-    bool ok = source_play_on(s, replay, &to, NULL, NULL, ret_error) &&
+    bool ok = source_replay_continue(s, replay, &to, NULL, NULL, ret_error) &&
               compare(&d, replay, revision, replay_state(replay)->revision, ret_error);
     replay_close(replay);
     return ok;
@@ -145,7 +146,8 @@ static enum ctl_exit diff_run(struct ctl *ctl)
     struct source s = { 0 };
     bool ok = ctl->args.argument_count == 2 || ctl->args.argument_count == 3 ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS,
-                       "diff takes two moments (times, revisions, or latest) and perhaps a prefix");
+                       "diff takes two recovery targets (a time, a revision or \"latest\") and an "
+                       "optional prefix");
     ok = ok && source_open(&s, ctl, &error) && run(&s, &error);
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
@@ -153,9 +155,9 @@ static enum ctl_exit diff_run(struct ctl *ctl)
 
 const struct ctl_command ctl_diff_command = {
     .name = "diff",
-    .arguments = "<moment> <moment> [prefix] --repository <URL>",
-    .summary = "Prints which keys differ between two moments of the archive",
-    .details = "A moment is a time, a revision, or latest:\n"
+    .arguments = "<from> <to> [prefix] --repository <URL>",
+    .summary = "Lists the keys that differ between two points in time in the archive",
+    .details = "<from> and <to> are recovery targets: a time, a revision or \"latest\".\n"
                "    holdfastctl diff \"1h ago\" latest app/ --repository file:///srv/backup",
     .run = diff_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),

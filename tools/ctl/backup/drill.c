@@ -1,5 +1,5 @@
-/* backup drill: restores a moment of the archive for nobody, and starts a server from it, so that
- * it is known to work, and how long it takes. */
+/* backup drill: restores the archive into a temporary directory and starts a server on it, to prove
+ * that recovery works and to measure how long it takes. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -11,12 +11,12 @@
 
 static void on_progress(void *owner, bool is_log, uint64_t bytes, uint64_t total)
 {
-    ctl_progress_show(owner, is_log ? "log" : "state", bytes, total);
+    ctl_progress_show(owner, is_log ? "log" : "base backup", bytes, total);
 }
 
 struct times {
     uint64_t restored_ms;
-    uint64_t answered_ms;
+    uint64_t responded_ms;
 };
 
 static void result_print(const struct source *s, const struct recovery_result *result,
@@ -24,22 +24,23 @@ static void result_print(const struct source *s, const struct recovery_result *r
 {
     char time[TIME_SPEC_TEXT_BYTES];
     FILE *out = s->ctl->out;
-    fprintf(out, "Works     revision %" PRId64, result->restored_revision);
+    fprintf(out, "Passed    revision %" PRId64 PRId64, result->restored_revision);
     if (result->wall_ms > 0)
         fprintf(out, " of %s", time_spec_format(result->wall_ms, time));
     fprintf(out,
-            "\n          restored in %" PRIu64 ".%" PRIu64 " s, with %" PRIu64
-            " entries of the log; a server answered after %" PRIu64 ".%" PRIu64 " s\n",
+            "\n"
+            "          restored in %" PRIu64 ".%" PRIu64 " s, replaying %" PRIu64
+            " log entries; a server responded after %" PRIu64 ".%" PRIu64 " s\n",
             took.restored_ms / 1000, took.restored_ms % 1000 / 100, result->entries,
-            took.answered_ms / 1000, took.answered_ms % 1000 / 100);
+            took.responded_ms / 1000, took.responded_ms % 1000 / 100);
 }
 
-/* The state is compared with the cluster's on the way (server/backup/restore/replay.h). */
+/* Replay also verifies the state against the cluster's hashes (server/backup/restore/replay.h). */
 static bool drill(struct source *s, struct ctl_error *ret_error)
 {
     struct plan plan;
     char data_dir[SOURCE_PATH_BYTES + 8];
-    if (!wanted_plan(s, &plan, ret_error) || !source_scratch_make(s, ret_error))
+    if (!target_plan(s, &plan, ret_error) || !source_scratch_make(s, ret_error))
         return false;
     snprintf(data_dir, sizeof data_dir, "%s/drill", s->scratch);
     const struct recovery_options options = {
@@ -58,20 +59,21 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
         .owner = &s->progress,
     };
     struct recovery_result result;
-    uint64_t began_ms = client_now_ms();
+    uint64_t start_ms = client_now_ms();
     bool ok = recovery_run(&options, &result, &s->error);
-    struct times took = { .restored_ms = client_now_ms() - began_ms };
+    struct times took = { .restored_ms = client_now_ms() - start_ms };
     ctl_progress_end(&s->progress);
     if (!ok)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     if (!trial_run(s->ctl, data_dir, ret_error))
         return false;
-    took.answered_ms = client_now_ms() - began_ms;
+    took.responded_ms = client_now_ms() - start_ms;
     result_print(s, &result, took);
     if (error_is_set(&s->catalog.fallback))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "a complete state is damaged: `holdfastctl backup roll` makes a new one");
-    source_prove(s, took.answered_ms);
+        return ctl_fail(
+            ret_error, CTL_EXIT_ERROR,
+            "a base backup is damaged: run `holdfastctl backup roll` to create a new one");
+    source_record_verification(s, took.responded_ms);
     return true;
 }
 
@@ -87,10 +89,11 @@ static enum ctl_exit drill_run(struct ctl *ctl)
 const struct ctl_command ctl_backup_drill_command = {
     .name = "backup drill",
     .arguments = "--repository <URL>",
-    .summary = "Restores from the archive into a scratch directory, and says how long it takes",
-    .details = "The newest moment, or that of --time, --revision, --mark or --before-delete-of.\n"
-               "Exits with 1 if it cannot be restored. Run it regularly, from a machine that\n"
-               "could replace the cluster's.",
+    .summary = "Tests a restore into a temporary directory and reports the recovery time",
+    .details = "Restores to the end of the archive, or to the recovery target given by --time,\n"
+               "--revision, --mark or --before-delete-of, and starts a server on the result.\n"
+               "Exits with status 1 on failure. Run it regularly on a machine comparable to the\n"
+               "cluster's members.",
     .run = drill_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, TARGET_FLAGS),
 };

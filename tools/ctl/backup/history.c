@@ -1,6 +1,6 @@
-/* history and blame: who changed a key, and when, as far as the archive reaches. Compaction does
- * not matter, since the log is played again.
- * standby lost: what was still written to the old cluster after a standby had taken over. */
+/* history, blame: show who changed a key and when, as far back as the archive reaches. They replay
+ * the log, so compaction does not affect them.
+ * standby lost: lists the writes that the old cluster accepted after a failover. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,26 +13,26 @@
 #include "tools/ctl/commands.h"
 
 static const struct flag since_flag =
-    FLAG("since", FLAG_TEXT, "", "leave out what is older than about this moment");
-static const struct flag values_flag = FLAG("values", FLAG_BOOL, "false", "print the values, too");
+    FLAG("since", FLAG_TEXT, "", "start at approximately this time or revision");
+static const struct flag values_flag = FLAG("values", FLAG_BOOL, "false", "also print the values");
 
 enum { ARENA_BYTES_MAX = 1 << 30 };
 
 struct change {
-    struct kv_record record; /* in the arena, as is the user */
+    struct kv_record record; /* key, value and user are allocated in the arena */
     struct slice user;
     uint64_t wall_ms;
     uint64_t request_id;
 };
 
-enum question { ASK_HISTORY, ASK_BLAME, ASK_LOST };
+enum query { QUERY_HISTORY, QUERY_BLAME, QUERY_LOST };
 
 struct history {
     struct ctl *ctl;
     struct slice key;
     bool is_prefix;
-    uint64_t first_index; /* of the present line: entries up to this one are left out */
-    uint64_t last_index;  /* as are those behind this one */
+    uint64_t first_index; /* skip the current timeline's entries up to this index */
+    uint64_t last_index;  /* and those after this index */
     uint64_t auth_index;  /* as in struct play_result */
     uint64_t lease_index;
     struct change *changes;
@@ -40,10 +40,10 @@ struct history {
     size_t capacity;
     struct arena arena;
     bool is_full;
-    bool is_incomplete; /* a warning has named changes that are missing */
+    bool is_incomplete; /* a warning about missing changes was printed */
 };
 
-/* ---- gathering ---- */
+/* ---- collecting changes ---- */
 
 static void missing_warn(struct history *h, const char *why)
 {
@@ -103,7 +103,7 @@ static int change_compare(const void *a, const void *b)
     return order != 0 ? order : (x->mod.main > y->mod.main) - (x->mod.main < y->mod.main);
 }
 
-/* The first complete state behind what was played. NULL: there is none. */
+/* Returns the first base backup after the last replayed entry, or NULL. */
 static const struct base *next_base(const struct source *s)
 {
     const struct catalog *c = &s->catalog;
@@ -113,8 +113,8 @@ static const struct base *next_base(const struct source *s)
     return NULL;
 }
 
-/* Begins with the last complete state before `since`, or else the first one. Where the log is
- * broken, it goes on with the next one. */
+/* Replays the timeline from the last base backup before `since`, or else from the first one. After
+ * a gap in the log, resumes at the next base backup. */
 static bool timeline_gather(struct history *h, struct source *s,
                             const struct recovery_target *since, struct ctl_error *ret_error)
 {
@@ -141,12 +141,11 @@ static bool timeline_gather(struct history *h, struct source *s,
         missing_warn(h, s->error.message);
         plan.base = next_base(s);
     }
-    return !h->is_full ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "out of memory: there are too many changes; name a later --since");
+    return !h->is_full || ctl_fail(ret_error, CTL_EXIT_ERROR,
+                                   "out of memory: too many changes; specify a later --since");
 }
 
-/* Takes each line up to where the next one continues it: what was after that was undone. */
+/* Collects each timeline's changes up to its child's fork point. Later changes were undone. */
 static bool changes_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
 {
     struct recovery_target since = { .kind = RECOVERY_TARGET_TIME };
@@ -162,7 +161,7 @@ static bool changes_gather(struct history *h, struct source *s, struct ctl_error
         if (!timeline_gather(h, s, &since, ret_error))
             return false;
         has_timeline = !recovery_target_follows(&since, &s->catalog.bases[0]);
-        if (has_timeline && !source_go_back(s, &h->last_index, &has_timeline, ret_error))
+        if (has_timeline && !source_open_parent(s, &h->last_index, &has_timeline, ret_error))
             return false;
         if (has_timeline && error_is_set(&s->gap))
             missing_warn(h, s->gap.message);
@@ -185,14 +184,13 @@ static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
             !catalog_go_back_any(c, ret_fork_index, &found))
             return false;
     if (!found || !timeline.is_failover)
-        return error_set(c->error,
-                         "the cluster in this repository has not taken over from another one");
+        return error_set(c->error, "the cluster in this repository was not created by a failover");
     return c->base_count > 0 ||
            error_set(c->error, "timeline %s of the old cluster has no readable base backup",
                      c->timeline.id.name);
 }
 
-/* The old cluster may have moved on to further timelines, which are not listed. */
+/* Warns if the old cluster continued on further timelines, whose changes are not listed. */
 static void continuations_warn(struct history *h, struct source *s)
 {
     const struct timeline_id *old = &s->catalog.timeline.id;
@@ -213,7 +211,7 @@ static void continuations_warn(struct history *h, struct source *s)
     timelines_done(&all);
 }
 
-/* The old cluster went on with its line, which the newest one continues up to the fork. */
+/* Collects the changes that the old cluster appended to its timeline after the fork point. */
 static bool lost_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
 {
     if (!promotion_find(&s->catalog, &h->first_index))
@@ -318,36 +316,36 @@ static void changes_reduce(struct history *h)
     h->count = kept;
 }
 
-static bool arguments_check(struct history *h, enum question question, struct ctl_error *ret_error)
+static bool arguments_check(struct history *h, enum query query, struct ctl_error *ret_error)
 {
-    static const char *const misuses[] = {
-        [ASK_HISTORY] = "history takes one key",
-        [ASK_BLAME] = "blame takes one prefix",
-        [ASK_LOST] = "standby lost takes no arguments",
+    static const char *const usage_errors[] = {
+        [QUERY_HISTORY] = "history takes one key",
+        [QUERY_BLAME] = "blame takes one prefix",
+        [QUERY_LOST] = "standby lost takes no arguments",
     };
     const struct ctl_args *args = &h->ctl->args;
-    if (args->argument_count != (question == ASK_LOST ? 0 : 1))
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", misuses[question]);
+    if (args->argument_count != (query == QUERY_LOST ? 0 : 1))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", usage_errors[query]);
     if (args->argument_count > 0)
         h->key = args->arguments[0];
     return true;
 }
 
-static enum ctl_exit run(struct ctl *ctl, enum question question)
+static enum ctl_exit run(struct ctl *ctl, enum query query)
 {
     struct ctl_error error;
     struct source s = { 0 };
-    struct history h = { .ctl = ctl, .is_prefix = question != ASK_HISTORY };
+    struct history h = { .ctl = ctl, .is_prefix = query != QUERY_HISTORY };
     arena_init(&h.arena, ARENA_BYTES_MAX);
-    bool ok = arguments_check(&h, question, &error) && source_open(&s, ctl, &error) &&
-              (question == ASK_LOST ? lost_gather : changes_gather)(&h, &s, &error);
+    bool ok = arguments_check(&h, query, &error) && source_open(&s, ctl, &error) &&
+              (query == QUERY_LOST ? lost_gather : changes_gather)(&h, &s, &error);
     source_close(&s);
-    if (ok && question == ASK_BLAME)
+    if (ok && query == QUERY_BLAME)
         changes_reduce(&h);
     if (ok)
         changes_print(&h);
-    if (ok && question == ASK_LOST && h.count == 0 && !h.is_incomplete)
-        fputs("Nothing was written to the old cluster after the take-over\n", ctl->errors);
+    if (ok && query == QUERY_LOST && h.count == 0 && !h.is_incomplete)
+        fputs("Nothing was written to the old cluster after the failover\n", ctl->errors);
     arena_done(&h.arena);
     free(h.changes);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
@@ -355,24 +353,24 @@ static enum ctl_exit run(struct ctl *ctl, enum question question)
 
 static enum ctl_exit history_run(struct ctl *ctl)
 {
-    return run(ctl, ASK_HISTORY);
+    return run(ctl, QUERY_HISTORY);
 }
 
 static enum ctl_exit blame_run(struct ctl *ctl)
 {
-    return run(ctl, ASK_BLAME);
+    return run(ctl, QUERY_BLAME);
 }
 
 static enum ctl_exit lost_run(struct ctl *ctl)
 {
-    return run(ctl, ASK_LOST);
+    return run(ctl, QUERY_LOST);
 }
 
 const struct ctl_command ctl_history_command = {
     .name = "history",
     .arguments = "<key> --repository <URL>",
-    .summary = "Prints every change of a key, from the archive",
-    .details = "With time, user and size, also where the history was compacted.",
+    .summary = "Prints every change to a key, from the archive",
+    .details = "Shows the time, user and size of each change, including compacted revisions.",
     .run = history_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &since_flag, &values_flag),
 };
@@ -380,7 +378,7 @@ const struct ctl_command ctl_history_command = {
 const struct ctl_command ctl_blame_command = {
     .name = "blame",
     .arguments = "<prefix> --repository <URL>",
-    .summary = "Prints who changed or deleted each key of a prefix last, from the archive",
+    .summary = "Prints who last modified or deleted each key under a prefix, from the archive",
     .run = blame_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &since_flag, &values_flag),
 };
@@ -388,9 +386,9 @@ const struct ctl_command ctl_blame_command = {
 const struct ctl_command ctl_standby_lost_command = {
     .name = "standby lost",
     .arguments = "--repository <URL>",
-    .summary = "Prints what was written to the old cluster after a standby had taken over",
-    .details = "An old region that was cut off may have taken writes. The new cluster does not\n"
-               "have them. To keep them in a file:\n"
+    .summary = "Lists the writes that the old cluster accepted after a failover",
+    .details = "A partitioned region may keep accepting writes after a failover. The new cluster\n"
+               "does not have them. To save them to a file:\n"
                "    holdfastctl standby lost --repository URL --values -w json > lost.json",
     .run = lost_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &values_flag),

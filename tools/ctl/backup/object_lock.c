@@ -8,11 +8,12 @@ void lock_print(struct repository *repository, FILE *out)
 {
     uint32_t days;
     if (repository_lock_days(repository, &days) != REPOSITORY_OK)
-        fprintf(out, "Locked    not known: %s\n", repository_error(repository));
+        fprintf(out, "Locked    unknown: %s\n", repository_error(repository));
     else if (days > 0)
-        fprintf(out, "Locked    each new file for %" PRIu32 " days: nobody can remove it earlier\n",
+        fprintf(out,
+                "Locked    object lock protects each new file from deletion for %" PRIu32 " days\n",
                 days);
     else
-        fputs("Locked    no: do not allow members to remove files there, or turn on object lock\n",
+        fputs("Locked    no: enable object lock, or deny the members permission to delete files\n",
               out);
 }

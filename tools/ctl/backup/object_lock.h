@@ -1,4 +1,4 @@
-/* object_lock.h: tells people whether an intruder on a member could remove the backup. */
+/* object_lock.h: reports whether object lock protects the backup from a compromised member. */
 #ifndef TOOLS_CTL_BACKUP_OBJECT_LOCK_H
 #define TOOLS_CTL_BACKUP_OBJECT_LOCK_H
 

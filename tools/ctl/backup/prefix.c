@@ -10,24 +10,24 @@
 #include "tools/ctl/cli/text.h"
 
 const struct flag restore_prefix_flag =
-    FLAG("prefix", FLAG_TEXT, "", "only the keys that begin with it");
+    FLAG("prefix", FLAG_TEXT, "", "restore only the keys with this prefix (requires --into)");
 const struct flag restore_into_flag =
-    FLAG("into", FLAG_TEXT, "", "endpoints of the cluster that gets the keys back");
+    FLAG("into", FLAG_TEXT, "", "endpoints of the running cluster to restore the keys into");
 const struct flag restore_dry_run_flag =
-    FLAG("dry-run", FLAG_BOOL, "false", "print what would change, and change nothing");
+    FLAG("dry-run", FLAG_BOOL, "false", "print what would change, without changing anything");
 const struct flag restore_overwrite_flag =
-    FLAG("overwrite", FLAG_BOOL, "false", "also keys that have another value now");
+    FLAG("overwrite", FLAG_BOOL, "false", "also restore keys whose value has changed");
 const struct flag restore_with_leased_flag =
     FLAG("with-leased", FLAG_BOOL, "false",
-         "also keys that had a lease: they come back without one, and never expire");
+         "also restore keys that had a lease; they will never expire");
 
 enum {
-    BATCH_KEYS = 100, /* a server takes 128 operations in a transaction */
+    BATCH_KEYS = 100, /* a server accepts 128 operations per transaction */
     BATCH_BYTES = 512 << 10,
     ARENA_BYTES_MAX = 256 << 20,
 };
 
-/* A key of the archive, and what the cluster has under its name. */
+/* A key from the archive, and its current state in the cluster. */
 struct item {
     struct kv_record record;
     int64_t mod_revision; /* 0: the cluster does not have the key */
@@ -40,10 +40,10 @@ struct prefix {
     struct slice prefix;
     bool is_dry;
     bool overwrites;
-    bool takes_leased;
+    bool includes_leased;
     struct kv_view *view;
     struct kv_cursor *cursor;
-    struct arena arena; /* of the cursor */
+    struct arena arena; /* for the cursor */
     struct arena batch_arena;
     struct item items[BATCH_KEYS];
     size_t count;
@@ -54,31 +54,30 @@ struct prefix {
         uint64_t changed;
         uint64_t leased;
         uint64_t written;
-        uint64_t beaten; /* changed by a client in the same moment */
+        uint64_t conflicts; /* modified concurrently by a client */
     } tally;
 };
 
-/* ---- the archive's side ---- */
+/* ---- reading the archive ---- */
 
-/* True if the key has the prefix. */
 static bool is_within(const struct prefix *p, struct slice key)
 {
     return key.size >= p->prefix.size &&
            (p->prefix.size == 0 || memcmp(key.data, p->prefix.data, p->prefix.size) == 0);
 }
 
-/* Copies the key, since the cursor moves on. */
+/* Adds a copy of the record to the batch, since advancing the cursor invalidates the original. */
 static bool item_add(struct prefix *p, struct kv_record *record, struct ctl_error *ret_error)
 {
     if (kv_cursor_value(p->cursor, &p->batch_arena, record) != KV_OK ||
         !arena_copy(&p->batch_arena, record->key, &record->key) ||
         !arena_copy(&p->batch_arena, record->value, &record->value))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "the replayed state cannot be read");
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
     p->items[p->count++] = (struct item){ .record = *record };
     return true;
 }
 
-/* Gathers the next keys. None: *ret_end. */
+/* Collects the next batch of keys. Sets *ret_end at the end of the prefix. */
 static bool batch_gather(struct prefix *p, bool *ret_end, struct ctl_error *ret_error)
 {
     size_t bytes = 0;
@@ -88,12 +87,12 @@ static bool batch_gather(struct prefix *p, bool *ret_end, struct ctl_error *ret_
         struct kv_record record;
         bool found;
         if (kv_cursor_next(p->cursor, &record, &found) != KV_OK)
-            return ctl_fail(ret_error, CTL_EXIT_ERROR, "the replayed state cannot be read");
+            return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
         *ret_end = !found || !is_within(p, record.key);
         if (*ret_end)
             return true;
         p->tally.keys++;
-        if (record.lease != 0 && !p->takes_leased) {
+        if (record.lease != 0 && !p->includes_leased) {
             p->tally.leased++;
             continue;
         }
@@ -104,7 +103,7 @@ static bool batch_gather(struct prefix *p, bool *ret_end, struct ctl_error *ret_
     return true;
 }
 
-/* ---- the cluster's side ---- */
+/* ---- writing to the cluster ---- */
 
 static bool txn_call(struct prefix *p, Etcdserverpb__TxnRequest *request,
                      Etcdserverpb__TxnResponse **ret_response, struct ctl_error *ret_error)
@@ -119,17 +118,17 @@ static bool txn_call(struct prefix *p, Etcdserverpb__TxnRequest *request,
     return true;
 }
 
-static void *make(struct prefix *p, size_t size)
+static void *batch_alloc(struct prefix *p, size_t size)
 {
-    void *made = arena_zalloc(&p->batch_arena, size);
-    ASSERT(made != NULL); /* ARENA_BYTES_MAX has room for BATCH_KEYS of everything */
-    return made;
+    void *memory = arena_zalloc(&p->batch_arena, size);
+    ASSERT(memory != NULL); /* ARENA_BYTES_MAX is enough for a full batch */
+    return memory;
 }
 
 static Etcdserverpb__RequestOp *get_make(struct prefix *p, struct slice key)
 {
-    Etcdserverpb__RequestOp *op = make(p, sizeof *op);
-    Etcdserverpb__RangeRequest *get = make(p, sizeof *get);
+    Etcdserverpb__RequestOp *op = batch_alloc(p, sizeof *op);
+    Etcdserverpb__RangeRequest *get = batch_alloc(p, sizeof *get);
     etcdserverpb__request_op__init(op);
     etcdserverpb__range_request__init(get);
     get->key = ctl_pb_of_slice(key);
@@ -138,7 +137,7 @@ static Etcdserverpb__RequestOp *get_make(struct prefix *p, struct slice key)
     return op;
 }
 
-/* Reads what the cluster has under the names of the batch. */
+/* Reads the batch's keys from the cluster and compares their values. */
 static bool batch_compare(struct prefix *p, struct ctl_error *ret_error)
 {
     Etcdserverpb__RequestOp *gets[BATCH_KEYS];
@@ -169,7 +168,7 @@ static bool is_wanted(const struct prefix *p, const struct item *item)
 
 static Etcdserverpb__Compare *compare_make(struct prefix *p, const struct item *item)
 {
-    Etcdserverpb__Compare *compare = make(p, sizeof *compare);
+    Etcdserverpb__Compare *compare = batch_alloc(p, sizeof *compare);
     etcdserverpb__compare__init(compare);
     compare->key = ctl_pb_of_slice(item->record.key);
     compare->result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL;
@@ -181,8 +180,8 @@ static Etcdserverpb__Compare *compare_make(struct prefix *p, const struct item *
 
 static Etcdserverpb__RequestOp *put_make(struct prefix *p, const struct item *item)
 {
-    Etcdserverpb__RequestOp *op = make(p, sizeof *op);
-    Etcdserverpb__PutRequest *put = make(p, sizeof *put);
+    Etcdserverpb__RequestOp *op = batch_alloc(p, sizeof *op);
+    Etcdserverpb__PutRequest *put = batch_alloc(p, sizeof *put);
     etcdserverpb__request_op__init(op);
     etcdserverpb__put_request__init(put);
     put->key = ctl_pb_of_slice(item->record.key);
@@ -222,8 +221,9 @@ static bool items_put(struct prefix *p, size_t from, size_t to, bool *ret_done,
     return true;
 }
 
-/* If a client has changed one of the keys in this moment, the others are put one by one. */
-static bool part_put(struct prefix *p, size_t from, size_t to, struct ctl_error *ret_error)
+/* Puts items[from, to) in one transaction or, if that conflicts with a client's write, one by
+ * one. */
+static bool chunk_put(struct prefix *p, size_t from, size_t to, struct ctl_error *ret_error)
 {
     bool is_done;
     if (!items_put(p, from, to, &is_done, ret_error))
@@ -232,31 +232,32 @@ static bool part_put(struct prefix *p, size_t from, size_t to, struct ctl_error 
         bool is_put;
         if (!items_put(p, i, i + 1, &is_put, ret_error))
             return false;
-        p->tally.beaten += !is_put;
+        p->tally.conflicts += !is_put;
     }
     return true;
 }
 
-/* A transaction has BATCH_BYTES at most, or one key. It names each key twice. */
+/* Splits the batch into transactions of at most BATCH_BYTES, or else a single key. Each key counts
+ * twice: in the compare and in the put. */
 static bool batch_put(struct prefix *p, struct ctl_error *ret_error)
 {
     size_t from = 0, bytes = 0;
     for (size_t i = 0; i < p->count; i++) {
         size_t size = 2 * p->items[i].record.key.size + p->items[i].record.value.size;
         if (bytes + size > BATCH_BYTES) {
-            if (!part_put(p, from, i, ret_error))
+            if (!chunk_put(p, from, i, ret_error))
                 return false;
             from = i;
             bytes = 0;
         }
         bytes += size;
     }
-    return part_put(p, from, p->count, ret_error);
+    return chunk_put(p, from, p->count, ret_error);
 }
 
-/* ---- all of it ---- */
+/* ---- the restore ---- */
 
-static void batch_tell(struct prefix *p)
+static void batch_report(struct prefix *p)
 {
     FILE *out = p->source->ctl->out;
     for (size_t i = 0; i < p->count; i++) {
@@ -282,7 +283,7 @@ static bool keys_restore(struct prefix *p, struct ctl_error *ret_error)
             continue;
         if (!batch_compare(p, ret_error))
             return false;
-        batch_tell(p);
+        batch_report(p);
         if (!p->is_dry && !batch_put(p, ret_error))
             return false;
     }
@@ -297,24 +298,25 @@ static void summary_print(const struct prefix *p)
                       : p->tally.written,
             p->tally.keys);
     if (p->tally.same > 0)
-        fprintf(out, "          %" PRIu64 " are there with the same value\n", p->tally.same);
+        fprintf(out, "          %" PRIu64 " already have the same value\n", p->tally.same);
     if (p->tally.changed > 0 && !p->overwrites)
         fprintf(out,
-                "          %" PRIu64 " have another value now, and keep it (--overwrite replaces "
-                "it)\n",
+                "          %" PRIu64
+                " have a different value and were skipped (use --overwrite to replace them)\n",
                 p->tally.changed);
     if (p->tally.leased > 0)
+        fprintf(
+            out,
+            "          %" PRIu64
+            " had a lease and were skipped (use --with-leased to restore them without expiry)\n",
+            p->tally.leased);
+    if (p->tally.conflicts > 0)
         fprintf(out,
-                "          %" PRIu64
-                " had a lease and were skipped (--with-leased takes them: they "
-                "never expire then)\n",
-                p->tally.leased);
-    if (p->tally.beaten > 0)
-        fprintf(out, "          %" PRIu64 " were written by a client meanwhile, and stay so\n",
-                p->tally.beaten);
+                "          %" PRIu64 " were modified concurrently by a client and were skipped\n",
+                p->tally.conflicts);
 }
 
-static bool client_begin(struct prefix *p, struct ctl_error *ret_error)
+static bool client_connect(struct prefix *p, struct ctl_error *ret_error)
 {
     struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
     size_t count = 0;
@@ -337,7 +339,7 @@ static bool restore(struct prefix *p, struct replay *replay, struct ctl_error *r
     if (p->view == NULL)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", p->source->error.message);
     bool ok = kv_cursor_open(p->view, &range, &p->arena, &p->cursor) == KV_OK ||
-              ctl_fail(ret_error, CTL_EXIT_ERROR, "the replayed state cannot be read");
+              ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
     ok = ok && keys_restore(p, ret_error);
     kv_cursor_close(p->cursor);
     kv_view_close(p->view);
@@ -357,10 +359,10 @@ bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error 
     p->prefix = ctl_flag_slice(args, &restore_prefix_flag);
     p->is_dry = ctl_flag_bool(args, &restore_dry_run_flag);
     p->overwrites = ctl_flag_bool(args, &restore_overwrite_flag);
-    p->takes_leased = ctl_flag_bool(args, &restore_with_leased_flag);
+    p->includes_leased = ctl_flag_bool(args, &restore_with_leased_flag);
     arena_init(&p->arena, ARENA_BYTES_MAX);
     arena_init(&p->batch_arena, ARENA_BYTES_MAX);
-    bool ok = client_begin(p, ret_error);
+    bool ok = client_connect(p, ret_error);
     if (ok && (ok = source_replay(s, plan, NULL, NULL, &replay, ret_error))) {
         ok = restore(p, replay, ret_error);
         replay_close(replay);

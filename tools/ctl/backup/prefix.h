@@ -1,13 +1,12 @@
-/* prefix.h: brings the keys of one prefix back into a running cluster.
+/* prefix.h: restores the keys under one prefix into a running cluster.
  *
- * Keys that are missing there are put again, each only if it is still missing at that moment. So
- * what clients write meanwhile is never lost. Keys that have another value now stay as they are,
- * unless
- * --overwrite is given; then they are replaced if nobody has changed them since they were compared.
- * Keys that are new since then always stay.
+ * Each missing key is put in a transaction that checks that it is still missing, so concurrent
+ * client writes are never lost. Keys whose value has changed are left alone unless --overwrite is
+ * given, in which case they are replaced if they have not been modified since the comparison. Keys
+ * created after the recovery target are always kept.
  *
- * A key that had a lease would live for ever without it. Such keys are skipped unless --with-leased
- * is given. */
+ * Keys that had a lease are skipped unless --with-leased is given, because they would be restored
+ * without it and never expire. */
 #ifndef TOOLS_CTL_BACKUP_PREFIX_H
 #define TOOLS_CTL_BACKUP_PREFIX_H
 

@@ -1,5 +1,5 @@
-/* backup prune: removes what is older than the rules ask for, and puts many small files of the log
- * into few large ones. */
+/* backup prune: removes the files that the retention policy no longer needs, and packs log segments
+ * into segment bundles. */
 #include "server/backup/restore/prune.h"
 
 #include <sys/time.h>
@@ -10,15 +10,15 @@
 #include "tools/ctl/commands.h"
 
 static const struct flag dry_run_flag =
-    FLAG("dry-run", FLAG_BOOL, "false", "print what would change, and change nothing");
+    FLAG("dry-run", FLAG_BOOL, "false", "print what would change, without changing anything");
 static const struct flag days_flag =
-    FLAG("days", FLAG_INT, "30", "of which the last complete state is kept");
+    FLAG("days", FLAG_INT, "30", "number of daily base backups to keep");
 static const struct flag weeks_flag =
-    FLAG("weeks", FLAG_INT, "12", "of which the last complete state is kept");
+    FLAG("weeks", FLAG_INT, "12", "number of weekly base backups to keep");
 static const struct flag months_flag =
-    FLAG("months", FLAG_INT, "12", "of which the last complete state is kept");
+    FLAG("months", FLAG_INT, "12", "number of monthly base backups to keep");
 static const struct flag force_flag =
-    FLAG("force", FLAG_BOOL, "false", "accept a shorter --window, and end an alarm");
+    FLAG("force", FLAG_BOOL, "false", "allow a shorter --window, and acknowledge an anomaly alarm");
 
 #define FIRST_WINDOW_MS ((uint64_t)14 * 24 * 60 * 60 * 1000)
 
@@ -29,7 +29,8 @@ static bool rules_read(const struct ctl *ctl, struct retention_rules *ret_rules,
     const struct flag *const counts[] = { &days_flag, &weeks_flag, &months_flag };
     for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++)
         if (ctl_flag_int(args, counts[i]) < 0 || ctl_flag_int(args, counts[i]) > 10000)
-            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--%s is a number of complete states",
+            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                            "--%s must be a number of base backups, from 0 to 10000",
                             counts[i]->name);
     *ret_rules = (struct retention_rules){
         .window_ms = ctl_flag_ms(args, &source_window_flag),
@@ -45,7 +46,7 @@ static bool prune(struct source *s, const struct retention_rules *rules,
 {
     struct timeval now;
     if (gettimeofday(&now, NULL) != 0)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "this machine has no clock");
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the system clock");
     const struct prune_options options = {
         .catalog = &s->catalog,
         .worker_pool = source_worker_pool(s),
@@ -75,13 +76,15 @@ static void result_print(const struct ctl *ctl, const struct prune_result *resul
     char size[NUMBER_SIZE_TEXT_BYTES], since[TIME_SPEC_TEXT_BYTES];
     bool is_dry = ctl_flag_bool(&ctl->args, &dry_run_flag);
     number_format_size(size, result->bytes_removed);
-    fprintf(ctl->out, "%s   %zu files, %s; %zu complete states, %zu stay\n",
-            is_dry ? "Would go" : "Removed ", result->objects_removed, size, result->bases_removed,
+    fprintf(ctl->out, "%s   %zu files, %s; %zu base backups, %zu kept\n",
+            is_dry ? "To prune" : "Removed ", result->objects_removed, size, result->bases_removed,
             result->bases_kept);
     if (result->objects_locked > 0)
-        fprintf(ctl->out, "Locked    %zu files that should go: a later run removes them\n",
+        fprintf(ctl->out,
+                "Locked    %zu expired files are still under object lock; "
+                "a later run will remove them\n",
                 result->objects_locked);
-    fprintf(ctl->out, "Can be restored: every moment since %s, and what is marked\n",
+    fprintf(ctl->out, "Recoverable to any point in time since %s, and to every restore point\n",
             time_spec_format(result->since_ms, since));
 }
 
@@ -96,10 +99,10 @@ static enum ctl_exit backup_prune_run(struct ctl *ctl)
               prune(&s, &rules, &result, &error);
     if (ok)
         result_print(ctl, &result);
-    if (ok || result.is_held) /* merging loses nothing */
+    if (ok || result.is_held) /* merging discards no data */
         ok = merge(&s, &merged, &error) && ok;
     if (merged.files > 0)
-        fprintf(ctl->out, "Merged    %zu files of the log into %zu\n", merged.segments,
+        fprintf(ctl->out, "Merged    %zu log segments into %zu bundles\n", merged.segments,
                 merged.files);
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
@@ -108,10 +111,11 @@ static enum ctl_exit backup_prune_run(struct ctl *ctl)
 const struct ctl_command ctl_backup_prune_command = {
     .name = "backup prune",
     .arguments = "--repository <URL>",
-    .summary = "Removes old files of a backup",
-    .details = "What stays: everything that restores any moment of --window, the last complete\n"
-               "state of each of the newest --days, --weeks and --months, all marked moments, and\n"
-               "the newest complete state in any case. The log of an hour becomes one file.",
+    .summary = "Applies the retention policy to a backup repository",
+    .details =
+        "Keeps everything needed for point-in-time recovery within --window, the last base\n"
+        "backup of each of the most recent --days, --weeks and --months, all restore points,\n"
+        "and always the newest base backup. Packs each hour of log segments into one bundle.",
     .run = backup_prune_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag, &days_flag, &weeks_flag,
                                &months_flag, &dry_run_flag, &force_flag),

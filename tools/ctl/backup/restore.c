@@ -1,5 +1,5 @@
-/* restore: a moment of the archive, as the data directory of a new cluster's member, or one prefix
- * of it back into a running cluster (prefix.c). */
+/* restore: point-in-time recovery from the archive, either into the data directory of a new
+ * cluster's member, or of one prefix into a running cluster (prefix.c). */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -12,11 +12,11 @@
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/commands.h"
 
-/* ---- a data directory ---- */
+/* ---- restoring a data directory ---- */
 
 static void on_progress(void *owner, bool is_log, uint64_t bytes, uint64_t total)
 {
-    ctl_progress_show(owner, is_log ? "log" : "state", bytes, total);
+    ctl_progress_show(owner, is_log ? "log" : "base backup", bytes, total);
 }
 
 static void result_print(const struct source *s, const char *data_dir,
@@ -28,8 +28,9 @@ static void result_print(const struct source *s, const char *data_dir,
     if (result->wall_ms > 0)
         fprintf(out, " of %s", time_spec_format(result->wall_ms, time));
     fprintf(out,
-            "\n          in %s, as member %" PRIx64 " of cluster %016" PRIx64
-            "\n          The cluster begins at revision %" PRId64 "\n",
+            "\n"
+            "          in %s, as member %" PRIx64 " of cluster %016" PRIx64 "\n"
+            "          The cluster starts at revision %" PRId64 "\n",
             data_dir, result->member_id, result->cluster_id, result->revision);
 }
 
@@ -40,20 +41,20 @@ static bool bump_choose(struct source *s, const struct plan *plan, uint64_t *ret
     *ret_bump = (uint64_t)bump;
     if (ctl_flag_is_given(&s->ctl->args, &new_member_bump_flag))
         return bump > 0 ||
-               ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--bump-revision is a number above 0");
+               ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--bump-revision must be greater than 0");
     return catalog_bump_find(&s->catalog, plan->base, RESTORE_BUMP_REVISIONS, ret_bump) ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "%s; with --bump-revision, other lines are not read",
-                    s->error.message);
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "%s; pass --bump-revision to avoid reading other timelines", s->error.message);
 }
 
-/* For --dry-run: checks the flags of the new member. */
-static bool directory_tell(struct source *s, const struct directory_options *options,
-                           struct ctl_error *ret_error)
+/* Validates the new member's flags and prints what would be created, for --dry-run. */
+static bool directory_dry_run(struct source *s, const struct directory_options *options,
+                              struct ctl_error *ret_error)
 {
     struct directory d;
     bool ok = directory_open(&d, options, &s->error);
     if (ok)
-        fprintf(s->ctl->out, "Would make %s, as member %" PRIx64 " of cluster %016" PRIx64 "\n",
+        fprintf(s->ctl->out, "Would create %s, as member %" PRIx64 " of cluster %016" PRIx64 "\n",
                 options->data_dir, d.member_id, d.cluster_id);
     directory_done(&d);
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
@@ -78,7 +79,7 @@ static bool directory_restore(struct source *s, const struct plan *plan,
         .owner = &s->progress,
     };
     if (ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
-        return directory_tell(s, &options.directory, ret_error);
+        return directory_dry_run(s, &options.directory, ret_error);
     struct recovery_result result;
     bool ok = recovery_run(&options, &result, &s->error);
     ctl_progress_end(&s->progress);
@@ -87,7 +88,7 @@ static bool directory_restore(struct source *s, const struct plan *plan,
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
-/* ---- both ---- */
+/* ---- the command ---- */
 
 static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
 {
@@ -95,42 +96,44 @@ static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
     bool has_into = ctl_flag_text(&ctl->args, &restore_into_flag)[0] != '\0';
     if (has_dir == has_into)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "restore needs --data-dir, for a new cluster, or --prefix and --into, for "
-                        "keys of a running one");
+                        "restore needs either --data-dir, to create a new cluster, or --prefix and "
+                        "--into, to restore keys into a running one");
     if (has_into != ctl_flag_is_given(&ctl->args, &restore_prefix_flag))
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--prefix and --into belong together");
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--prefix and --into must be used together");
     return true;
 }
 
-/* With --into no member is made, so --name can only mean a mark. */
+/* With --into no member is created, so --name can only refer to a restore point. */
 static bool name_as_restore_point(struct ctl *ctl, struct ctl_error *ret_error)
 {
     struct ctl_args *args = &ctl->args;
     if (!ctl_flag_is_given(args, &new_member_name_flag) ||
         ctl_flag_slice(args, &restore_into_flag).size == 0)
         return true;
-    if (wanted_is_named(ctl))
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "with --into, --name is the name of a mark: choose one moment");
+    if (target_is_given(ctl))
+        return ctl_fail(
+            ret_error, CTL_EXIT_BAD_ARGS,
+            "with --into, --name refers to a restore point: specify only one recovery target");
     ctl_flag_copy(args, &target_mark_flag, &new_member_name_flag);
     return true;
 }
 
-/* Whoever means a mark with --name must not get the newest moment. */
+/* Rejects a --name that matches a restore point: the user probably meant --mark, and must not
+ * silently get the latest state. */
 static bool name_check(const struct source *s, struct ctl_error *ret_error)
 {
     const char *name = ctl_flag_text(&s->ctl->args, &new_member_name_flag);
-    if (!ctl_flag_is_given(&s->ctl->args, &new_member_name_flag) || wanted_is_named(s->ctl) ||
+    if (!ctl_flag_is_given(&s->ctl->args, &new_member_name_flag) || target_is_given(s->ctl) ||
         !restore_point_is_known(s->repository, &s->catalog.timeline.id, name))
         return true;
     return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                    "--name names the new member, but %s is also a mark: add --mark %s for that "
-                    "moment, or --time latest",
+                    "--name sets the new member's name, but %s is also a restore point: add --mark "
+                    "%s to restore to it, or --time latest",
                     name, name);
 }
 
-/* A new data directory can be inspected before it is used. Running systems cannot, so whoever can
- * write to the repository must not choose what is written into them. */
+/* A new data directory can be inspected before it is used, but a live system cannot, so write
+ * access to the repository must not be enough to choose what is restored into one. */
 static bool restore_point_check(const struct ctl *ctl,
                                 const struct recovery_target *recovery_target,
                                 struct ctl_error *ret_error)
@@ -149,7 +152,7 @@ static bool restore_point_check(const struct ctl *ctl,
 static bool restore(struct source *s, struct ctl_error *ret_error)
 {
     struct plan plan;
-    if (!wanted_plan(s, &plan, ret_error) ||
+    if (!target_plan(s, &plan, ret_error) ||
         !restore_point_check(s->ctl, &plan.recovery_target, ret_error))
         return false;
     if (!plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error))
@@ -159,7 +162,7 @@ static bool restore(struct source *s, struct ctl_error *ret_error)
                : directory_restore(s, &plan, ret_error);
 }
 
-/* Their data has to be of the same moment, so it needs a name. */
+/* Reads --services. The other services' backups are identified by the name of a restore point. */
 static bool services_find(const struct ctl *ctl, struct services *services,
                           struct ctl_error *ret_error)
 {
@@ -187,17 +190,19 @@ const struct ctl_command ctl_restore_command = {
     .name = "restore",
     .arguments = "--repository <URL> (--data-dir <directory> | --prefix <prefix> --into "
                  "<endpoints>)",
-    .summary = "Restores any moment from the archive",
-    .details = "The newest moment, or that of --time, --revision, --mark or --before-delete-of.\n"
-               "For a new cluster: once for each member, with the same moment and the same\n"
-               "--initial-cluster; then start them with these flags:\n"
-               "    holdfastctl restore --repository file:///srv/backup --data-dir /var/lib/n1 \\\n"
-               "        --name n1 --initial-cluster n1=http://10.0.0.1:2380 \\\n"
-               "        --initial-advertise-peer-urls http://10.0.0.1:2380\n"
-               "Into a running cluster: the keys with the prefix that are missing there.\n"
-               "    holdfastctl restore --repository file:///srv/backup --time \"10m ago\" \\\n"
-               "        --prefix app/ --into 10.0.0.1:2379 --dry-run\n"
-               "--services then restores other services to the same --mark.",
+    .summary = "Performs point-in-time recovery of a cluster or a key prefix",
+    .details =
+        "Restores to the end of the archive, or to the recovery target given by --time,\n"
+        "--revision, --mark or --before-delete-of.\n\n"
+        "To create a new cluster, run it once per member with the same recovery target and\n"
+        "the same --initial-cluster, then start the members with the same flags:\n"
+        "    holdfastctl restore --repository file:///srv/backup --data-dir /var/lib/n1 \\\n       "
+        " --name n1 --initial-cluster n1=http://10.0.0.1:2380 \\\n        "
+        "--initial-advertise-peer-urls http://10.0.0.1:2380\n\n"
+        "To restore the missing keys under a prefix into a running cluster:\n"
+        "    holdfastctl restore --repository file:///srv/backup --time \"10m ago\" \\\n        "
+        "--prefix app/ --into 10.0.0.1:2379 --dry-run\n\n"
+        "With --services, it then restores other services to the same restore point (--mark).",
     .run = run_restore,
     .flags = CTL_COMMAND_FLAGS(
         SOURCE_FLAGS, TARGET_FLAGS, &new_member_data_dir_flag, &new_member_name_flag,

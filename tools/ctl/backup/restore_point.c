@@ -1,4 +1,5 @@
-/* backup mark: keeps a moment restorable, however old it gets, and other services' data with it. */
+/* backup mark: creates a restore point, which is exempt from pruning, and optionally backs up other
+ * services under the same name. */
 #include "server/backup/format/restore_point.h"
 
 #include <inttypes.h>
@@ -30,8 +31,8 @@ static bool position_fetch(const struct source *s, struct restore_point *restore
     return ok;
 }
 
-static bool name_take(const struct ctl *ctl, struct restore_point *ret_restore_point,
-                      struct ctl_error *ret_error)
+static bool name_parse(const struct ctl *ctl, struct restore_point *ret_restore_point,
+                       struct ctl_error *ret_error)
 {
     const char *name = ctl->args.argument_count == 1 ? ctl_argument(ctl, 0) : "";
     *ret_restore_point =
@@ -39,16 +40,18 @@ static bool name_take(const struct ctl *ctl, struct restore_point *ret_restore_p
     if (name[0] == '\0' || strchr(name, '/') != NULL ||
         strlen(name) >= sizeof ret_restore_point->name)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "backup mark needs a name, of up to %zu letters, digits and -_.",
+                        "backup mark needs a name of up to %zu letters, digits and -_.",
                         sizeof ret_restore_point->name - 1);
     if (anomaly_restore_point_revision(name) > 0)
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "Holdfast gives names like %s to its own marks; choose another name", name);
+        return ctl_fail(
+            ret_error, CTL_EXIT_BAD_ARGS,
+            "names like %s are reserved for automatic restore points; choose another name", name);
     memcpy(ret_restore_point->name, name, strlen(name) + 1);
     return true;
 }
 
-/* While the current timeline has no base backup, the catalog is that of an older one. */
+/* Fails if the current timeline has no base backup yet, since the catalog then describes an older
+ * one. */
 static bool timeline_check(struct source *s, struct ctl_error *ret_error)
 {
     const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
@@ -56,13 +59,14 @@ static bool timeline_check(struct source *s, struct ctl_error *ret_error)
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
-static bool fail_taken(const struct restore_point *restore_point, struct ctl_error *ret_error)
+static bool fail_exists(const struct restore_point *restore_point, struct ctl_error *ret_error)
 {
-    return ctl_fail(ret_error, CTL_EXIT_ERROR, "there is a mark %s already; choose another name",
-                    restore_point->name);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "restore point %s already exists; choose another name", restore_point->name);
 }
 
-/* With a name that is taken, the commands would replace what belongs to the old mark. */
+/* Backs up the other services. Fails first if the name is in use, since their commands would
+ * overwrite the backups that belong to the existing restore point. */
 static bool services_restore_point(const struct source *s,
                                    const struct restore_point *restore_point,
                                    struct ctl_error *ret_error)
@@ -77,18 +81,18 @@ static bool services_restore_point(const struct source *s,
     struct object_path name = path_restore_point(&s->catalog.timeline.id, restore_point->name);
     enum repository_err err = repository_get(s->repository, name.text, 0, &byte, sizeof byte, &got);
     if (err == REPOSITORY_OK)
-        return fail_taken(restore_point, ret_error);
+        return fail_exists(restore_point, ret_error);
     if (err != REPOSITORY_E_ABSENT)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
     return services_run(&services, s->ctl->out, "mark", restore_point->name, ret_error);
 }
 
-static bool recovery_target_take(const struct source *s, struct restore_point *restore_point,
-                                 struct ctl_error *ret_error)
+static bool position_choose(const struct source *s, struct restore_point *restore_point,
+                            struct ctl_error *ret_error)
 {
     struct timeval now;
     if (gettimeofday(&now, NULL) != 0)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "this machine has no clock");
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the system clock");
     restore_point->made_ms = (uint64_t)now.tv_sec * 1000;
     return restore_point->revision > 0 || position_fetch(s, restore_point, ret_error);
 }
@@ -100,7 +104,7 @@ static bool restore_point(struct source *s, const struct restore_point *restore_
     enum stored_err err =
         restore_point_put(s->repository, &s->catalog.timeline.id, restore_point, &error);
     if (err == STORED_DAMAGED)
-        return fail_taken(restore_point, ret_error);
+        return fail_exists(restore_point, ret_error);
     return err == STORED_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
 }
 
@@ -108,22 +112,23 @@ static enum ctl_exit backup_restore_point_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
-    struct restore_point made;
-    bool ok = name_take(ctl, &made, &error) && source_open(&s, ctl, &error) &&
-              timeline_check(&s, &error) && services_restore_point(&s, &made, &error) &&
-              recovery_target_take(&s, &made, &error) && restore_point(&s, &made, &error);
+    struct restore_point created;
+    bool ok = name_parse(ctl, &created, &error) && source_open(&s, ctl, &error) &&
+              timeline_check(&s, &error) && services_restore_point(&s, &created, &error) &&
+              position_choose(&s, &created, &error) && restore_point(&s, &created, &error);
     source_close(&s);
     if (ok)
-        fprintf(ctl->out, "Marked revision %" PRId64 " as %s\n", made.revision, made.name);
+        fprintf(ctl->out, "Created a restore point at revision %" PRId64 ": %s\n", created.revision,
+                created.name);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
 const struct ctl_command ctl_backup_restore_point_command = {
     .name = "backup mark",
     .arguments = "<name> --repository <URL>",
-    .summary = "Keeps the present moment restorable, however old it gets",
-    .details = "The moment of another revision with --revision.\n"
-               "--services first backs up other services, with the commands in the file.",
+    .summary = "Creates a named restore point, which is exempt from pruning",
+    .details = "Uses the cluster's current position, or the revision given by --revision.\n"
+               "With --services, it first backs up other services with the commands in that file.",
     .run = backup_restore_point_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &target_revision_flag, &backup_services_flag),
 };

@@ -5,10 +5,10 @@
 
 #include "server/backup/repository/command.h"
 
-const struct flag backup_services_flag =
-    FLAG("services", FLAG_TEXT, "", "file with the commands of other services");
+const struct flag backup_services_flag = FLAG(
+    "services", FLAG_TEXT, "", "file listing the backup and restore commands of other services");
 
-/* ---- the file ---- */
+/* ---- parsing ---- */
 
 static char *trimmed(char *text)
 {
@@ -19,23 +19,24 @@ static char *trimmed(char *text)
     return text;
 }
 
-static bool timeline_read(struct services *s, char *timeline, struct ctl_error *ret_error)
+static bool line_parse(struct services *s, char *line, struct ctl_error *ret_error)
 {
-    char *colon = strchr(timeline, ':');
+    char *colon = strchr(line, ':');
     if (colon == NULL || s->count == SERVICES_MAX)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        colon == NULL ? "--services: \"%.100s\" is not NAME: COMMAND"
-                                      : "--services: there are too many before \"%.100s\"",
-                        timeline);
+                        colon == NULL
+                            ? "--services: invalid line \"%.100s\": expected NAME: COMMAND"
+                            : "--services: too many services at line \"%.100s\"",
+                        line);
     *colon = '\0';
-    char *after = strstr(timeline, " after ");
+    char *after = strstr(line, " after ");
     struct service *service = &s->items[s->count++];
     *service = (struct service){ .after = colon, .command = trimmed(colon + 1) };
     if (after != NULL) {
         *after = '\0';
         service->after = trimmed(after + strlen(" after "));
     }
-    service->name = trimmed(timeline);
+    service->name = trimmed(line);
     return true;
 }
 
@@ -48,8 +49,8 @@ static struct service *service_find(struct services *s, const char *name, size_t
     return NULL;
 }
 
-/* Whether all that it comes after are done. */
-static bool is_due(struct services *s, const struct service *service)
+/* Returns true if all of the service's dependencies have been ordered. */
+static bool is_ready(struct services *s, const struct service *service)
 {
     for (const char *at = service->after; *at != '\0'; at += strspn(at, ", ")) {
         size_t size = strcspn(at, ", ");
@@ -61,17 +62,16 @@ static bool is_due(struct services *s, const struct service *service)
     return true;
 }
 
-/* Moves each service behind those that it comes after. */
+/* Sorts the services topologically. */
 static bool order(struct services *s, struct ctl_error *ret_error)
 {
     for (size_t done = 0; done < s->count; done++) {
         size_t next = done;
-        while (next < s->count && !is_due(s, &s->items[next]))
+        while (next < s->count && !is_ready(s, &s->items[next]))
             next++;
         if (next == s->count)
             return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                            "--services: %.100s comes after a service that does not exist, or that "
-                            "comes after it",
+                            "--services: %.100s has an unknown or circular dependency",
                             s->items[done].name);
         struct service service = s->items[next];
         memmove(&s->items[done + 1], &s->items[done], (next - done) * sizeof service);
@@ -93,46 +93,46 @@ bool services_read(struct services *s, const char *path, struct ctl_error *ret_e
         fclose(file);
     if (!is_read)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--services: cannot read %.300s: %s", path,
-                        file == NULL ? strerror(errno) : "it is too large");
+                        file == NULL ? strerror(errno) : "file too large");
     s->text[size] = '\0';
     char *rest = s->text;
-    for (char *timeline = strsep(&rest, "\n"); timeline != NULL; timeline = strsep(&rest, "\n")) {
-        timeline = trimmed(timeline);
-        if (timeline[0] != '\0' && timeline[0] != '#' && !timeline_read(s, timeline, ret_error))
+    for (char *line = strsep(&rest, "\n"); line != NULL; line = strsep(&rest, "\n")) {
+        line = trimmed(line);
+        if (line[0] != '\0' && line[0] != '#' && !line_parse(s, line, ret_error))
             return false;
     }
     return order(s, ret_error);
 }
 
-/* ---- the commands ---- */
+/* ---- running the commands ---- */
 
 static bool on_output(void *owner, struct slice bytes)
 {
     return fwrite(bytes.data, 1, bytes.size, owner) == bytes.size;
 }
 
-bool services_run(const struct services *s, FILE *out, const char *verb, const char *restore_point,
-                  struct ctl_error *ret_error)
+bool services_run(const struct services *s, FILE *out, const char *action,
+                  const char *restore_point, struct ctl_error *ret_error)
 {
     static const atomic_bool is_cancelled;
     for (size_t i = 0; i < s->count; i++) {
-        char complaint[COMMAND_COMPLAINT_BYTES] = "";
-        const char *const arguments[] = { verb, restore_point, NULL };
+        char error_text[COMMAND_COMPLAINT_BYTES] = "";
+        const char *const arguments[] = { action, restore_point, NULL };
         const struct command command = { .text = s->items[i].command,
                                          .arguments = arguments,
                                          .input_fd = -1,
                                          .output = on_output,
                                          .owner = out,
                                          .is_cancelled = &is_cancelled };
-        fprintf(out, "Service   %s: %s\n", s->items[i].name, verb);
+        fprintf(out, "Service   %s: %s\n", s->items[i].name, action);
         fflush(out);
-        int status = command_run(&command, complaint);
+        int status = command_run(&command, error_text);
         if (status == COMMAND_SILENT)
-            snprintf(complaint, sizeof complaint,
-                     "it was killed: it printed nothing for %d minutes", COMMAND_MS_MAX / 60000);
+            snprintf(error_text, sizeof error_text, "killed after %d minutes without output",
+                     COMMAND_MS_MAX / 60000);
         if (status != 0)
-            return ctl_fail(ret_error, CTL_EXIT_ERROR, "%.100s failed, status %d: %s",
-                            s->items[i].name, status, complaint);
+            return ctl_fail(ret_error, CTL_EXIT_ERROR, "%.100s failed with status %d: %s",
+                            s->items[i].name, status, error_text);
     }
     return true;
 }

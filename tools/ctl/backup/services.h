@@ -1,11 +1,12 @@
-/* services.h: commands that back up and restore other services, so that all of them come back as of
- * one moment.
+/* services.h: hooks that back up and restore other services, so that all of them can be recovered
+ * to the same restore point.
  *
- * A file names them, one a line, and which of them have to be done before:
+ * A file lists the services and their dependencies, one per line:
  *     # comment
  *     NAME: COMMAND
  *     NAME after NAME,NAME: COMMAND
- * The shell runs each command with two more words: "mark" or "restore", and the name of the mark.
+ * The shell runs each command with two extra arguments: "mark" or "restore", and the name of the
+ * restore point.
  *
  * Owner:    the caller, in place.
  * Bounds:   SERVICES_MAX, SERVICES_BYTES_MAX for the file.
@@ -22,23 +23,23 @@ enum { SERVICES_MAX = 64, SERVICES_BYTES_MAX = 64 << 10 };
 
 struct service {
     char *name;
-    char *after; /* "": nothing has to be done before */
+    char *after; /* its dependencies; "": none */
     char *command;
     bool is_done;
 };
 
 struct services {
     char text[SERVICES_BYTES_MAX];
-    struct service items[SERVICES_MAX]; /* in the order in which they are run */
+    struct service items[SERVICES_MAX]; /* in execution order */
     size_t count;
 };
 
-/* path "": there are none. */
+/* Parses the file. An empty path yields no services. */
 bool services_read(struct services *services, const char *path, struct ctl_error *ret_error)
     MUST_USE;
 
-/* Runs one after the other, and stops at the first that fails. Prints what it does. */
-bool services_run(const struct services *services, FILE *out, const char *verb,
+/* Runs the commands in order, printing each step, and stops at the first failure. */
+bool services_run(const struct services *services, FILE *out, const char *action,
                   const char *restore_point, struct ctl_error *ret_error) MUST_USE;
 
 #endif

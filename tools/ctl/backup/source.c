@@ -15,29 +15,28 @@
 #include "server/backup/restore/trust.h"
 
 const struct flag source_repository_flag =
-    FLAG("repository", FLAG_TEXT, "", "URL of the archive, as --backup-repository");
+    FLAG("repository", FLAG_TEXT, "", "repository URL, as in holdfastd --backup-repository");
 const struct flag source_cluster_flag =
-    FLAG("cluster", FLAG_TEXT, "", "its id, if the repository has several");
+    FLAG("cluster", FLAG_TEXT, "", "cluster ID, if the repository holds several clusters");
 const struct flag source_timeline_flag =
-    FLAG("timeline", FLAG_TEXT, "", "an older history of the cluster than the newest");
-const struct flag source_keys_flag =
-    FLAG("keys", FLAG_TEXT, "", "file with the keys of the backup");
+    FLAG("timeline", FLAG_TEXT, "", "timeline to read instead of the current one");
+const struct flag source_keys_flag = FLAG("keys", FLAG_TEXT, "", "backup key file");
 const struct flag source_allow_unverified_flag =
     FLAG("allow-unverified", FLAG_BOOL, "false",
-         "read a backup even though no signer is known, so that forgery goes undetected");
-const struct flag source_window_flag = FLAG(
-    "window", FLAG_DURATION, "336h", "of which every moment can be restored", .max = UINT64_MAX);
+         "read the backup without verifying signatures; forgery goes undetected");
+const struct flag source_window_flag =
+    FLAG("window", FLAG_DURATION, "336h", "point-in-time recovery window", .max = UINT64_MAX);
 
 static bool fail(const struct source *s, struct ctl_error *ret_error)
 {
     return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
-static bool loop_begin(struct source *s, struct ctl_error *ret_error)
+static bool loop_create(struct source *s, struct ctl_error *ret_error)
 {
     const struct loop_options options = loop_options_offline(PLAY_HANDLES_MAX);
     return loop_open(&s->loop, &options, &s->error) == LOOP_OK ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot make an event loop: %s", s->error.message);
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot create an event loop: %s", s->error.message);
 }
 
 bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
@@ -46,10 +45,10 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
     ctl_progress_init(&s->progress);
     const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
     if (url[0] == '\0')
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "--repository is missing: the URL that holdfastd has as "
-                        "--backup-repository");
-    if (!loop_begin(s, ret_error))
+        return ctl_fail(
+            ret_error, CTL_EXIT_BAD_ARGS,
+            "--repository is required: use the URL from holdfastd's --backup-repository");
+    if (!loop_create(s, ret_error))
         return false;
     const char *keys = ctl_flag_text(&ctl->args, &source_keys_flag);
     if ((keys[0] != '\0' && !keys_read(&s->keys, keys, &s->error)) ||
@@ -68,7 +67,7 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
            fail(s, ret_error);
 }
 
-static void fallback_tell(struct source *s)
+static void fallback_warn(struct source *s)
 {
     if (error_is_set(&s->catalog.fallback))
         fprintf(s->ctl->errors, "Warning: %s\n", s->catalog.fallback.message);
@@ -77,7 +76,7 @@ static void fallback_tell(struct source *s)
 
 void source_close(struct source *s)
 {
-    fallback_tell(s);
+    fallback_warn(s);
     catalog_done(&s->catalog);
     if (s->loop != NULL)
         loop_close(s->loop);
@@ -86,7 +85,8 @@ void source_close(struct source *s)
         directory_remove(s->scratch);
 }
 
-/* The revision at an entry or, if the log ends earlier, at its end. 0: it cannot be replayed. */
+/* Returns the revision at an entry, or at the end of the log if that comes first. Returns 0 if the
+ * replay fails. */
 static int64_t revision_at(struct source *s, uint64_t index)
 {
     const struct recovery_target recovery_target = { .kind = RECOVERY_TARGET_ENTRY,
@@ -102,18 +102,17 @@ static int64_t revision_at(struct source *s, uint64_t index)
     return revision;
 }
 
-bool source_go_back(struct source *s, uint64_t *ret_index, bool *ret_found,
-                    struct ctl_error *ret_error)
+bool source_open_parent(struct source *s, uint64_t *ret_index, bool *ret_found,
+                        struct ctl_error *ret_error)
 {
     const struct base first = s->catalog.bases[0];
-    fallback_tell(s);
+    fallback_warn(s);
     error_clear(&s->gap);
     if (!catalog_go_back(&s->catalog, ret_index, ret_found))
         return fail(s, ret_error);
     if (!*ret_found || first.pos.index <= *ret_index)
         return true;
-    /* No key changed if the revision is the same, apart from the whole steps that a restore adds.
-     */
+    /* No key changed if the revisions differ only by the bumps that restores add. */
     int64_t revision = revision_at(s, *ret_index);
     if (revision == 0)
         error_set(&s->gap,
@@ -134,8 +133,8 @@ bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHe
     uint64_t id = header != NULL ? header->cluster_id : 0;
     return (header != NULL && id == s->catalog.timeline.id.cluster_id) ||
            ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "the archive is of cluster %016" PRIx64 ", but cluster %016" PRIx64
-                    " has answered: name a member of the first with --endpoints",
+                    "the archive belongs to cluster %016" PRIx64 ", but cluster %016" PRIx64
+                    " responded: point --endpoints at a member of the archived cluster",
                     s->catalog.timeline.id.cluster_id, id);
 }
 
@@ -148,7 +147,7 @@ struct worker_pool source_worker_pool(const struct source *s)
 
 _Static_assert((int)PLAY_HANDLES_MAX == (int)WORKER_POOL_HANDLES_MAX, "");
 
-/* ---- moments ---- */
+/* ---- recovery targets ---- */
 
 uint64_t source_now_ms(void)
 {
@@ -176,11 +175,11 @@ void source_plan_warn(const struct source *s, const struct plan *plan)
     plan_warn(&s->catalog, plan, on_warning, s->ctl->errors);
 }
 
-void source_prove(const struct source *s, uint64_t restore_ms)
+void source_record_verification(const struct source *s, uint64_t restore_ms)
 {
     if (verification_put(s->repository, &s->catalog.timeline.id, source_now_ms(), restore_ms) !=
         REPOSITORY_OK)
-        fprintf(s->ctl->errors, "The members do not hear of this: %s\n",
+        fprintf(s->ctl->errors, "Warning: cannot write the verification record: %s\n",
                 repository_error(s->repository));
 }
 
@@ -190,12 +189,12 @@ bool source_scratch_make(struct source *s, struct ctl_error *ret_error)
 {
     const char *parent = getenv("TMPDIR");
     if (s->scratch[0] != '\0')
-        directory_remove(s->scratch); /* of the replay before */
+        directory_remove(s->scratch); /* left by the previous replay */
     int size = snprintf(s->scratch, sizeof s->scratch, "%s/holdfast-XXXXXX",
                         parent != NULL && parent[0] != '\0' ? parent : "/tmp");
     if (size > 0 && (size_t)size < sizeof s->scratch && mkdtemp(s->scratch) != NULL)
         return true;
-    ctl_fail(ret_error, CTL_EXIT_IO, "cannot make %s: %s; name another folder in TMPDIR",
+    ctl_fail(ret_error, CTL_EXIT_IO, "cannot create %s: %s; set TMPDIR to another directory",
              s->scratch, strerror(errno));
     s->scratch[0] = '\0';
     return false;
@@ -204,7 +203,7 @@ bool source_scratch_make(struct source *s, struct ctl_error *ret_error)
 static void on_base_progress(void *owner, uint64_t bytes, uint64_t total)
 {
     struct source *s = owner;
-    ctl_progress_show(&s->progress, "state", bytes, total);
+    ctl_progress_show(&s->progress, "base backup", bytes, total);
 }
 
 struct listener {
@@ -225,9 +224,9 @@ static bool on_change(void *owner, const struct kv_record *change, const struct 
     return listener->on_change(listener->owner, change, entry);
 }
 
-bool source_play_on(struct source *s, struct replay *replay,
-                    const struct recovery_target *recovery_target, play_change_fn *listen,
-                    void *owner, struct ctl_error *ret_error)
+bool source_replay_continue(struct source *s, struct replay *replay,
+                            const struct recovery_target *recovery_target, play_change_fn *listen,
+                            void *owner, struct ctl_error *ret_error)
 {
     struct listener listener = { s, listen, owner };
     const struct play_options options = {
@@ -272,7 +271,7 @@ bool source_replay(struct source *s, const struct plan *plan, play_change_fn *li
         ctl_progress_end(&s->progress);
         return fail(s, ret_error);
     }
-    if (!source_play_on(s, replay, &plan->recovery_target, listen, owner, ret_error)) {
+    if (!source_replay_continue(s, replay, &plan->recovery_target, listen, owner, ret_error)) {
         replay_close(replay);
         return false;
     }

@@ -1,4 +1,4 @@
-/* backup status: what can be restored, from the repository itself. */
+/* backup status: reports what can be restored, based on the contents of the repository. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -21,10 +21,10 @@ static void totals_print(const struct source *s)
         base_bytes += c->bases[i].file_bytes;
     for (size_t i = 0; i < c->segment_count; i++)
         log_bytes += c->segments[i].bytes;
-    fprintf(out, "Cluster   %016" PRIx64 ", line %s\n", c->timeline.id.cluster_id,
+    fprintf(out, "Cluster   %016" PRIx64 ", timeline %s\n", c->timeline.id.cluster_id,
             c->timeline.id.name);
     number_format_size(size, base_bytes);
-    fprintf(out, "States    %zu complete ones, %s, the oldest of %s\n", c->base_count, size,
+    fprintf(out, "Backups   %zu base backups, %s, oldest from %s\n", c->base_count, size,
             time_spec_format(c->bases[0].wall_ms, time));
     number_format_size(size, log_bytes);
     fprintf(out, "Log       %zu files, %s\n", c->segment_count, size);
@@ -40,7 +40,7 @@ static void on_progress(void *owner, uint64_t bytes, uint64_t total)
     (void)owner, (void)bytes, (void)total;
 }
 
-/* Looks for gaps as `backup check` does. */
+/* Prints the recovery window, checking for gaps as `backup check` does. */
 static bool restorable_print(struct source *s, struct ctl_error *ret_error)
 {
     char time[TIME_SPEC_TEXT_BYTES];
@@ -54,34 +54,35 @@ static bool restorable_print(struct source *s, struct ctl_error *ret_error)
     if (!verify_run(&options, &result, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     if (result.until_ms == 0) {
-        fputs("Nothing can be restored: no complete state has all its files\n", out);
+        fputs("Nothing can be restored: every base backup is missing files\n", out);
         return true;
     }
-    fprintf(out, "Restorable until %s", time_spec_format(result.until_ms, time));
+    fprintf(out, "Latest restore point: %s", time_spec_format(result.until_ms, time));
     if (result.since_ms > 0)
-        fprintf(out, ", every moment since %s\n", time_spec_format(result.since_ms, time));
+        fprintf(out, "; recoverable to any point in time since %s\n",
+                time_spec_format(result.since_ms, time));
     else
-        fputs(": the log has a gap behind that, which `backup check` names\n", out);
+        fputs("; the log has a gap after it (run `backup check` for details)\n", out);
     return true;
 }
 
 static bool verification_print(const struct source *s, struct ctl_error *ret_error)
 {
-    uint64_t proved_ms, drilled_ms, restore_ms = 0;
+    uint64_t verified_ms, drilled_ms, restore_ms = 0;
     char time[TIME_SPEC_TEXT_BYTES];
     const struct timeline_id *timeline = &s->catalog.timeline.id;
-    if (verification_find(s->repository, timeline, &proved_ms) != REPOSITORY_OK ||
+    if (verification_find(s->repository, timeline, &verified_ms) != REPOSITORY_OK ||
         verification_find_drill(s->repository, timeline, &drilled_ms) != REPOSITORY_OK ||
         (drilled_ms > 0 &&
          verification_read(s->repository, timeline, drilled_ms, &restore_ms) != REPOSITORY_OK))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
-    if (proved_ms == 0) {
-        fputs("Checked   never: run `holdfastctl backup drill`\n", s->ctl->out);
+    if (verified_ms == 0) {
+        fputs("Verified  never: run `holdfastctl backup drill`\n", s->ctl->out);
         return true;
     }
-    fprintf(s->ctl->out, "Checked   %s\n", time_spec_format(proved_ms, time));
+    fprintf(s->ctl->out, "Verified  %s\n", time_spec_format(verified_ms, time));
     if (restore_ms > 0)
-        fprintf(s->ctl->out, "Drill     %s: a server answered after %" PRIu64 ".%" PRIu64 " s\n",
+        fprintf(s->ctl->out, "Drill     %s: a server responded after %" PRIu64 ".%" PRIu64 " s\n",
                 time_spec_format(drilled_ms, time), restore_ms / 1000, restore_ms % 1000 / 100);
     return true;
 }
@@ -96,7 +97,7 @@ static bool restore_points_print(struct source *s, struct ctl_error *ret_error)
                             &error) != STORED_OK)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
     for (size_t i = 0; i < count; i++)
-        fprintf(s->ctl->out, "Mark      %s: revision %" PRId64 ", made %s%s%s\n",
+        fprintf(s->ctl->out, "Named     restore point %s: revision %" PRId64 ", created %s%s%s\n",
                 restore_points[i].name, restore_points[i].revision,
                 time_spec_format(restore_points[i].made_ms, time),
                 restore_points[i].reason[0] != '\0' ? ": " : "", restore_points[i].reason);
@@ -111,11 +112,13 @@ static bool alarm_print(struct source *s, struct ctl_error *ret_error)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     if (alarm.revision > 0)
         fprintf(s->ctl->out,
-                "Alarm     since the mark %s, %s\n"
-                "          Nothing is pruned until `backup prune --force` accepts this\n",
+                "Alarm     since restore point %s, %s\n"
+                "          Pruning is suspended until you acknowledge this with "
+                "`backup prune --force`\n",
                 alarm.restore_point.name, alarm.restore_point.reason);
     if (alarm.count > 1)
-        fprintf(s->ctl->out, "          Earlier alarms that it also accepts: %u (see the marks)\n",
+        fprintf(s->ctl->out,
+                "          That also acknowledges earlier alarms: %u (see the restore points)\n",
                 (unsigned)alarm.count - 1);
     return true;
 }
@@ -138,7 +141,7 @@ static enum ctl_exit backup_status_run(struct ctl *ctl)
 const struct ctl_command ctl_backup_status_command = {
     .name = "backup status",
     .arguments = "--repository <URL>",
-    .summary = "Prints what a repository holds of a cluster",
+    .summary = "Shows a cluster's base backups, recovery window and restore points",
     .run = backup_status_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
 };

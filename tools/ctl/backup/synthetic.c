@@ -1,4 +1,4 @@
-/* backup roll: makes a new complete state of a backup from the one before and the log. */
+/* backup roll: creates a synthetic backup from the previous base backup and the log. */
 #include "server/backup/restore/synthetic.h"
 
 #include <inttypes.h>
@@ -11,23 +11,24 @@
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
 
-/* Whoever reads an encrypted backup must not write a state that everybody can read. */
+/* Requires encryption and signing keys if the backup is encrypted, so that the new base backup is
+ * never written in plaintext. */
 static bool keys_check(const struct backup_keys *keys, struct ctl_error *ret_error)
 {
     bool has_keys = keys->identity_count > 0 || keys->signer_count > 0;
     return !has_keys || (keys->recipient_count > 0 && keys->can_sign) ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                    "the new files have to be encrypted and signed, too: put the recovery key and "
-                    "the members' keys into one file, and name it with --keys");
+                    "the new base backup must also be encrypted and signed: put the recovery key "
+                    "and the members' keys in one file, and pass it to --keys");
 }
 
 static void on_progress(void *owner, uint64_t bytes, uint64_t total)
 {
     struct source *s = owner;
-    ctl_progress_show(&s->progress, "state", bytes, total);
+    ctl_progress_show(&s->progress, "base backup", bytes, total);
 }
 
-/* Compares the keys with those that a member has at this revision. */
+/* Compares the hash of the keys with a member's at the same revision. */
 static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
 {
     struct source *s = owner;
@@ -38,7 +39,7 @@ static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
     ctl_progress_end(&s->progress);
     if (!ctl_call(s->ctl, &client_maintenance_hash_kv, &request.base, &message, &error)) {
         if (strstr(error.cause.message, etcd_error_text(ETCD_E_COMPACTED)) == NULL)
-            return error_set(&s->error, "the state cannot be compared with a member's: %s",
+            return error_set(&s->error, "cannot compare the state with a member's: %s",
                              error.cause.message);
         fprintf(s->ctl->errors,
                 "Warning: the keys were not compared: the member has compacted revision %" PRId64
@@ -53,11 +54,11 @@ static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
     if (!is_ours)
         return error_set(&s->error, "%s", error.cause.message);
     if (!is_equal)
-        return error_set(
-            &s->error,
-            "the archive and the member have different keys at revision %" PRId64
-            ": no state was made; compare the members with `holdfastctl endpoint hashkv --cluster`",
-            revision);
+        return error_set(&s->error,
+                         "the archive and the member have different keys at revision %" PRId64
+                         ", so no base backup was created; compare the members with `holdfastctl "
+                         "endpoint hashkv --cluster`",
+                         revision);
     fprintf(s->ctl->out, "Compared  a member has the same keys at revision %" PRId64 "\n",
             revision);
     return true;
@@ -68,11 +69,11 @@ static void result_print(FILE *out, const struct synthetic_result *result)
     char time[TIME_SPEC_TEXT_BYTES], size[NUMBER_SIZE_TEXT_BYTES];
     const struct base *base = &result->base;
     if (base->file_count == 0) {
-        fputs("Nothing is new since the newest complete state\n", out);
+        fputs("No changes since the newest base backup\n", out);
         return;
     }
     number_format_size(size, base->file_bytes);
-    fprintf(out, "Made      a complete state of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
+    fprintf(out, "Created   base backup of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
             time_spec_format(base->wall_ms, time), base->revision, base->row_count, size);
 }
 
@@ -91,10 +92,10 @@ static bool finding_check(const struct profile_finding *finding, struct ctl_erro
     if (finding->verdict == PROFILE_ORDINARY)
         return true;
     anomaly_describe(finding, what);
-    return ctl_fail(
-        ret_error, CTL_EXIT_ERROR,
-        "since the state before, which is marked, %s; `holdfastctl blame PREFIX` prints who wrote",
-        what);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "since the previous base backup (now a restore point), %s; run `holdfastctl "
+                    "blame PREFIX` to see who made the changes",
+                    what);
 }
 
 static bool synthetic(struct source *s, struct ctl_error *ret_error)
@@ -138,10 +139,12 @@ static enum ctl_exit backup_synthetic_run(struct ctl *ctl)
 const struct ctl_command ctl_backup_synthetic_command = {
     .name = "backup roll",
     .arguments = "--repository <URL>",
-    .summary = "Makes a new complete state of a backup from the one before and the log",
-    .details = "Then members need not upload one, and a restore has less log to read. The file of\n"
-               "--keys has both the recovery key and the members' keys. With --endpoints it\n"
-               "compares the keys with a member's. Exits with 1 after a suspicious change.",
+    .summary = "Creates a synthetic base backup from the previous one and the log",
+    .details =
+        "This saves the members from uploading a base backup, and shortens log replay during\n"
+        "a restore. The --keys file must contain both the recovery key and the members' keys.\n"
+        "With --endpoints, the result is compared with a member's keys. Exits with status 1\n"
+        "if anomaly detection finds a suspicious change.",
     .run = backup_synthetic_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
 };

@@ -8,17 +8,17 @@
 #include "tools/ctl/backup/before_delete.h"
 
 const struct flag target_time_flag =
-    FLAG("time", FLAG_TEXT, "", "as it was then: 2026-12-21T04:01:02Z, or \"10m ago\"");
+    FLAG("time", FLAG_TEXT, "", "recovery target time: 2026-12-21T04:01:02Z or \"10m ago\"");
 const struct flag target_revision_flag =
-    FLAG("revision", FLAG_INT, "0", "as it was at this revision");
+    FLAG("revision", FLAG_INT, "0", "recovery target revision");
 const struct flag target_mark_flag =
-    FLAG("mark", FLAG_TEXT, "", "as it was when `backup mark` gave the moment this name");
+    FLAG("mark", FLAG_TEXT, "", "recover to this restore point (see `backup mark`)");
 const struct flag target_before_delete_of_flag =
-    FLAG("before-delete-of", FLAG_TEXT, "", "as it was before this key was last deleted");
+    FLAG("before-delete-of", FLAG_TEXT, "", "recover to just before this key was last deleted");
 
-/* ---- the moment ---- */
+/* ---- the recovery target ---- */
 
-static int moments_count(const struct ctl *ctl)
+static int targets_count(const struct ctl *ctl)
 {
     const struct ctl_args *args = &ctl->args;
     return (ctl_flag_slice(args, &target_time_flag).size > 0) +
@@ -27,9 +27,9 @@ static int moments_count(const struct ctl *ctl)
            (ctl_flag_slice(args, &target_mark_flag).size > 0);
 }
 
-bool wanted_is_named(const struct ctl *ctl)
+bool target_is_given(const struct ctl *ctl)
 {
-    return moments_count(ctl) > 0;
+    return targets_count(ctl) > 0;
 }
 
 static bool restore_point_find(struct source *s, const char *name,
@@ -39,8 +39,8 @@ static bool restore_point_find(struct source *s, const char *name,
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     if (ret_target->is_unsigned)
         fprintf(s->ctl->errors,
-                "Warning: the mark %s is not signed by this cluster: check that you mean revision "
-                "%" PRId64 "\n",
+                "Warning: restore point %s is not signed by this cluster: check that you mean "
+                "revision %" PRId64 "\n",
                 name, ret_target->revision);
     return true;
 }
@@ -54,12 +54,12 @@ static bool recovery_target_choose(struct source *s, struct recovery_target *ret
     int64_t revision = ctl_flag_int(&ctl->args, &target_revision_flag);
     const char *restore_point = ctl_flag_text(&ctl->args, &target_mark_flag);
     *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
-    if (moments_count(ctl) > 1)
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "--time, --revision, --mark and --before-delete-of each name a moment: "
-                        "choose one");
+    if (targets_count(ctl) > 1)
+        return ctl_fail(
+            ret_error, CTL_EXIT_BAD_ARGS,
+            "specify only one recovery target: --time, --revision, --mark or --before-delete-of");
     if (revision < 0)
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--revision is a number above 0");
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--revision must be greater than 0");
     if (revision > 0)
         *ret_target =
             (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION, .revision = revision };
@@ -78,17 +78,17 @@ static void recovery_target_print(FILE *out, const struct plan *plan)
     const struct recovery_target *recovery_target = &plan->recovery_target;
     if (recovery_target->kind == RECOVERY_TARGET_REVISION ||
         recovery_target->kind == RECOVERY_TARGET_RESTORE_POINT)
-        fprintf(out, "Until     revision %" PRId64 "\n", recovery_target->revision);
+        fprintf(out, "Target    revision %" PRId64 "\n", recovery_target->revision);
     else if (recovery_target->kind == RECOVERY_TARGET_TIME &&
              recovery_target->wall_ms < plan->end.wall_ms)
-        fprintf(out, "Until     %s\n", time_spec_format(recovery_target->wall_ms, time));
+        fprintf(out, "Target    %s\n", time_spec_format(recovery_target->wall_ms, time));
     else
-        fprintf(out, "Until     %s, the last change in the archive\n",
+        fprintf(out, "Target    %s, the last change in the archive\n",
                 time_spec_format(plan->end.wall_ms, time));
 }
 
-/* A rough guess, for a small machine near the repository. */
-static uint64_t seconds_guess(const struct catalog *c, const struct plan *plan)
+/* Estimates the restore time, roughly, for a small machine close to the repository. */
+static uint64_t seconds_estimate(const struct catalog *c, const struct plan *plan)
 {
     enum { BYTES_PER_MS = 50000, ENTRIES_PER_MS = 100 };
     const struct base *base = plan->base;
@@ -107,19 +107,18 @@ static void plan_print(const struct source *s, const struct plan *plan)
     FILE *out = s->ctl->out;
     number_format_size(base_bytes, plan->base->file_bytes);
     number_format_size(log_bytes, plan->log_bytes);
-    fprintf(out, "Archive   cluster %016" PRIx64 ", line %s\n", s->catalog.timeline.id.cluster_id,
-            s->catalog.timeline.id.name);
+    fprintf(out, "Archive   cluster %016" PRIx64 ", timeline %s\n",
+            s->catalog.timeline.id.cluster_id, s->catalog.timeline.id.name);
     recovery_target_print(out, plan);
-    fprintf(out, "From      the state of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
+    fprintf(out, "From      base backup of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
             time_spec_format(plan->base->wall_ms, time), plan->base->revision,
             plan->base->row_count, base_bytes);
-    fprintf(out, "Then      up to %s of log\n", log_bytes);
-    fprintf(out, "Takes     about %" PRIu64 " s, by these sizes\n",
-            seconds_guess(&s->catalog, plan));
+    fprintf(out, "Replay    up to %s of log\n", log_bytes);
+    fprintf(out, "Estimate  about %" PRIu64 " s\n", seconds_estimate(&s->catalog, plan));
     fflush(out);
 }
 
-bool wanted_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_error)
+bool target_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_error)
 {
     struct recovery_target recovery_target;
     if (!recovery_target_choose(s, &recovery_target, ret_error))

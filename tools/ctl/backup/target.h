@@ -1,5 +1,4 @@
-/* target.h: the moment of the archive that a command's flags name, and the plan that leads there.
- */
+/* target.h: the recovery target given by a command's flags, and the plan for reaching it. */
 #ifndef TOOLS_CTL_BACKUP_TARGET_H
 #define TOOLS_CTL_BACKUP_TARGET_H
 
@@ -12,11 +11,11 @@ extern const struct flag target_time_flag, target_revision_flag, target_mark_fla
 #define TARGET_FLAGS \
     &target_time_flag, &target_revision_flag, &target_mark_flag, &target_before_delete_of_flag
 
-/* Reads --time, --revision, --mark and --before-delete-of; without them, the newest moment. Prints
- * the plan. */
-bool wanted_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_error) MUST_USE;
+/* Builds and prints the plan for --time, --revision, --mark or --before-delete-of. The default
+ * target is the end of the archive. */
+bool target_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_error) MUST_USE;
 
-/* Whether a flag names a moment. */
-bool wanted_is_named(const struct ctl *ctl);
+/* Returns true if any flag specifies a recovery target. */
+bool target_is_given(const struct ctl *ctl);
 
 #endif

@@ -13,9 +13,9 @@
 #include "tools/client/methods.h"
 #include "tools/ctl/cli/program.h"
 
-enum { LOOK_MS = 20, PATIENCE_MS = 10 * 60 * 1000 };
+enum { POLL_MS = 20, TIMEOUT_MS = 10 * 60 * 1000 };
 
-/* The server that was installed with this program, or else the one in PATH. */
+/* Finds holdfastd next to this executable, or else in PATH. */
 static void program_find(char path[PATH_MAX])
 {
     static const char name[] = "holdfastd";
@@ -27,8 +27,8 @@ static void program_find(char path[PATH_MAX])
         memcpy(path, name, sizeof name);
 }
 
-/* A question that only a serving cluster answers. */
-static bool answers(const struct ctl *ctl)
+/* Sends a linearizable request, which succeeds only once the cluster is serving. */
+static bool is_serving(const struct ctl *ctl)
 {
     struct ctl_error error;
     ProtobufCMessage *response = NULL;
@@ -57,12 +57,12 @@ static void signals_handle(void)
         sigaction(numbers[i], &action, NULL);
 }
 
-static bool wait_for_answer(const struct ctl *ctl, int pid)
+static bool wait_until_serving(const struct ctl *ctl, int pid)
 {
-    const struct timespec pause = { 0, LOOK_MS * 1000000L };
-    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
-    while (!answers(ctl)) {
-        if (is_interrupted || ctl_program_has_ended(pid) || client_now_ms() > end_ms)
+    const struct timespec pause = { 0, POLL_MS * 1000000L };
+    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
+    while (!is_serving(ctl)) {
+        if (is_interrupted || ctl_program_has_exited(pid) || client_now_ms() > end_ms)
             return false;
         nanosleep(&pause, NULL);
     }
@@ -94,28 +94,29 @@ static bool server_try(const struct ctl *ctl, const char *data_dir, const char *
                       NULL };
     int pid;
     own = *ctl;
-    ctl_flag_override(&own.args, &ctl_dial_timeout_flag)->ms = 4 * LOOK_MS;
+    ctl_flag_override(&own.args, &ctl_dial_timeout_flag)->ms = 4 * POLL_MS;
     snprintf(own.control, sizeof own.control, "unix://%s/control", sockets);
     own.args.endpoints[0] = slice_of_text(own.control); /* needs no password */
     own.args.endpoint_count = 1;
     signals_handle();
-    if (!ctl_program_begin(words, &pid))
+    if (!ctl_program_start(words, &pid))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot start %s", program);
-    bool ok = wait_for_answer(&own, pid);
-    ctl_program_end(pid);
+    bool ok = wait_until_serving(&own, pid);
+    ctl_program_kill(pid);
     if (is_interrupted)
         return ctl_fail(ret_error, CTL_EXIT_INTERRUPTED, "interrupted");
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR,
-                          "the state was restored, but a server that was started from it did not "
-                          "answer");
+    return ok ||
+           ctl_fail(
+               ret_error, CTL_EXIT_ERROR,
+               "the restore succeeded, but a server started on the restored data did not respond");
 }
 
-/* The path of a socket has at most 107 bytes, and that of the data may be longer. */
+/* The sockets get their own directory, because their paths are limited to 107 bytes. */
 bool trial_run(const struct ctl *ctl, const char *data_dir, struct ctl_error *ret_error)
 {
     char sockets[] = "/tmp/holdfast-XXXXXX";
     if (mkdtemp(sockets) == NULL)
-        return ctl_fail(ret_error, CTL_EXIT_IO, "cannot make a folder in /tmp: %s",
+        return ctl_fail(ret_error, CTL_EXIT_IO, "cannot create a directory in /tmp: %s",
                         strerror(errno));
     bool ok = server_try(ctl, data_dir, sockets, ret_error);
     directory_remove(sockets);

@@ -1,4 +1,4 @@
-/* trial.h: starts a server from a restored data directory, and waits until it answers. */
+/* trial.h: starts a server on a restored data directory and waits until it responds. */
 #ifndef TOOLS_CTL_BACKUP_TRIAL_H
 #define TOOLS_CTL_BACKUP_TRIAL_H
 
@@ -9,8 +9,9 @@
 #define TRIAL_PEER    "http://localhost:2380"
 #define TRIAL_CLUSTER TRIAL_NAME "=" TRIAL_PEER
 
-/* The directory is that of a cluster's only member, TRIAL_NAME. The server is gone when this
- * returns, also after SIGINT, SIGTERM or SIGHUP, which no longer end the program. */
+/* `data_dir` must belong to a single-member cluster named TRIAL_NAME. The server is always stopped
+ * before this returns. To ensure that, it installs handlers for SIGINT, SIGTERM and SIGHUP, which
+ * then no longer terminate the program. */
 bool trial_run(const struct ctl *ctl, const char *data_dir, struct ctl_error *ret_error) MUST_USE;
 
 #endif

@@ -1,15 +1,15 @@
-/* backup verify, backup check: read a backup or a part of it, and say whether it is good. */
+/* backup verify, backup check: read all or part of a backup and report any problems. */
 #include "server/backup/restore/verify.h"
 
 #include "base/number.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
 
-static const struct flag days_flag =
-    FLAG("days", FLAG_INT, "1", "read a share each day, and everything within these days");
+static const struct flag days_flag = FLAG(
+    "days", FLAG_INT, "1", "read a daily sample that covers the whole backup in this many days");
 static const struct flag replay_flag =
     FLAG("replay", FLAG_BOOL, "false",
-         "also load the complete states, and play the log from each to the next one");
+         "also load each base backup and replay the log up to the next one");
 
 enum { DAYS_MAX = 365 };
 
@@ -43,10 +43,11 @@ static bool verify(struct source *s, const struct sample *sample, struct verify_
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
-/* ---- states ---- */
+/* ---- replaying base backups ---- */
 
-/* The log behind a state that is older than the window may be gone. */
-static struct recovery_target next_state(const struct source *s, size_t number)
+/* Returns how far to replay from a base backup. The log after one that is older than the recovery
+ * window may have been pruned. */
+static struct recovery_target replay_target(const struct source *s, size_t number)
 {
     const struct catalog *c = &s->catalog;
     const struct base *base = &c->bases[number];
@@ -58,14 +59,14 @@ static struct recovery_target next_state(const struct source *s, size_t number)
     return (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = base[1].pos.index };
 }
 
-/* Plays the log from each state of today's share to the next one, and so compares their hashes. */
-static bool states_replay(struct source *s, const struct sample *sample,
-                          struct ctl_error *ret_error)
+/* Replays the log from each base backup in today's sample to the next, which compares their
+ * hashes. */
+static bool bases_replay(struct source *s, const struct sample *sample, struct ctl_error *ret_error)
 {
     size_t count = 0, equal = 0;
     for (size_t i = 0; i < s->catalog.base_count; i++) {
         struct replay *replay;
-        const struct plan plan = { .recovery_target = next_state(s, i),
+        const struct plan plan = { .recovery_target = replay_target(s, i),
                                    .base = &s->catalog.bases[i] };
         if (!sample_has_state(sample, plan.base))
             continue;
@@ -75,14 +76,14 @@ static bool states_replay(struct source *s, const struct sample *sample,
         equal += s->played.states;
         count++;
     }
-    fprintf(s->ctl->out, "Replayed  %zu complete states; %zu followed from the one before\n", count,
-            equal);
+    fprintf(s->ctl->out, "Replayed  %zu base backups; %zu matched the replay of the previous one\n",
+            count, equal);
     return true;
 }
 
 /* ---- both commands ---- */
 
-/* Only who has read everything can say what can be restored. */
+/* Claims recoverability only if every file was read (days == 1). */
 static void result_print(const struct source *s, uint32_t days, const struct verify_result *result)
 {
     char size[NUMBER_SIZE_TEXT_BYTES], since[TIME_SPEC_TEXT_BYTES], end[TIME_SPEC_TEXT_BYTES];
@@ -92,7 +93,7 @@ static void result_print(const struct source *s, uint32_t days, const struct ver
         fprintf(out, "Read      %zu files, %s\n", result->objects, size);
     if (result->since_ms > 0)
         fprintf(out, "%s from %s to %s%s\n",
-                days == 1 ? "Can be restored: every moment" : "Nothing is missing",
+                days == 1 ? "Recoverable to any point in time" : "Nothing is missing",
                 time_spec_format(result->since_ms, since), time_spec_format(result->until_ms, end),
                 keys_can_verify(&s->keys) ? "" : " (not authenticated)");
 }
@@ -109,11 +110,12 @@ static enum ctl_exit run(struct ctl *ctl, uint32_t days)
     if (ok) {
         result_print(&s, days, &result);
         if (result.problems > 0)
-            ok = ctl_fail(&error, CTL_EXIT_ERROR, "the backup has problems: %zu", result.problems);
+            ok = ctl_fail(&error, CTL_EXIT_ERROR, "problems found in the backup: %zu",
+                          result.problems);
         else
-            ok = !replays || states_replay(&s, &sample, &error);
-        if (ok && result.objects > 0) /* the keys have opened them */
-            source_prove(&s, 0);
+            ok = !replays || bases_replay(&s, &sample, &error);
+        if (ok && result.objects > 0) /* the keys decrypted them */
+            source_record_verification(&s, 0);
     }
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
@@ -125,7 +127,7 @@ static enum ctl_exit backup_verify_run(struct ctl *ctl)
     int64_t days = ctl_flag_int(&ctl->args, &days_flag);
     if (days >= 1 && days <= DAYS_MAX)
         return run(ctl, (uint32_t)days);
-    ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--days is a number from 1 to %d", DAYS_MAX);
+    ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--days must be between 1 and %d", DAYS_MAX);
     return ctl_report(ctl, &error);
 }
 
@@ -137,10 +139,10 @@ static enum ctl_exit backup_check_run(struct ctl *ctl)
 const struct ctl_command ctl_backup_verify_command = {
     .name = "backup verify",
     .arguments = "--repository <URL> --keys <file>",
-    .summary = "Reads a whole backup, and prints which moments can be restored",
-    .details = "Exits with 1 if a file is missing, damaged or not signed by the cluster.\n"
-               "The file of --keys has the recovery key. Of a large backup, read a share each\n"
-               "day: --days 7. With --replay it needs room in TMPDIR for all keys.",
+    .summary = "Verifies every file of a backup and prints the recovery window",
+    .details = "Exits with status 1 if a file is missing, damaged or not signed by the cluster.\n"
+               "The --keys file must contain the recovery key. For a large backup, --days 7 reads\n"
+               "one seventh each day. --replay needs enough free space in TMPDIR for all keys.",
     .run = backup_verify_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag, &days_flag, &replay_flag),
 };
@@ -148,9 +150,9 @@ const struct ctl_command ctl_backup_verify_command = {
 const struct ctl_command ctl_backup_check_command = {
     .name = "backup check",
     .arguments = "--repository <URL>",
-    .summary = "Finds out within seconds whether a backup lacks a file",
-    .details = "It reads the names of the files, and the beginnings of the newest ones. Exits\n"
-               "with 1 if something is missing. `backup verify` reads the rest.",
+    .summary = "Quickly checks a backup for missing files",
+    .details = "Reads only the file listing and the headers of the newest files. Exits with\n"
+               "status 1 if anything is missing. Use `backup verify` to read the contents.",
     .run = backup_check_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag),
 };

@@ -10,7 +10,7 @@ enum { NEAR_DISTANCE_MAX = 2, FLAG_COUNT_MAX = 512 /* the sum over all commands 
 
 /* ---- reading values ---- */
 
-/* The flag's position in args->settings, or args->setting_count. */
+/* Returns the flag's position in args->settings, or args->setting_count if it is absent. */
 static size_t setting_index(const struct ctl_args *args, const struct flag *flag)
 {
     size_t i = 0;
@@ -89,7 +89,7 @@ void ctl_flag_copy(struct ctl_args *args, const struct flag *to, const struct fl
     setting_put(args, setting);
 }
 
-/* Puts pflag's prefix before the reason that *error already holds. */
+/* Prepends pflag's prefix to the reason already in *error. */
 static bool value_refuse(const struct flag *flag, const char *text, struct ctl_error *error)
 {
     const char letter[] = { '-', flag->letter, ',', ' ', '\0' };
@@ -148,8 +148,8 @@ static bool flag_unknown(const struct flag_set *set, struct slice name, struct c
                     nearest == NULL ? "" : nearest->name);
 }
 
-/* Returns how many of the words name this command, or 0. All words of its name must be there; each
- * may be shortened. */
+/* Returns the number of words in the command's name if `words` starts with it, or 0. Each word may
+ * be abbreviated. */
 static size_t command_match(const struct ctl_command *command, const struct slice *words,
                             size_t word_count, bool *ret_exact)
 {
@@ -184,7 +184,7 @@ static bool command_unknown(const struct ctl_command *const *commands, struct sl
     const char *nearest = NULL;
     unsigned best = NEAR_DISTANCE_MAX + 1;
     char typed[FLAG_NAME_BYTES_MAX];
-    IGNORE(snprintf(typed, sizeof typed, "%.60s", (const char *)word.data) < 0, "for people");
+    IGNORE(snprintf(typed, sizeof typed, "%.60s", (const char *)word.data) < 0, "display only");
     for (; *commands != NULL; commands++) {
         const struct ctl_command *c = *commands;
         unsigned distance = flag_name_distance(slice_of_text(typed), slice_of_text(c->name));
@@ -262,7 +262,8 @@ static void pass_init(struct pass *p, struct ctl_args *args)
         pass_accept(p, ctl_global_flags.flags[i]);
 }
 
-static bool pass_take(struct pass *p, const struct flag_token *token, struct ctl_error *ret_error)
+static bool pass_consume(struct pass *p, const struct flag_token *token,
+                         struct ctl_error *ret_error)
 {
     switch (token->kind) {
     case FLAG_TOKEN_FLAG:
@@ -297,7 +298,7 @@ static bool pass_run(struct pass *p, const struct slice *words, size_t count,
         .set = &p->set, .syntax = FLAG_SYNTAX_POSIX, .words = words, .count = count
     };
     for (struct flag_token token; flag_scan(&scanner, &token);) {
-        if (!pass_take(p, &token, ret_error))
+        if (!pass_consume(p, &token, ret_error))
             return false;
     }
     return true;
@@ -319,7 +320,7 @@ bool ctl_parse(struct ctl_args *ret_args, const struct ctl_command *const *comma
     if (!pass_run(&p, words, word_count, ret_error))
         return false;
     if (!command_find(ret_args, commands, p.positionals, p.positional_count, &used, ret_error))
-        /* The value of `--endpoint a:1 get` looks like a command. The flag is what is wrong. */
+        /* In `--endpoint a:1 get`, the value looks like a command: report the flag instead. */
         return p.unknown.data != NULL && flag_unknown(&ctl_global_flags, p.unknown, ret_error);
 
     pass_init(&p, ret_args);
@@ -335,7 +336,7 @@ bool ctl_parse(struct ctl_args *ret_args, const struct ctl_command *const *comma
 
 /* ---- the environment ---- */
 
-/* The value of "PREFIX_NAME=value" among the variables, or NULL. */
+/* Returns the value of the variable PREFIX_NAME, or NULL. */
 static const char *variable_find(char *const *environment, const char *prefix, const char *name)
 {
     size_t prefix_size = strlen(prefix);
@@ -354,7 +355,7 @@ static bool variable_is_known(const char *name)
     char known[FLAG_NAME_BYTES_MAX + 1];
     size_t size = strcspn(name, "=");
     if (size == strlen("API") && strncmp(name, "API", size) == 0)
-        return true; /* etcdctl chose between its two protocols with ETCDCTL_API */
+        return true; /* etcdctl used ETCDCTL_API to select the API version */
     for (size_t at = 0; at < ctl_global_flags.count; at++) {
         const struct flag *flag = ctl_global_flags.flags[at];
         flag_variable(flag, known);

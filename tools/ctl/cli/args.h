@@ -57,7 +57,7 @@ struct ctl_args {
     size_t setting_count;
     struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
     size_t endpoint_count;
-    struct slice arguments[CTL_ARGUMENT_COUNT_MAX]; /* without the words of the command's name */
+    struct slice arguments[CTL_ARGUMENT_COUNT_MAX]; /* excluding the command's name */
     size_t argument_count;
     size_t dashes_at; /* number of arguments before "--"; SIZE_MAX: no "--" */
 };
@@ -69,14 +69,14 @@ bool ctl_parse(struct ctl_args *ret_args, const struct ctl_command *const *comma
                const struct slice *words, size_t word_count, struct ctl_error *ret_error) MUST_USE;
 
 /* Sets the global flags that were not given from the variables HOLDFASTCTL_NAME, or else
- * ETCDCTL_NAME. --endpoints and --socket both say where to call, so one of them on the command line
- * wins over the variables of both. `environment` holds "NAME=value" strings. *ret_unknown is the
- * first variable with such a prefix that matches no flag, or NULL. */
+ * ETCDCTL_NAME. --endpoints and --socket both select the server, so either one on the command line
+ * overrides both variables. `environment` holds "NAME=value" strings. *ret_unknown is the first
+ * variable with such a prefix that matches no flag, or NULL. */
 bool ctl_parse_environment(struct ctl_args *args, char *const *environment,
                            const char **ret_unknown, struct ctl_error *ret_error) MUST_USE;
 
-/* A flag's value. A flag that was not given, or that the command does not accept, has its default.
- * Each function asserts that the flag has the matching type; any flag can be read as text. */
+/* Return a flag's value, or its default if the flag was not given or the command does not accept
+ * it. Each function asserts that the flag has the matching type; any flag can be read as text. */
 bool ctl_flag_bool(const struct ctl_args *args, const struct flag *flag);
 int64_t ctl_flag_int(const struct ctl_args *args, const struct flag *flag);
 uint64_t ctl_flag_ms(const struct ctl_args *args, const struct flag *flag);
@@ -88,7 +88,7 @@ bool ctl_flag_is_given(const struct ctl_args *args, const struct flag *flag);
 /* Returns the flag's value for the caller to change. This does not count as giving the flag. */
 struct flag_value *ctl_flag_override(struct ctl_args *args, const struct flag *flag);
 
-/* Gives `to` the value of `from`, and makes it count as given if and only if `from` is. */
+/* Copies the value of `from` to `to`, including whether it was given. */
 void ctl_flag_copy(struct ctl_args *args, const struct flag *to, const struct flag *from);
 
 #endif

@@ -5,11 +5,11 @@
 #include "base/number.h"
 #include "tools/ctl/cli/text.h"
 
-/* Prints the call's text `says` with the arguments filled in. */
-static void show_said(const struct ctl *ctl, const void *answer)
+/* Prints the call's `success_text` with the arguments filled in. */
+static void show_success_text(const struct ctl *ctl, const void *result)
 {
-    (void)answer;
-    for (const char *at = ctl->args.command->call->says; *at != '\0'; at++) {
+    (void)result;
+    for (const char *at = ctl->args.command->call->success_text; *at != '\0'; at++) {
         if (*at == '%') {
             at++;
             text_print(ctl->out, ctl->args.arguments[*at - '1']);
@@ -20,20 +20,20 @@ static void show_said(const struct ctl *ctl, const void *answer)
     fputc('\n', ctl->out);
 }
 
-const struct ctl_form ctl_form_said = { {
-    [CTL_SIMPLE] = show_said,
+const struct ctl_form ctl_form_success = { {
+    [CTL_SIMPLE] = show_success_text,
     [CTL_JSON] = ctl_show_json,
     [CTL_FIELDS] = ctl_show_fields_header,
     [CTL_PROTOBUF] = ctl_show_protobuf,
 } };
 
-const struct ctl_form ctl_form_said_only = { {
-    [CTL_SIMPLE] = show_said,
+const struct ctl_form ctl_form_success_only = { {
+    [CTL_SIMPLE] = show_success_text,
     [CTL_JSON] = ctl_show_json,
     [CTL_PROTOBUF] = ctl_show_protobuf,
 } };
 
-static bool call_fails(const struct ctl_call *call, struct ctl_error *error)
+static bool error_decorate(const struct ctl_call *call, struct ctl_error *error)
 {
     struct ctl_error inner = *error;
     enum ctl_exit code = call->failure_code != 0 ? call->failure_code : inner.code;
@@ -49,7 +49,7 @@ enum ctl_exit ctl_call_run(struct ctl *ctl)
     ProtobufCMessage *response = NULL;
     size_t count = ctl->args.argument_count;
     if (count < call->argument_min || count > call->argument_max) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", call->misuse);
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", call->usage_error);
         return ctl_report(ctl, &error);
     }
     ProtobufCMessage *request = calloc(1, call->method->request->sizeof_message);
@@ -58,11 +58,11 @@ enum ctl_exit ctl_call_run(struct ctl *ctl)
         protobuf_c_message_init(call->method->request, request);
     ok = ok && (call->fill == NULL || call->fill(ctl, request, &error)) &&
          ctl_form_check(ctl, call->form, &error);
-    bool is_refused = ok && !ctl_call(ctl, call->method, request, &response, &error);
-    if (is_refused)
-        ok = call_fails(call, &error);
+    bool has_failed = ok && !ctl_call(ctl, call->method, request, &response, &error);
+    if (has_failed)
+        ok = error_decorate(call, &error);
     enum ctl_exit code = ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
-    if (is_refused && call->explain != NULL)
+    if (has_failed && call->explain != NULL)
         call->explain(ctl, request, &error);
     free(request);
     if (!ok)

@@ -9,9 +9,9 @@
 
 #include "rpc/wire/addr.h"
 
-static const char of_package[] = "/var/lib/holdfast/data/control.sock"; /* deploy/holdfast.yaml */
+static const char default_path[] = "/var/lib/holdfast/data/control.sock"; /* deploy/holdfast.yaml */
 
-static bool is_served(const char *path)
+static bool is_listening(const char *path)
 {
     struct io_addr addr;
     if (!addr_of_path(path, &addr))
@@ -36,15 +36,16 @@ bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error)
     const char *path = ctl_flag_text(args, &ctl_socket_flag);
     struct stat st;
     if (path[0] == '\0') {
-        bool is_anybody = ctl_flag_is_given(args, &ctl_endpoints_flag) ||
-                          ctl_flag_is_given(args, &ctl_user_flag) ||
-                          ctl_flag_is_given(args, &ctl_discovery_srv_flag);
-        if (!is_anybody && geteuid() == 0 && is_served(of_package))
-            use(ctl, of_package, "");
+        bool is_explicit = ctl_flag_is_given(args, &ctl_endpoints_flag) ||
+                           ctl_flag_is_given(args, &ctl_user_flag) ||
+                           ctl_flag_is_given(args, &ctl_discovery_srv_flag);
+        if (!is_explicit && geteuid() == 0 && is_listening(default_path))
+            use(ctl, default_path, "");
         return true;
     }
     if (ctl_flag_is_given(args, &ctl_endpoints_flag))
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "give either --socket or --endpoints");
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "specify either --socket or --endpoints, not both");
     if (stat(path, &st) != 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_CONNECTION, "--socket: %s: %s", path,
                         strerror(errno));

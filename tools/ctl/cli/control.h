@@ -1,14 +1,15 @@
-/* control.h: calls a member on this machine by its control socket instead of --endpoints.
+/* control.h: connects to a local member through its control socket instead of --endpoints.
  *
- * On that socket root may do everything, whatever has happened to certificates, users and quorum.
- * Thread: at the start of a run. */
+ * The socket gives root full access, regardless of the state of certificates, users and quorum.
+ *
+ * Thread: main, at startup. */
 #ifndef TOOLS_CTL_CLI_CONTROL_H
 #define TOOLS_CTL_CLI_CONTROL_H
 
 #include "tools/ctl/cli/run.h"
 
-/* With --socket, or if root names neither an endpoint nor a user and the service of the package
- * runs here, the socket becomes the only endpoint. */
+/* Makes the control socket the only endpoint if --socket is given, or if root specifies neither an
+ * endpoint nor a user and the packaged service is running on this machine. */
 bool ctl_control_choose(struct ctl *ctl, struct ctl_error *ret_error);
 
 #endif

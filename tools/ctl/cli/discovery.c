@@ -26,6 +26,6 @@ bool ctl_discovery_choose(struct ctl *ctl, struct ctl_error *ret_error)
     }
     ctl->args.endpoint_count = count;
     return count > 0 || ctl_fail(ret_error, CTL_EXIT_ERROR,
-                                 "--discovery-srv: the SRV records of %s for etcd-client: %s",
-                                 query.domain, found > 0 ? "only servers without TLS" : why);
+                                 "--discovery-srv: no usable etcd-client SRV records for %s: %s",
+                                 query.domain, found > 0 ? "none of the servers uses TLS" : why);
 }

@@ -1,4 +1,4 @@
-/* error.h: why a command failed: the message to print after "Error: ", and the exit code.
+/* error.h: a command's error: the message to print after "Error: ", and the exit code.
  *
  * Ownership and bounds are those of base/error.h. */
 #ifndef TOOLS_CTL_CLI_ERROR_H
@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 
-/* The exit codes of etcdctl (etcd: pkg/cobrautl/error.go). Scripts test them. */
+/* The exit codes of etcdctl (etcd: pkg/cobrautl/error.go). Scripts depend on them. */
 enum ctl_exit {
     CTL_EXIT_SUCCESS = 0,
     CTL_EXIT_ERROR = 1,
@@ -23,7 +23,7 @@ struct ctl_error {
     struct error cause;
 };
 
-/* Fills *ret_error. Always returns false, so that a check can end with it. */
+/* Fills *ret_error. Always returns false, for use in `return ctl_fail(...)`. */
 bool ctl_fail(struct ctl_error *ret_error, enum ctl_exit code, const char *format, ...)
     PRINTF_FORMAT(3, 4);
 

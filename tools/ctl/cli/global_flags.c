@@ -3,50 +3,54 @@
 #include "tools/ctl/cli/args.h"
 
 const struct flag ctl_endpoints_flag =
-    FLAG("endpoints", FLAG_LIST, "127.0.0.1:2379", "where to call, host:port,host:port");
+    FLAG("endpoints", FLAG_LIST, "127.0.0.1:2379", "gRPC endpoints: host:port,host:port");
 const struct flag ctl_socket_flag =
     FLAG("socket", FLAG_TEXT, "",
-         "control socket or data directory of a member on this machine, for root");
-const struct flag ctl_dial_timeout_flag = FLAG(
-    "dial-timeout", FLAG_DURATION, "2s", "of one attempt to connect", .max = CTL_TIMEOUT_MS_MAX);
-const struct flag ctl_command_timeout_flag =
-    FLAG("command-timeout", FLAG_DURATION, "5s", "of one call with its retries",
+         "connect as root through a local member's control socket (or data directory)");
+const struct flag ctl_dial_timeout_flag =
+    FLAG("dial-timeout", FLAG_DURATION, "2s", "timeout for each connection attempt",
          .max = CTL_TIMEOUT_MS_MAX);
-const struct flag ctl_write_out_flag = FLAG(
-    "write-out", FLAG_TEXT, "simple", "simple, json, fields, table or protobuf", .letter = 'w');
+const struct flag ctl_command_timeout_flag =
+    FLAG("command-timeout", FLAG_DURATION, "5s", "timeout for each request, including retries",
+         .max = CTL_TIMEOUT_MS_MAX);
+const struct flag ctl_write_out_flag =
+    FLAG("write-out", FLAG_TEXT, "simple", "output format: simple, json, fields, table or protobuf",
+         .letter = 'w');
 const struct flag ctl_hex_flag =
-    FLAG("hex", FLAG_BOOL, "false", "print keys, values and ids as hexadecimal digits");
+    FLAG("hex", FLAG_BOOL, "false", "print keys, values and IDs in hexadecimal");
 const struct flag ctl_debug_flag =
-    FLAG("debug", FLAG_BOOL, "false", "log connections and calls to stderr");
-const struct flag ctl_user_flag =
-    FLAG("user", FLAG_TEXT, "", "name[:password] to call as; asks for what is missing",
-         .tag = CTL_TAG_CREDENTIALS);
+    FLAG("debug", FLAG_BOOL, "false", "log connections and requests to stderr");
+const struct flag ctl_user_flag = FLAG(
+    "user", FLAG_TEXT, "", "username[:password] for authentication; prompts for a missing password",
+    .tag = CTL_TAG_CREDENTIALS);
 const struct flag ctl_password_flag =
-    FLAG("password", FLAG_TEXT, "", "password of --user", .tag = CTL_TAG_PASSWORD);
+    FLAG("password", FLAG_TEXT, "", "password for --user", .tag = CTL_TAG_PASSWORD);
 const struct flag ctl_max_request_bytes_flag =
-    FLAG("max-request-bytes", FLAG_INT, "0", "accepted; the server has the limit");
+    FLAG("max-request-bytes", FLAG_INT, "0", "ignored (the server enforces the limit)");
 const struct flag ctl_max_recv_bytes_flag =
-    FLAG("max-recv-bytes", FLAG_INT, "0", "limit of a response; 0: 2 GiB");
+    FLAG("max-recv-bytes", FLAG_INT, "0", "maximum response size; 0 means 2 GiB");
 const struct flag ctl_keepalive_time_flag =
-    FLAG("keepalive-time", FLAG_DURATION, "2s", "accepted; connections are short",
+    FLAG("keepalive-time", FLAG_DURATION, "2s", "ignored (for etcdctl compatibility)",
          .max = CTL_TIMEOUT_MS_MAX);
 const struct flag ctl_keepalive_timeout_flag =
-    FLAG("keepalive-timeout", FLAG_DURATION, "6s", "accepted, as above", .max = CTL_TIMEOUT_MS_MAX);
+    FLAG("keepalive-timeout", FLAG_DURATION, "6s", "ignored (for etcdctl compatibility)",
+         .max = CTL_TIMEOUT_MS_MAX);
 const struct flag ctl_insecure_transport_flag =
-    FLAG("insecure-transport", FLAG_BOOL, "true", "no TLS for endpoints without a scheme");
+    FLAG("insecure-transport", FLAG_BOOL, "true", "disable TLS for endpoints without a scheme");
 const struct flag ctl_insecure_skip_tls_verify_flag =
     FLAG("insecure-skip-tls-verify", FLAG_BOOL, "false", "do not verify the server's certificate");
 const struct flag ctl_cacert_flag =
-    FLAG("cacert", FLAG_TEXT, "", "CA certificates for the server (file)");
-const struct flag ctl_cert_flag = FLAG("cert", FLAG_TEXT, "", "client certificate (file)");
-const struct flag ctl_key_flag = FLAG("key", FLAG_TEXT, "", "key of --cert (file)");
+    FLAG("cacert", FLAG_TEXT, "", "CA bundle for verifying the server's certificate");
+const struct flag ctl_cert_flag = FLAG("cert", FLAG_TEXT, "", "client certificate file for mTLS");
+const struct flag ctl_key_flag = FLAG("key", FLAG_TEXT, "", "private key file for --cert");
 const struct flag ctl_discovery_srv_flag =
     FLAG("discovery-srv", FLAG_TEXT, "",
-         "domain whose SRV records _etcd-client._tcp are the endpoints", .letter = 'd');
+         "discover endpoints from this domain's _etcd-client._tcp SRV records", .letter = 'd');
 const struct flag ctl_discovery_srv_name_flag =
-    FLAG("discovery-srv-name", FLAG_TEXT, "", "makes that _etcd-client-NAME._tcp");
-const struct flag ctl_insecure_discovery_flag =
-    FLAG("insecure-discovery", FLAG_BOOL, "true", "use servers without TLS from there");
+    FLAG("discovery-srv-name", FLAG_TEXT, "",
+         "service name suffix for discovery: _etcd-client-NAME._tcp");
+const struct flag ctl_insecure_discovery_flag = FLAG(
+    "insecure-discovery", FLAG_BOOL, "true", "accept discovered endpoints that do not use TLS");
 const struct flag ctl_help_flag =
     FLAG("help", FLAG_BOOL, "false", "print help for a command", .letter = 'h');
 

@@ -1,4 +1,4 @@
-/* global_flags.h: the flags that every command accepts. Each has an environment variable, too. */
+/* global_flags.h: the flags that every command accepts. Each also has an environment variable. */
 #ifndef TOOLS_CTL_CLI_GLOBAL_FLAGS_H
 #define TOOLS_CTL_CLI_GLOBAL_FLAGS_H
 
@@ -11,7 +11,7 @@ extern const struct flag ctl_endpoints_flag, ctl_socket_flag, ctl_dial_timeout_f
     ctl_cacert_flag, ctl_cert_flag, ctl_key_flag, ctl_discovery_srv_flag,
     ctl_discovery_srv_name_flag, ctl_insecure_discovery_flag, ctl_help_flag;
 
-/* All of them, in the order of the help. */
+/* All global flags, in help order. */
 extern const struct flag_set ctl_global_flags;
 
 #endif

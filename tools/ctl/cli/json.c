@@ -1,6 +1,5 @@
-/* Prints messages as Go's encoding/json prints etcd's generated structs, by walking over the
- * description that protobuf-c has of each message. Names are those of the .proto files; fields that
- * are zero are left out. */
+/* Prints messages as Go's encoding/json prints etcd's generated structs, by walking protobuf-c's
+ * message descriptors. Field names come from the .proto files; zero-valued fields are omitted. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -10,7 +9,7 @@
 
 struct json {
     FILE *out;
-    bool hex_ids; /* with --hex, for the ids of members and cluster */
+    bool hex_ids; /* with --hex, for member and cluster IDs */
 };
 
 /* The value of a field of any type. */
@@ -117,8 +116,8 @@ static void print_list(const struct json *json, const ProtobufCFieldDescriptor *
     fputc(']', json->out);
 }
 
-/* Whether the field is set: the chosen one of a union, a list with items, or a value that is not
- * zero. */
+/* Returns true if the field is the selected member of a oneof, a non-empty list or a nonzero
+ * value. */
 static bool field_is_set(const ProtobufCFieldDescriptor *field, const uint8_t *message)
 {
     union value value = value_read(field, message + field->offset);
@@ -160,7 +159,7 @@ static void print_fields(const struct json *json, const ProtobufCMessage *messag
 
 static void print_message(const struct json *json, const ProtobufCMessage *message)
 {
-    /* Go puts a transaction's answers into a field with the union's name. */
+    /* Go nests each response of a transaction in a field named after the oneof. */
     bool is_union = message->descriptor == &etcdserverpb__response_op__descriptor;
     fputs(is_union ? "{\"Response\":{" : "{", json->out);
     print_fields(json, message);

@@ -30,8 +30,8 @@ static bool stops_before(int stop_fd, uint64_t deadline_ms)
     return poll(&fd, 1, now_ms < deadline_ms ? (int)(deadline_ms - now_ms) : 0) > 0;
 }
 
-/* Asks for one renewal and waits for the answer, at most --command-timeout. NULL: error says
- * why. */
+/* Sends one renewal and waits up to --command-timeout for the response. Returns NULL and sets
+ * *error on failure. */
 static ProtobufCMessage *keeper_renew(struct keeper *k, struct client_error *error)
 {
     ProtobufCMessage *response = NULL;
@@ -41,7 +41,7 @@ static ProtobufCMessage *keeper_renew(struct keeper *k, struct client_error *err
         !client_stream_open(k->client, &client_lease_keep_alive, &k->stream, error))
         return NULL;
     uint64_t deadline_ms = client_now_ms() + ctl_flag_ms(&k->ctl->args, &ctl_command_timeout_flag);
-    IGNORE(client_stream_send(k->stream, &request.base, false), "the next line has the error");
+    IGNORE(client_stream_send(k->stream, &request.base, false), "reported by the next read");
     if (client_stream_next(k->stream, deadline_ms, &response, error) == CLIENT_STREAM_MESSAGE)
         return response;
     client_stream_close(k->stream);
@@ -66,10 +66,10 @@ enum ctl_keep_end ctl_lease_keep(const struct ctl *ctl, int64_t id, int stop_fd,
         if (message != NULL) {
             const Etcdserverpb__LeaseKeepAliveResponse *r = (const void *)message;
             uint64_t ttl_ms = r->ttl > 0 ? (uint64_t)r->ttl * 1000 : 0;
-            bool goes_on = ttl_ms > 0 && on_renewed(owner, r);
+            bool continues = ttl_ms > 0 && on_renewed(owner, r);
             protobuf_c_message_free_unpacked(message, NULL);
             end = ttl_ms > 0 ? CTL_KEEP_STOPPED : CTL_KEEP_LOST;
-            if (!goes_on)
+            if (!continues)
                 break;
             next_ms = client_now_ms() + ttl_ms / 3;
             k.lost_ms = client_now_ms() + ttl_ms;
@@ -103,7 +103,7 @@ struct ctl_session {
     int lost_fd;
 };
 
-static bool session_goes_on(void *owner, const Etcdserverpb__LeaseKeepAliveResponse *r)
+static bool session_on_renewed(void *owner, const Etcdserverpb__LeaseKeepAliveResponse *r)
 {
     (void)owner;
     (void)r;
@@ -121,7 +121,7 @@ static void *session_run(void *argument)
 {
     struct ctl_session *s = argument;
     struct ctl_error error;
-    if (ctl_lease_keep(s->ctl, s->lease, s->stop_fd, session_goes_on, s, &error) !=
+    if (ctl_lease_keep(s->ctl, s->lease, s->stop_fd, session_on_renewed, s, &error) !=
         CTL_KEEP_STOPPED)
         event_set(s->lost_fd);
     return NULL;
@@ -156,11 +156,11 @@ bool ctl_session_open(const struct ctl *ctl, int64_t ttl_s, struct ctl_session *
     bool ok = s->signal_fd >= 0 && s->stop_fd >= 0 && s->lost_fd >= 0 &&
               pthread_sigmask(SIG_BLOCK, &signals, NULL) == 0;
     if (!ok)
-        ctl_fail(ret_error, CTL_EXIT_ERROR, "no more files can be opened");
+        ctl_fail(ret_error, CTL_EXIT_ERROR, "too many open files");
     ok = ok && session_grant(s, ttl_s, ret_error);
     if (ok) {
         s->has_thread = pthread_create(&s->thread, NULL, session_run, s) == 0;
-        ok = s->has_thread || ctl_fail(ret_error, CTL_EXIT_ERROR, "no thread could be started");
+        ok = s->has_thread || ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot create a thread");
     }
     if (!ok) {
         ctl_session_close(s);
@@ -191,7 +191,8 @@ int64_t ctl_session_lease(const struct ctl_session *s)
 
 enum { FD_SIGNAL, FD_LOST, FD_STREAM, FD_COUNT };
 
-/* Waits for a signal, the loss of the lease, or the stream (-1: none). Returns which one came. */
+/* Waits for a signal, the loss of the lease, or stream_fd (-1: none). Returns the FD_ index of the
+ * event. */
 static int session_poll(const struct ctl_session *s, int stream_fd)
 {
     struct pollfd fds[FD_COUNT] = {
@@ -200,7 +201,7 @@ static int session_poll(const struct ctl_session *s, int stream_fd)
         [FD_STREAM] = { .fd = stream_fd, .events = POLLIN },
     };
     for (;;) {
-        IGNORE(poll(fds, FD_COUNT, -1) < 0, "an interrupted wait is begun again");
+        IGNORE(poll(fds, FD_COUNT, -1) < 0, "the loop retries after EINTR");
         for (int i = 0; i < FD_COUNT; i++) {
             if (fds[i].revents != 0)
                 return i;
@@ -226,7 +227,7 @@ bool ctl_session_call(struct ctl_session *s, const struct client_method *method,
     bool ok = client_stream_open(client, method, &stream, &why);
     if (!ok)
         ctl_error_of_call(&why, ret_error);
-    IGNORE(ok && client_stream_send(stream, request, true), "the stream's end has the error");
+    IGNORE(ok && client_stream_send(stream, request, true), "reported when the stream ends");
     while (ok) {
         enum client_stream_event event = client_stream_next(stream, 0, ret_response, &why);
         if (event == CLIENT_STREAM_MESSAGE)

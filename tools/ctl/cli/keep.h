@@ -1,10 +1,9 @@
-/* keep.h: keeps a lease alive, and runs the sessions of `lock` and `elect`, which depend on a
- * lease.
+/* keep.h: lease keep-alive, and the lease-based sessions of `lock` and `elect`.
  *
- * Owner:    the caller closes its session. That stops the renewals, and the lease expires.
+ * Owner:    the caller closes its session, which stops the renewals and lets the lease expire.
  * Thread:   ctl_lease_keep runs on its caller's thread; a session renews on its own thread.
- * Errors:   a lease is lost when the cluster says so, or when no renewal succeeded for its whole
- *           time to live. */
+ * Errors:   a lease is lost when the cluster reports it expired, or when no renewal succeeds for a
+ *           whole TTL. */
 #ifndef TOOLS_CTL_CLI_KEEP_H
 #define TOOLS_CTL_CLI_KEEP_H
 
@@ -15,11 +14,11 @@
 enum ctl_keep_end {
     CTL_KEEP_STOPPED, /* on_renewed returned false, or stop_fd became readable */
     CTL_KEEP_LOST,
-    CTL_KEEP_FAILED, /* the lease was never renewed; *ret_error says why */
+    CTL_KEEP_FAILED, /* the lease was never renewed; see *ret_error */
 };
 
-/* Renews the lease three times per time to live. It ends when on_renewed returns false. stop_fd -1:
- * none. */
+/* Renews the lease three times per TTL, until on_renewed returns false or stop_fd (-1: none)
+ * becomes readable. */
 enum ctl_keep_end ctl_lease_keep(const struct ctl *ctl, int64_t id, int stop_fd,
                                  bool (*on_renewed)(void *owner,
                                                     const Etcdserverpb__LeaseKeepAliveResponse *r),
@@ -27,20 +26,20 @@ enum ctl_keep_end ctl_lease_keep(const struct ctl *ctl, int64_t id, int stop_fd,
 
 struct ctl_session;
 
-/* Grants a lease and starts to renew it. From here on SIGINT and SIGTERM no longer end the program,
- * but what the session waits for. */
+/* Grants a lease and starts renewing it. From then on, SIGINT and SIGTERM interrupt the session's
+ * waits instead of terminating the program. */
 bool ctl_session_open(const struct ctl *ctl, int64_t ttl_s, struct ctl_session **ret_session,
                       struct ctl_error *ret_error) MUST_USE;
-void ctl_session_close(struct ctl_session *s); /* NULL is fine */
+void ctl_session_close(struct ctl_session *s); /* accepts NULL */
 int64_t ctl_session_lease(const struct ctl_session *s);
 
-/* Makes a call that may be answered late or never. False: the call failed, a signal came, or the
- * lease was lost; *ret_error says which. */
+/* Makes a call that may block indefinitely. Returns false if the call fails, a signal arrives or
+ * the lease is lost; *ret_error distinguishes these. */
 bool ctl_session_call(struct ctl_session *s, const struct client_method *method,
                       const ProtobufCMessage *request, ProtobufCMessage **ret_response,
                       struct ctl_error *ret_error) MUST_USE;
 
-/* Waits until a signal comes (true) or the lease is lost (false). */
+/* Waits for a signal (returns true) or for the loss of the lease (returns false). */
 bool ctl_session_wait(struct ctl_session *s);
 
 #endif

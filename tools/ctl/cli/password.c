@@ -10,7 +10,7 @@
 #include "base/buffer.h"
 #include "tools/client/secret.h"
 
-bool ctl_password_ask(const char *prompt, char *ret_password, struct ctl_error *ret_error)
+bool ctl_password_prompt(const char *prompt, char *ret_password, struct ctl_error *ret_error)
 {
     struct termios shown;
     FILE *terminal = fopen("/dev/tty", "r+e");
@@ -24,13 +24,13 @@ bool ctl_password_ask(const char *prompt, char *ret_password, struct ctl_error *
     hidden.c_lflag &= (tcflag_t)~ECHO;
     fputs(prompt, terminal);
     fflush(terminal);
-    IGNORE(tcsetattr(fileno(terminal), TCSAFLUSH, &hidden) != 0, "it would only be seen");
+    IGNORE(tcsetattr(fileno(terminal), TCSAFLUSH, &hidden) != 0, "echo merely stays on");
     bool ok = fgets(ret_password, CTL_PASSWORD_BYTES_MAX, terminal) != NULL;
-    IGNORE(tcsetattr(fileno(terminal), TCSAFLUSH, &shown) != 0, "nothing better can be done");
+    IGNORE(tcsetattr(fileno(terminal), TCSAFLUSH, &shown) != 0, "no way to recover");
     fputc('\n', terminal);
     fclose(terminal);
     if (!ok)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "no password was typed");
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "no password was entered");
     ret_password[strcspn(ret_password, "\r\n")] = '\0';
     return true;
 }
@@ -40,16 +40,16 @@ bool ctl_password_choose(const char *user, char *ret_password, struct ctl_error 
     char prompt[256];
     char again[CTL_PASSWORD_BYTES_MAX];
     struct ctl_error why;
-    IGNORE(snprintf(prompt, sizeof prompt, "Password of %.100s: ", user) < 0, "for people");
-    if (!ctl_password_ask(prompt, ret_password, &why))
+    IGNORE(snprintf(prompt, sizeof prompt, "Password of %.100s: ", user) < 0, "display only");
+    if (!ctl_password_prompt(prompt, ret_password, &why))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "failed to ask password: %s",
                         why.cause.message);
     if (ret_password[0] == '\0')
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "empty password");
     IGNORE(snprintf(prompt, sizeof prompt,
                     "Type password of %.100s again for confirmation: ", user) < 0,
-           "for people");
-    if (!ctl_password_ask(prompt, again, &why))
+           "display only");
+    if (!ctl_password_prompt(prompt, again, &why))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "failed to ask password: %s",
                         why.cause.message);
     return strcmp(ret_password, again) == 0 ||
@@ -94,7 +94,7 @@ bool ctl_user_parse(struct ctl *ctl, struct ctl_error *ret_error)
     }
     char *colon = strchr(ctl->user, ':');
     if (colon == NULL)
-        return ctl_password_ask("Password: ", ctl->password, ret_error);
+        return ctl_password_prompt("Password: ", ctl->password, ret_error);
     memcpy(ctl->password, colon + 1, strlen(colon + 1) + 1);
     *colon = '\0';
     return true;

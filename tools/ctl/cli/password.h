@@ -6,18 +6,19 @@
 
 enum { CTL_PASSWORD_BYTES_MAX = CTL_USER_BYTES_MAX };
 
-/* Asks on the terminal, without showing what is typed. */
-bool ctl_password_ask(const char *prompt, char *ret_password, struct ctl_error *ret_error) MUST_USE;
+/* Prompts on the terminal, with echo disabled. */
+bool ctl_password_prompt(const char *prompt, char *ret_password, struct ctl_error *ret_error)
+    MUST_USE;
 
-/* Asks twice for the user's new password. */
+/* Prompts twice for the user's new password. */
 bool ctl_password_choose(const char *user, char *ret_password, struct ctl_error *ret_error)
     MUST_USE;
 
-/* Sets the user and password of the run. The password comes from --password, from --user
+/* Sets ctl->user and ctl->password. The password comes from --password, from --user
  * "name:password", or from the terminal. */
 bool ctl_user_parse(struct ctl *ctl, struct ctl_error *ret_error) MUST_USE;
 
-/* Hides the passwords that the command line has (secret.h). */
+/* Hides any passwords on the command line from `ps` (secret.h). */
 void ctl_passwords_hide(struct ctl_args *args);
 
 /* Reads the first word of a stream. */

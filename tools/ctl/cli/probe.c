@@ -11,7 +11,7 @@
 #include "maintenance.pb-c.h"
 
 const struct flag ctl_cluster_flag =
-    FLAG("cluster", FLAG_BOOL, "false", "of all members, not of --endpoints");
+    FLAG("cluster", FLAG_BOOL, "false", "use the endpoints of all cluster members");
 
 static uint64_t now_ns(void)
 {
@@ -20,7 +20,7 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
 }
 
-/* The second part of a health check: a member with an alarm answers, but is not healthy. */
+/* Completes a health check: a member with an active alarm responds, but is not healthy. */
 static void probe_check_alarms(struct ctl_probe *p, struct client *client)
 {
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;

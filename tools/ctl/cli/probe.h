@@ -1,5 +1,5 @@
-/* probe.h: makes the same call to several endpoints at once, each on its own thread. So even with
- * dead endpoints the command ends after one time-out.
+/* probe.h: sends the same request to several endpoints in parallel, one thread each, so that
+ * unreachable endpoints cost only one timeout in total.
  *
  * Owner: ctl_probes_done frees the responses. */
 #ifndef TOOLS_CTL_CLI_PROBE_H
@@ -10,14 +10,14 @@
 #include "tools/ctl/cli/run.h"
 
 struct ctl_probe {
-    /* The call. */
+    /* The request. */
     const struct client_method *method;
     const ProtobufCMessage *request;
     bool checks_alarms; /* a member with an alarm counts as failed */
 
     /* The result. */
     char name[CLIENT_ENDPOINT_BYTES_MAX + 1];
-    ProtobufCMessage *response; /* NULL: the call failed, error says why */
+    ProtobufCMessage *response; /* NULL: the call failed; see `error` */
     struct ctl_error error;
     uint64_t took_ns;
 

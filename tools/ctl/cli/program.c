@@ -12,7 +12,7 @@
 
 enum { VARIABLE_COUNT_MAX = 4096 };
 
-/* The new variables come first, then our own environment. */
+/* Builds the environment: `variables` first, then our own. */
 static void environment_make(char *const *variables, char **ret_environment)
 {
     size_t count = 0;
@@ -23,8 +23,7 @@ static void environment_make(char *const *variables, char **ret_environment)
     ret_environment[count] = NULL;
 }
 
-/* A session blocks signals in order to wait for them. The program that it runs must get them as
- * usual. */
+/* Spawns a program with an empty signal mask, since a session blocks SIGINT and SIGTERM. */
 static int spawn(char **words, char **environment, pid_t *ret_pid)
 {
     posix_spawnattr_t attributes;
@@ -68,7 +67,7 @@ bool ctl_program_run(const struct slice *words, size_t word_count, char *const *
     return true;
 }
 
-bool ctl_program_begin(char **words, int *ret_pid)
+bool ctl_program_start(char **words, int *ret_pid)
 {
     static char *environment[VARIABLE_COUNT_MAX];
     static const char flag[] = "ETCD_";
@@ -80,13 +79,13 @@ bool ctl_program_begin(char **words, int *ret_pid)
     return spawn(words, environment, ret_pid) == 0;
 }
 
-bool ctl_program_has_ended(int pid)
+bool ctl_program_has_exited(int pid)
 {
     siginfo_t info = { .si_pid = 0 };
     return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid == pid;
 }
 
-void ctl_program_end(int pid)
+void ctl_program_kill(int pid)
 {
     kill(pid, SIGKILL);
     while (waitpid(pid, NULL, 0) < 0)

@@ -19,14 +19,14 @@ static void draw(const struct ctl_progress *progress, uint64_t bytes, uint64_t t
     char is[NUMBER_SIZE_TEXT_BYTES];
     char of[NUMBER_SIZE_TEXT_BYTES];
     char rate[NUMBER_SIZE_TEXT_BYTES];
-    uint64_t took_ms = client_now_ms() - progress->began_ms;
-    uint64_t since = bytes > progress->began_bytes ? bytes - progress->began_bytes : 0;
+    uint64_t took_ms = client_now_ms() - progress->start_ms;
+    uint64_t since = bytes > progress->start_bytes ? bytes - progress->start_bytes : 0;
     number_format_size(is, bytes);
     number_format_size(of, total);
     number_format_size(rate, took_ms == 0 ? 0 : since * 1000 / took_ms);
-    double share = total == 0 || bytes >= total ? 1 : (double)bytes / (double)total;
-    fprintf(stderr, "\r%-8s [%-*.*s] %3d%%  %s of %s, %s/s \x1b[K", progress->what, BAR_WIDTH,
-            (int)(share * BAR_WIDTH), full, (int)(share * 100), is, of, rate);
+    double fraction = total == 0 || bytes >= total ? 1 : (double)bytes / (double)total;
+    fprintf(stderr, "\r%-11s [%-*.*s] %3d%%  %s of %s, %s/s \x1b[K", progress->what, BAR_WIDTH,
+            (int)(fraction * BAR_WIDTH), full, (int)(fraction * 100), is, of, rate);
     fflush(stderr);
 }
 
@@ -39,8 +39,8 @@ void ctl_progress_show(struct ctl_progress *progress, const char *what, uint64_t
     if (progress->what != what) {
         ctl_progress_end(progress);
         progress->what = what;
-        progress->began_ms = now_ms;
-        progress->began_bytes = bytes;
+        progress->start_ms = now_ms;
+        progress->start_bytes = bytes;
     } else if (now_ms - progress->drawn_ms < DRAW_EVERY_MS && bytes < total) {
         return;
     }

@@ -10,14 +10,14 @@
 struct ctl_progress {
     bool is_shown; /* stderr is a terminal */
     const char *what;
-    uint64_t began_ms;
-    uint64_t began_bytes;
+    uint64_t start_ms;
+    uint64_t start_bytes;
     uint64_t drawn_ms;
 };
 
 void ctl_progress_init(struct ctl_progress *progress);
 
-/* `what` must be a string constant. When it differs from the last one, a new line begins. */
+/* Updates the bar. `what` must be a string constant; a different one starts a new line. */
 void ctl_progress_show(struct ctl_progress *progress, const char *what, uint64_t bytes,
                        uint64_t total);
 

@@ -15,13 +15,13 @@ static _Noreturn void out_of_memory(void)
 struct ctl_rows ctl_rows_make(const char *const *headings, size_t column_count, size_t row_count)
 {
     ASSERT(column_count <= CTL_COLUMN_COUNT_MAX);
-    struct ctl_rows made = { .headings = headings,
+    struct ctl_rows rows = { .headings = headings,
                              .column_count = column_count,
                              .row_count = row_count };
-    made.cells = calloc(row_count * column_count + 1, sizeof *made.cells);
-    if (made.cells == NULL)
+    rows.cells = calloc(row_count * column_count + 1, sizeof *rows.cells);
+    if (rows.cells == NULL)
         out_of_memory();
-    return made;
+    return rows;
 }
 
 static char **cell_at(const struct ctl_rows *rows, size_t row, size_t column)
@@ -72,8 +72,8 @@ void ctl_rows_print_simple(FILE *out, struct ctl_rows rows)
 
 /* ---- the table ---- */
 
-/* The text's width on the screen, counted in code points. That is close enough for names and
- * addresses. */
+/* Returns the display width, approximated as the number of code points. That is close enough for
+ * names and addresses. */
 static size_t text_width(const char *text)
 {
     size_t width = 0;
@@ -121,7 +121,7 @@ static void measure(const struct ctl_rows *rows, size_t ret_widths[CTL_COLUMN_CO
     }
 }
 
-/* Headings are centred, cells are aligned right. */
+/* Headings are centered and cells right-aligned. */
 void ctl_rows_print_table(FILE *out, struct ctl_rows rows)
 {
     size_t widths[CTL_COLUMN_COUNT_MAX];

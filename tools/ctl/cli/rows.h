@@ -1,8 +1,8 @@
-/* rows.h: answers as rows of cells, for the simple and the table format.
+/* rows.h: tabular responses, for the simple and table formats.
  *
- * Owner:  the rows own their cells; printing frees them.
- * Bounds: the size of the response. When memory runs out the program ends, since a table with
- *         missing cells would be wrong. */
+ * Owner:    the rows own their cells; printing frees them.
+ * Bounds:   the size of the response. The program exits if memory runs out, since a table with
+ *           missing cells would be wrong. */
 #ifndef TOOLS_CTL_CLI_ROWS_H
 #define TOOLS_CTL_CLI_ROWS_H
 
@@ -35,7 +35,7 @@ void ctl_rows_print_simple(FILE *out, struct ctl_rows rows);
 /* Prints a framed table with headings, as etcdctl draws it. */
 void ctl_rows_print_table(FILE *out, struct ctl_rows rows);
 
-/* Prints columns without a frame; those from number_column on are aligned right. */
+/* Prints columns without a frame, right-aligning those from number_column on. */
 void ctl_rows_print_columns(FILE *out, struct ctl_rows rows, size_t number_column);
 
 #endif

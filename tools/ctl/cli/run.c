@@ -9,22 +9,25 @@
 static const int64_t RECEIVE_BYTES_MAX = INT32_MAX; /* etcdctl's default */
 
 _Static_assert((int)CTL_ENDPOINT_COUNT_MAX <= (int)CLIENT_ENDPOINT_COUNT_MAX,
-               "every endpoint that parses fits a client");
+               "a client must hold as many endpoints as the parser accepts");
 
-/* A member has taken the call, and had no answer in time. A reason would stand behind a colon. */
-static bool is_unanswered(const char *text)
+/* Returns true if a member accepted the request but did not respond in time. Connection failures
+ * differ in having a reason after a colon. */
+static bool is_response_timeout(const char *text)
 {
-    static const char late[] = "context deadline exceeded";
-    const char *at = strstr(text, late);
-    return at != NULL && at[strlen(late)] != ':';
+    static const char timeout[] = "context deadline exceeded";
+    const char *at = strstr(text, timeout);
+    return at != NULL && at[strlen(timeout)] != ':';
 }
 
 enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error)
 {
     fflush(ctl->out);
     fprintf(ctl->errors, "Error: %s\n", error->cause.message);
-    if (is_unanswered(error->cause.message))
-        fputs("\nperhaps no majority runs: `holdfastctl top --once` shows which members do\n",
+    if (is_response_timeout(error->cause.message))
+        fputs("\n"
+              "the cluster may have lost quorum: run `holdfastctl top --once` to see which members "
+              "are up\n",
               ctl->errors);
     return error->code;
 }
@@ -108,11 +111,11 @@ bool ctl_call(const struct ctl *ctl, const struct client_method *method,
 bool ctl_read_all(FILE *in, uint8_t **ret_bytes, size_t *ret_size)
 {
     struct buffer all = buffer_growable(CTL_INPUT_BYTES_MAX);
-    uint8_t piece[BUFSIZ];
+    uint8_t chunk[BUFSIZ];
     size_t got;
-    bool ok = buffer_reserve(&all, 0); /* empty input has a block, too */
-    while (ok && (got = fread(piece, 1, sizeof piece, in)) > 0)
-        ok = buffer_add(&all, slice_of(piece, got));
+    bool ok = buffer_reserve(&all, 0); /* allocate even for empty input */
+    while (ok && (got = fread(chunk, 1, sizeof chunk, in)) > 0)
+        ok = buffer_add(&all, slice_of(chunk, got));
     if (!ok || ferror(in)) {
         buffer_done(&all);
         return false;

@@ -1,6 +1,7 @@
-/* run.h: the state of one run of holdfastctl that its commands use.
+/* run.h: the state of one holdfastctl invocation, shared by all commands.
  *
- * Owner:    main owns the run; a command opens and closes its own clients and frees its responses.
+ * Owner:    main owns struct ctl; a command opens and closes its own clients and frees its
+ *           responses.
  * Thread:   one. Endpoint commands start one more per endpoint, and a session starts one that keeps
  *           its lease alive; each has its own client.
  * Bounds:   CTL_INPUT_BYTES_MAX of standard input.
@@ -24,7 +25,7 @@ enum ctl_format { CTL_SIMPLE, CTL_JSON, CTL_FIELDS, CTL_TABLE, CTL_PROTOBUF, CTL
 struct ctl {
     struct ctl_args args;
     enum ctl_format format;
-    const char *alias; /* etcd's name that the program was called by; NULL: it was its own */
+    const char *alias; /* "etcdctl" or "etcdutl" if invoked under that name, else NULL */
     bool hex;
     bool values_only;              /* in the simple format, print no keys */
     char user[CTL_USER_BYTES_MAX]; /* "": no user */
@@ -42,7 +43,7 @@ enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error);
  * alone, others with their code. */
 void ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_error);
 
-/* Opens a client for these endpoints, with the time-outs of the global flags, logged in as
+/* Opens a client for these endpoints with the timeouts of the global flags, and authenticates as
  * --user. */
 bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_t count,
                      struct client **ret_client, struct ctl_error *ret_error) MUST_USE;
@@ -54,16 +55,16 @@ bool ctl_call(const struct ctl *ctl, const struct client_method *method,
 
 extern const struct flag ctl_cluster_flag;
 
-/* Returns --endpoints, or with --cluster the client URLs of all members. Those live in
- * *ret_members, which the caller frees when it is not NULL. `ret_endpoints` has room for
- * CTL_ENDPOINT_COUNT_MAX. */
+/* Returns --endpoints or, with --cluster, the client URLs of all members. The URLs point into
+ * *ret_members, which the caller frees unless it is NULL. `ret_endpoints` must hold
+ * CTL_ENDPOINT_COUNT_MAX items. */
 bool ctl_endpoints_choose(const struct ctl *ctl, struct slice *ret_endpoints, size_t *ret_count,
                           ProtobufCMessage **ret_members, struct ctl_error *ret_error) MUST_USE;
 
-/* Reads the whole stream. The caller frees the bytes with free. */
+/* Reads the whole stream. The caller frees *ret_bytes. */
 bool ctl_read_all(FILE *in, uint8_t **ret_bytes, size_t *ret_size) MUST_USE;
 
-/* An argument as it was typed, NUL-terminated. */
+/* Returns positional argument i as a NUL-terminated string. */
 static inline const char *ctl_argument(const struct ctl *ctl, size_t i)
 {
     return (const char *)ctl->args.arguments[i].data;
@@ -80,7 +81,7 @@ static inline struct slice slice_of_pb(ProtobufCBinaryData bytes)
     return slice_of(bytes.data, bytes.len);
 }
 
-/* For the strings of a request, which protobuf-c only reads, too. */
+/* Casts away const for a request's string field, which protobuf-c only reads. */
 static inline char *ctl_pb_of_text(const char *text)
 {
     return (char *)(uintptr_t)text;

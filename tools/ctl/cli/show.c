@@ -16,10 +16,10 @@ bool ctl_form_check(const struct ctl *ctl, const struct ctl_form *form, struct c
                     format_names[ctl->format]);
 }
 
-void ctl_show(const struct ctl *ctl, const struct ctl_form *form, const void *answer)
+void ctl_show(const struct ctl *ctl, const struct ctl_form *form, const void *result)
 {
     ASSERT(form->formats[ctl->format] != NULL);
-    form->formats[ctl->format](ctl, answer);
+    form->formats[ctl->format](ctl, result);
 }
 
 void ctl_show_protobuf(const struct ctl *ctl, const void *message)

@@ -1,37 +1,37 @@
-/* show.h: prints answers in etcdctl's output formats.
+/* show.h: prints responses in etcdctl's output formats.
  *
- * -w json and -w protobuf are generated from a message's description, without code for each answer.
- * -w simple, fields and table have words and columns that are specific to each answer. The
- * reference is etcdctl 3.7, since scripts parse its names, order and layout.
+ * -w json and -w protobuf are driven by the message descriptor and need no per-response code. -w
+ * simple, fields and table are specific to each response. Names, order and layout match etcdctl
+ * 3.7, because scripts parse them.
  *
- * Thread: any. A stream's error flag stays set until the program checks it at its end. */
+ * Thread: any. Output errors are checked once, when the program exits. */
 #ifndef TOOLS_CTL_CLI_SHOW_H
 #define TOOLS_CTL_CLI_SHOW_H
 
 #include "tools/ctl/cli/run.h"
 
-/* `answer` is the response's message, unless the form says otherwise. */
-typedef void ctl_show_fn(const struct ctl *ctl, const void *answer);
+/* `result` is the response message, unless the form documents another type. */
+typedef void ctl_show_fn(const struct ctl *ctl, const void *result);
 
-/* The functions that print one answer, by format. NULL: the answer does not support the format. */
+/* The print functions for one kind of result, by format. NULL: the format is not supported. */
 struct ctl_form {
     ctl_show_fn *formats[CTL_FORMAT_COUNT];
 };
 
-/* Checks that the format is supported. Called before a write, so that no write is made whose answer
- * cannot be shown. */
+/* Checks that the format is supported. Call it before a write, so that the command does not make a
+ * change and then fail to print the result. */
 bool ctl_form_check(const struct ctl *ctl, const struct ctl_form *form, struct ctl_error *ret_error)
     MUST_USE;
 
-void ctl_show(const struct ctl *ctl, const struct ctl_form *form, const void *answer);
+void ctl_show(const struct ctl *ctl, const struct ctl_form *form, const void *result);
 
-/* ---- for forms ---- */
+/* ---- building blocks for forms ---- */
 
-/* Prints the message as Go's encoding/json does: names from the .proto file, without fields that
- * are zero. */
+/* Prints the message as Go's encoding/json does: field names from the .proto file, zero values
+ * omitted. */
 void ctl_show_json(const struct ctl *ctl, const void *message);
 
-/* The same, but with --hex the ids of members and cluster are hexadecimal strings. */
+/* The same, but with --hex, member and cluster IDs are hexadecimal strings. */
 void ctl_show_json_ids(const struct ctl *ctl, const void *message);
 
 void ctl_show_protobuf(const struct ctl *ctl, const void *message);
@@ -46,11 +46,11 @@ void ctl_field_i64(const struct ctl *ctl, const char *name, int64_t value);
 void ctl_field_bool(const struct ctl *ctl, const char *name, bool value);
 void ctl_field_quoted(const struct ctl *ctl, const char *name, struct slice bytes);
 
-/* With --hex, the ids of members have no leading zeros, and those of leases have 16 digits. */
+/* With --hex, member IDs have no leading zeros, while lease IDs are padded to 16 digits. */
 void ctl_field_member(const struct ctl *ctl, const char *name, uint64_t id);
 void ctl_field_lease(const struct ctl *ctl, const char *name, int64_t id);
 
-/* ---- for JSON that is no message ---- */
+/* ---- for JSON that wraps messages ---- */
 
 /* ctl_json_message prints {"cluster_id":1,...}. ctl_json_fields prints the fields without the
  * braces, for places where Go embeds a header. */

@@ -9,7 +9,7 @@
 void text_print(FILE *out, struct slice bytes)
 {
     if (bytes.size > 0)
-        IGNORE(fwrite(bytes.data, 1, bytes.size, out) != bytes.size, "the stream keeps its error");
+        IGNORE(fwrite(bytes.data, 1, bytes.size, out) != bytes.size, "checked at exit");
 }
 
 void text_print_safe(FILE *out, struct slice bytes)
@@ -24,7 +24,7 @@ void text_print_safe(FILE *out, struct slice bytes)
     (is_plain ? text_print : text_print_quoted)(out, bytes);
 }
 
-/* The letter that stands after the backslash for this control character, or 0. */
+/* Returns the escape letter for a control character ('n' for newline), or 0. */
 static char escape_letter(uint32_t c)
 {
     static const char letters[] = {
@@ -33,8 +33,8 @@ static char escape_letter(uint32_t c)
     return c < sizeof letters ? letters[c] : 0;
 }
 
-/* Code points that the C library calls printable but Go does not: formatting characters, private
- * use, and every space except the ASCII one. */
+/* Returns true for code points that the C library considers printable but Go does not: formatting
+ * characters, private use, and every space except the ASCII one. */
 static bool is_invisible(uint32_t point)
 {
     static const struct {
@@ -54,8 +54,8 @@ static bool is_invisible(uint32_t point)
     return false;
 }
 
-/* Whether Go's %q prints the code point unescaped: letters, marks, numbers, punctuation, symbols
- * and the ASCII space. */
+/* Returns true if Go's %q prints the code point unescaped: letters, marks, numbers, punctuation,
+ * symbols and the ASCII space. */
 static bool is_printable(uint32_t point)
 {
     static locale_t utf8; /* created once, never freed */
@@ -136,7 +136,7 @@ void text_print_hex(FILE *out, struct slice bytes)
         fprintf(out, "\\x%02x", bytes.data[i]);
 }
 
-/* Reads `count` digits in `base`. False: there are fewer. */
+/* Parses exactly `count` digits in `base`. Returns false if there are fewer. */
 static bool unquote_digits(struct slice text, size_t count, uint32_t base, uint32_t *ret_value)
 {
     uint32_t value = 0;
@@ -157,7 +157,8 @@ static bool unquote_digits(struct slice text, size_t count, uint32_t base, uint3
     return true;
 }
 
-/* Decodes the escape after a backslash. Returns the bytes read; 0: Go has no such escape. */
+/* Decodes the escape after a backslash. Returns the number of bytes consumed, or 0 if it is
+ * invalid. */
 static size_t unquote_escape(struct slice text, uint8_t *ret_bytes, size_t *ret_size)
 {
     static const char letters[] = "abfnrtv\\\"";
@@ -192,26 +193,26 @@ size_t text_unquote(struct slice text, uint8_t *ret_bytes, size_t *ret_size)
     if (text.size < 2 || (text.data[0] != '"' && text.data[0] != '`'))
         return 0;
     uint8_t quote = text.data[0];
-    size_t made = 0;
+    size_t length = 0;
     for (size_t i = 1; i < text.size;) {
         uint8_t c = text.data[i];
         if (c == quote) {
-            *ret_size = made;
+            *ret_size = length;
             return i + 1;
         }
         i++;
         if (quote == '`' || c != '\\') {
-            ret_bytes[made++] = c;
+            ret_bytes[length++] = c;
             continue;
         }
         size_t size = 0;
         size_t read = i == text.size ? 0
                                      : unquote_escape(slice_of(text.data + i, text.size - i),
-                                                      ret_bytes + made, &size);
+                                                      ret_bytes + length, &size);
         if (read == 0)
             return 0;
         i += read;
-        made += size;
+        length += size;
     }
     return 0;
 }

@@ -1,7 +1,7 @@
-/* text.h: formats of etcdctl's input and output that come from Go.
+/* text.h: the Go text formats used in etcdctl's input and output.
  *
- * Everything prints to a stream. The stream's error is checked once, at the end of the program.
- * Thread: any. Nothing is kept. */
+ * Output goes to a stream whose error flag is checked once, when the program exits.
+ * Thread: any; no state. */
 #ifndef TOOLS_CTL_CLI_TEXT_H
 #define TOOLS_CTL_CLI_TEXT_H
 
@@ -26,8 +26,8 @@ void text_print_base64(FILE *out, struct slice bytes);
 /* Prints \x61\x62, as etcdctl --hex does for keys and values. */
 void text_print_hex(FILE *out, struct slice bytes);
 
-/* Decodes the Go string literal ("..." or `...`) at the start of `text` and returns where it ends.
- * `ret_bytes` has room for at least text.size bytes. 0: there is no well-formed literal. */
+/* Decodes the Go string literal ("..." or `...`) at the start of `text` into `ret_bytes`, which
+ * must hold text.size bytes. Returns the literal's length, or 0 if it is malformed. */
 size_t text_unquote(struct slice text, uint8_t *ret_bytes, size_t *ret_size);
 
 #endif

@@ -16,7 +16,7 @@ struct watch {
 
 struct ctl_watcher {
     struct client *client;
-    struct client_stream *stream; /* NULL: must be opened again */
+    struct client_stream *stream; /* NULL: must be reopened */
     struct watch watches[CTL_WATCH_COUNT_MAX + 1];
 };
 
@@ -56,7 +56,7 @@ static void watch_create(struct ctl_watcher *w, const struct watch *watch)
     Etcdserverpb__WatchCreateRequest create = watch->request;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
     request.create_request = &create;
-    IGNORE(client_stream_send(w->stream, &request.base, false), "the stream's end has the error");
+    IGNORE(client_stream_send(w->stream, &request.base, false), "reported when the stream ends");
 }
 
 bool ctl_watcher_add(struct ctl_watcher *w, int64_t number,
@@ -72,14 +72,14 @@ bool ctl_watcher_add(struct ctl_watcher *w, int64_t number,
     return true;
 }
 
-void ctl_watcher_ask_progress(struct ctl_watcher *w)
+void ctl_watcher_request_progress(struct ctl_watcher *w)
 {
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
     request.progress_request = &progress;
     if (w->stream != NULL)
-        IGNORE(client_stream_send(w->stream, &request.base, false), "who asks may ask again");
+        IGNORE(client_stream_send(w->stream, &request.base, false), "the caller can retry");
 }
 
 /* Records the revision at which the watch resumes after a lost connection. */
@@ -96,14 +96,14 @@ static void watch_advance(struct ctl_watcher *w, const Etcdserverpb__WatchRespon
         watch->request.start_revision = r->header->revision + 1;
 }
 
-/* Whether the error may be gone with another connection, by the rules of etcd's client. */
-static bool is_passing(const struct client_error *error)
+/* Returns true if reconnecting may help, by the rules of etcd's client. */
+static bool is_transient(const struct client_error *error)
 {
     return (error->code == GRPC_UNAVAILABLE || error->code == GRPC_INTERNAL) &&
            strcmp(error->message, "etcdserver: no leader") != 0;
 }
 
-static void stream_open_again(struct ctl_watcher *w)
+static void stream_reopen(struct ctl_watcher *w)
 {
     struct client_error why;
     if (!client_stream_open(w->client, &client_watch, &w->stream, &why))
@@ -114,7 +114,8 @@ static void stream_open_again(struct ctl_watcher *w)
     }
 }
 
-/* Waits for the stream, or for RETRY_MS when that is lost. True: other_fd became readable first. */
+/* Waits for the stream, or for RETRY_MS if it is disconnected. Returns true if other_fd is
+ * readable. */
 static bool other_is_ready(const struct ctl_watcher *w, int other_fd)
 {
     struct pollfd fds[] = {
@@ -147,13 +148,13 @@ static bool next(struct ctl_watcher *w, bool waits, int other_fd,
         if (event == CLIENT_STREAM_ENDED) {
             client_stream_close(w->stream);
             w->stream = NULL;
-            if (!is_passing(ret_error))
+            if (!is_transient(ret_error))
                 return false;
         }
         if (!waits || other_is_ready(w, other_fd))
             return true;
         if (w->stream == NULL)
-            stream_open_again(w);
+            stream_reopen(w);
     }
 }
 

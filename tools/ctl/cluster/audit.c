@@ -1,4 +1,5 @@
-/* audit verify: checks that no line of an audit log was changed, removed, added or moved. */
+/* audit verify: checks that no line of an audit log was modified, removed, inserted or
+ * reordered. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -11,10 +12,10 @@ enum { TIME_BYTES = 24 }; /* "2026-12-21T03:55:13.123Z" */
 struct log_file {
     const char *name;
     FILE *in;
-    uint64_t line; /* of the file, from 1 */
-    char *text;    /* the current line, by getline */
+    uint64_t line; /* line number, from 1 */
+    char *text;    /* the current line, from getline */
     size_t text_bytes;
-    struct slice event; /* in text: without what syslog put in front */
+    struct slice event; /* `text` without any syslog prefix */
     bool is_complete;
 };
 
@@ -26,7 +27,7 @@ struct verification {
     uint64_t lines;
 };
 
-static bool next_timeline(struct log_file *f)
+static bool next_line(struct log_file *f)
 {
     static const char begin[] = "{\"n\":";
     ssize_t size = getline(&f->text, &f->text_bytes, f->in);
@@ -40,7 +41,7 @@ static bool next_timeline(struct log_file *f)
     return true;
 }
 
-/* The older file first: by the time in its first line. */
+/* Orders files by the timestamp of their first line, oldest first. */
 static int compare_files(const void *a, const void *b)
 {
     static const char key[] = "\"ts\":\"";
@@ -61,7 +62,8 @@ static bool bad_line(const struct log_file *f, struct ctl_error *ret_error, cons
     return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s:%" PRIu64 ": %s", f->name, f->line, why);
 }
 
-/* A log begins anew where its process could not see the last line: with syslog and journald. */
+/* Starts a new hash chain if this line begins one. A restarted member does that when it cannot read
+ * its previous line, as with syslog and journald. */
 static void begin_if_new(struct verification *v, const struct log_file *f)
 {
     static const uint8_t none[AUDIT_HASH_BYTES];
@@ -70,72 +72,71 @@ static void begin_if_new(struct verification *v, const struct log_file *f)
         return;
     bool is_new = after.next == 1 && memcmp(after.hash, none, sizeof none) == 0;
     if (v->has_begun && is_new && v->chain.next != 1)
-        printf("%s:%" PRIu64 ": a new log begins here; lines missing before it do not show\n",
+        printf("%s:%" PRIu64
+               ": a new log starts here; lines missing just before it cannot be detected\n",
                f->name, f->line);
     if (!v->has_begun || is_new)
         v->chain = after;
     v->has_begun = true;
 }
 
-static bool check_timeline(struct verification *v, const struct log_file *f,
-                           struct ctl_error *ret_error)
+static bool check_line(struct verification *v, const struct log_file *f,
+                       struct ctl_error *ret_error)
 {
     uint64_t number = 0;
     char why[160];
     begin_if_new(v, f);
     if (!v->has_begun)
-        return bad_line(f, ret_error, "the first line is missing, or this is no audit log");
+        return bad_line(f, ret_error, "the first line is missing, or this is not an audit log");
     switch (audit_chain_check(&v->chain, f->event, &number)) {
     case AUDIT_LINE_GOOD:
         v->lines++;
         return true;
     case AUDIT_LINE_UNREADABLE:
-        return bad_line(f, ret_error, "this is no line of an audit log");
+        return bad_line(f, ret_error, "not an audit log line");
     case AUDIT_LINE_CHANGED:
-        return bad_line(f, ret_error, "this line was changed, or the one before it");
+        return bad_line(f, ret_error, "this line or the previous one was modified");
     case AUDIT_LINE_MISSING:
         break;
     }
     if (number > v->chain.next)
-        snprintf(why, sizeof why, "%" PRIu64 " lines are missing here, from number %" PRIu64 " on",
+        snprintf(why, sizeof why, "%" PRIu64 " lines are missing here, starting at number %" PRIu64,
                  number - v->chain.next, v->chain.next);
     else
         snprintf(why, sizeof why,
-                 "this is number %" PRIu64 ", and number %" PRIu64 " should follow: a line was "
-                 "moved or added",
+                 "found number %" PRIu64 ", expected %" PRIu64 ": a line was moved or inserted",
                  number, v->chain.next);
     return bad_line(f, ret_error, why);
 }
 
-/* The first line has been read already. */
+/* Checks a file whose first line has already been read. */
 static bool check_file(struct verification *v, struct log_file *f, struct ctl_error *ret_error)
 {
-    for (bool is_there = f->line > 0; is_there; is_there = next_timeline(f)) {
+    for (bool has_line = f->line > 0; has_line; has_line = next_line(f)) {
         if (!f->is_complete) {
             printf("%s:%" PRIu64 ": the last line is incomplete: the machine stopped while it was "
                    "written\n",
                    f->name, f->line);
             return true;
         }
-        if (!check_timeline(v, f, ret_error))
+        if (!check_line(v, f, ret_error))
             return false;
     }
-    return !ferror(f->in) ||
-           ctl_fail(ret_error, CTL_EXIT_IO, "%s: cannot be read to its end", f->name);
+    return !ferror(f->in) || ctl_fail(ret_error, CTL_EXIT_IO, "%s: read error", f->name);
 }
 
 static bool open_files(struct ctl *ctl, struct verification *v, struct ctl_error *ret_error)
 {
     if (ctl->args.argument_count == 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "audit verify takes the files of the log, or - for standard input");
+                        "audit verify takes one or more log files, or - for standard input");
     for (; v->file_count < ctl->args.argument_count; v->file_count++) {
         struct log_file *f = &v->files[v->file_count];
         f->name = ctl_argument(ctl, v->file_count);
         f->in = strcmp(f->name, "-") == 0 ? ctl->in : fopen(f->name, "re");
         if (!f->in)
             return ctl_fail(ret_error, CTL_EXIT_IO, "%s: %s", f->name, strerror(errno));
-        next_timeline(f);
+        next_line(f);
     }
     qsort(v->files, v->file_count, sizeof v->files[0], compare_files);
     return true;
@@ -159,17 +160,16 @@ static enum ctl_exit audit_verify_run(struct ctl *ctl)
     if (!is_good)
         return ctl_report(ctl, &error);
     audit_chain_text(&v.chain, hash);
-    printf("%" PRIu64 " lines are as they were written; the last has the number %" PRIu64
-           " and the hash %s\n",
-           v.lines, v.chain.next - 1, hash);
+    printf("%" PRIu64 " lines verified; the last has number %" PRIu64 " and hash %s\n", v.lines,
+           v.chain.next - 1, hash);
     return CTL_EXIT_SUCCESS;
 }
 
 const struct ctl_command ctl_audit_verify_command = {
     .name = "audit verify",
     .arguments = "<file>...",
-    .summary = "Checks that no line of an audit log was changed or removed",
-    .details = "Takes the files of one member in any order, and names the first bad line:\n"
+    .summary = "Verifies the hash chain of an audit log to detect tampering",
+    .details = "Takes one member's log files in any order, and reports the first bad line:\n"
                "    holdfastctl audit verify /var/log/holdfast/audit.log*\n"
                "    journalctl -t holdfast-audit -o cat | holdfastctl audit verify -",
     .run = audit_verify_run,

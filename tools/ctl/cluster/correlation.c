@@ -4,11 +4,12 @@
 
 enum {
     STEP_MS = 10000,
-    CALM_US = 50000, /* a step without a pause or a loss */
+    BASELINE_US = 50000, /* baseline for a step without a pause or leader loss */
     LOSS_US = 1000000,
 };
 
-/* Each change counts. All members see an election, so that is nothing that two have in common. */
+/* Counts any leader change as a loss. All members see an election, so it does not correlate a
+ * pair. */
 static bool has_lost_leader(const Holdfastpb__MemberStatsResponse *stats, uint64_t step)
 {
     for (size_t i = 0; i < stats->n_reigns; i++)
@@ -22,37 +23,39 @@ void correlation_add(struct correlation *t, const Holdfastpb__MemberStatsRespons
     for (size_t i = 0; i < stats->n_samples; i++) {
         const Holdfastpb__Sample *s = stats->samples[i];
         uint64_t step = s->unix_ms / STEP_MS;
-        const uint32_t us[CORRELATION_SIGNS] = {
+        const uint32_t us[CORRELATION_SIGNALS] = {
             [CORRELATION_DISK] = s->sync_p99_us,
             [CORRELATION_TRIP] = s->trip_p99_us,
-            [CORRELATION_PAUSE] = s->pause_us == 0 || s->pause_us > CALM_US ? s->pause_us : CALM_US,
-            [CORRELATION_LOSS] = has_lost_leader(stats, step) ? LOSS_US : CALM_US,
+            [CORRELATION_PAUSE] =
+                s->pause_us == 0 || s->pause_us > BASELINE_US ? s->pause_us : BASELINE_US,
+            [CORRELATION_LOSS] = has_lost_leader(stats, step) ? LOSS_US : BASELINE_US,
         };
         t->us[t->member_count][step % CORRELATION_STEPS] = us[t->sign];
     }
     t->member_count++;
 }
 
-/* The steps in which both had a pause or a loss, and some other member had none. */
+/* Counts the steps in which both members had a pause or leader loss and some other member did
+ * not. */
 static size_t events_count(const struct correlation *t, size_t a, size_t b)
 {
     size_t count = 0;
     for (size_t step = 0; step < CORRELATION_STEPS; step++) {
-        bool has_calm = false;
+        bool has_baseline = false;
         for (size_t i = 0; i < t->member_count; i++)
-            has_calm |= t->us[i][step] == CALM_US;
-        count += has_calm && t->us[a][step] > CALM_US && t->us[b][step] > CALM_US;
+            has_baseline |= t->us[i][step] == BASELINE_US;
+        count += has_baseline && t->us[a][step] > BASELINE_US && t->us[b][step] > BASELINE_US;
     }
     return count;
 }
 
-/* Times differ by factors, so their logarithms are compared. */
+/* Latencies vary by orders of magnitude, so their logarithms are compared. */
 static double level_of(uint32_t us)
 {
     return log((double)us);
 }
 
-/* What the others do on average. False: not all are known. */
+/* Computes the mean level of the other members. Returns false if any member's sample is missing. */
 static bool rest_at(const struct correlation *t, size_t a, size_t b, size_t step, double *ret_rest)
 {
     double sum = 0;
@@ -66,7 +69,7 @@ static bool rest_at(const struct correlation *t, size_t a, size_t b, size_t step
     return true;
 }
 
-/* Sums over pairs of two series. */
+/* Running sums for the correlation of two series. */
 struct sums {
     double n, x, y, xx, yy, xy;
 };

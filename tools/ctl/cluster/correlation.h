@@ -1,9 +1,8 @@
-/* correlation.h: whether two members slow down at the same times, as if they shared a disk, a host
- * or a link, whatever their zones say.
+/* correlation.h: detects pairs of members that slow down at the same times, which suggests a shared
+ * disk, host or link regardless of their configured zones.
  *
- * All members are slower while clients write more. So what the other members do at that time is
- * taken out (the partial correlation after Pearson): the rest is what only these two have in
- * common.
+ * Client load slows all members together, so this computes the partial Pearson correlation,
+ * controlling for the other members. What remains is specific to the pair.
  *
  * Thread: any; no state. */
 #ifndef TOOLS_CTL_CLUSTER_CORRELATION_H
@@ -17,30 +16,30 @@
 
 enum {
     CORRELATION_MEMBERS_MAX = 32,
-    CORRELATION_STEPS = 360,    /* of the last hour */
-    CORRELATION_STEPS_MIN = 60, /* fewer say nothing */
-    CORRELATION_EVENTS_MIN = 3, /* pauses or losses that only the two had; fewer may be chance */
+    CORRELATION_STEPS = 360,    /* one hour */
+    CORRELATION_STEPS_MIN = 60, /* needed for a meaningful result */
+    CORRELATION_EVENTS_MIN = 3, /* shared pauses or leader losses; fewer may be chance */
 };
 
-enum correlation_sign {
-    CORRELATION_DISK,  /* how long a write of the journal took */
-    CORRELATION_TRIP,  /* to other members and back */
-    CORRELATION_PAUSE, /* of the event loop */
-    CORRELATION_LOSS,  /* of the leader */
-    CORRELATION_SIGNS,
+enum correlation_signal {
+    CORRELATION_DISK,  /* journal fsync latency */
+    CORRELATION_TRIP,  /* peer round-trip time */
+    CORRELATION_PAUSE, /* event loop stalls */
+    CORRELATION_LOSS,  /* loss of the leader */
+    CORRELATION_SIGNALS,
 };
 
-/* How long the members took in each step; 0: not known. */
+/* Each member's latency in each time step; 0: unknown. */
 struct correlation {
     uint32_t us[CORRELATION_MEMBERS_MAX][CORRELATION_STEPS];
     size_t member_count;
-    enum correlation_sign sign;
+    enum correlation_signal sign;
 };
 
-/* Adds the next member, with what its figures show of t->sign. */
+/* Adds the next member's series for t->sign from its statistics. */
 void correlation_add(struct correlation *t, const Holdfastpb__MemberStatsResponse *stats);
 
-/* From -1 to 1: 1 when they always slow down together. 0 also when too little is known. */
+/* Returns the correlation of two members, from -1 to 1, or 0 if there is too little data. */
 double correlation_of(const struct correlation *t, size_t a, size_t b);
 
 #endif

@@ -8,12 +8,12 @@
 
 /* Lists the voters that are not healthy, as in "start or repair n3 first". */
 static void print_missing(const struct ctl *ctl, const Holdfastpb__ClusterStateResponse *state,
-                          uint64_t but)
+                          uint64_t excluded)
 {
     const char *separator = "; start or repair ";
     for (size_t i = 0; i < state->n_members; i++) {
         const Holdfastpb__MemberState *m = state->members[i];
-        if (m->id == but || !(m->votes || m->gets_a_vote) || ctl_state_is_well(m))
+        if (m->id == excluded || !(m->votes || m->gets_a_vote) || ctl_state_is_healthy(m))
             continue;
         fprintf(ctl->errors, "%s%s", separator, ctl_state_name(m));
         separator = " or ";
@@ -21,28 +21,28 @@ static void print_missing(const struct ctl *ctl, const Holdfastpb__ClusterStateR
     fputs(separator[0] == ';' ? "\n" : " first\n", ctl->errors);
 }
 
-/* Prints the numbers of voters, since etcd's text leaves the operator to count them. */
-static void explain(const struct ctl *ctl, const char *what, uint64_t gone, size_t added)
+/* Prints the voter counts, which etcd's error text omits. */
+static void explain(const struct ctl *ctl, const char *what, uint64_t removed, size_t added)
 {
     struct ctl_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
     if (!ctl_state_get(ctl, &state, &error))
         return;
     size_t voters = added;
-    size_t well = 0;
+    size_t healthy = 0;
     const char *name = "";
     for (size_t i = 0; i < state->n_members; i++) {
         const Holdfastpb__MemberState *m = state->members[i];
-        if (m->id == gone) {
+        if (m->id == removed) {
             name = ctl_state_name(m);
             continue;
         }
         voters += m->votes || m->gets_a_vote;
-        well += m->votes && ctl_state_is_well(m);
+        healthy += m->votes && ctl_state_is_healthy(m);
     }
     fprintf(ctl->errors, "\n%s%s would leave %zu of %zu voters healthy; quorum is %zu", what, name,
-            well, voters, voters / 2 + 1);
-    print_missing(ctl, state, gone);
+            healthy, voters, voters / 2 + 1);
+    print_missing(ctl, state, removed);
     protobuf_c_message_free_unpacked(&state->base, NULL);
 }
 
@@ -52,31 +52,31 @@ static bool is_about_quorum(const struct ctl_error *error)
            strstr(error->cause.message, "not enough started");
 }
 
-/* The first one whose error is part of the text. */
-static const struct advice {
+/* The first hint whose `error` occurs in the message is printed. */
+static const struct hint {
     const char *error;
     const char *text;
-} advices[] = {
+} hints[] = {
     { "member URLs are invalid",
-      "a peer URL has a scheme, a host and a port: http://10.0.0.4:2380" },
+      "a peer URL needs a scheme, a host and a port: http://10.0.0.4:2380" },
     { "Peer URLs already exists",
-      "a member has this URL: see `holdfastctl member list`. If it has lost its disk: "
-      "`holdfastctl member replace NAME`" },
-    { "member not found", "`holdfastctl member list` has the names and IDs of all members" },
+      "another member has this URL: see `holdfastctl member list`. If that member has lost its "
+      "disk, run `holdfastctl member replace NAME`" },
+    { "member not found", "run `holdfastctl member list` for the names and IDs of all members" },
     { "too many learner members",
       "promote or remove a learner first, or raise --max-learners on all members" },
     { "in sync with leader",
-      "it has not caught up, or is not started; `holdfastctl survive` shows how far it is" },
-    { "can only promote a learner", "this member has a vote already" },
+      "the learner has not started or has not caught up; `holdfastctl survive` shows its lag" },
+    { "can only promote a learner", "this member is already a voter" },
 };
 
 void ctl_explain_member(const struct ctl *ctl, const void *request, const struct ctl_error *error)
 {
     (void)request;
-    for (size_t i = 0; i < sizeof advices / sizeof advices[0]; i++) {
-        if (!strstr(error->cause.message, advices[i].error))
+    for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++) {
+        if (!strstr(error->cause.message, hints[i].error))
             continue;
-        fprintf(ctl->errors, "\n%s\n", advices[i].text);
+        fprintf(ctl->errors, "\n%s\n", hints[i].text);
         return;
     }
 }
@@ -93,7 +93,7 @@ void ctl_explain_removal(const struct ctl *ctl, const void *request, const struc
 void ctl_explain_addition(const struct ctl *ctl, const void *request, const struct ctl_error *error)
 {
     if (is_about_quorum(error))
-        explain(ctl, "adding one more", 0, 1);
+        explain(ctl, "adding a member", 0, 1);
     else
         ctl_explain_member(ctl, request, error);
 }

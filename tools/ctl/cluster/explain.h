@@ -1,6 +1,5 @@
-/* explain.h: explains why a change of the members was refused, and what to do instead. If the
- * quorum is the reason: how many healthy voters the change would have left. For ctl_call.explain.
- */
+/* explain.h: hints for a rejected membership change, for ctl_call.explain. If quorum is the reason,
+ * they show how many healthy voters the change would have left. */
 #ifndef TOOLS_CTL_CLUSTER_EXPLAIN_H
 #define TOOLS_CTL_CLUSTER_EXPLAIN_H
 

@@ -1,4 +1,4 @@
-/* Marks a member that an operator works on. */
+/* maintenance: turns a member's maintenance mode on or off. */
 #include <string.h>
 
 #include "tools/ctl/cluster/state.h"
@@ -11,7 +11,8 @@ static enum ctl_exit maintenance_run(struct ctl *ctl)
     size_t count = ctl->args.argument_count;
     const char *wanted = count == 2 ? ctl_argument(ctl, 1) : "on";
     if (count < 1 || count > 2 || (strcmp(wanted, "on") != 0 && strcmp(wanted, "off") != 0)) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "maintenance takes a member, and on or off");
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS,
+                 "maintenance takes a member, optionally followed by on or off");
         return ctl_report(ctl, &error);
     }
     if (!ctl_state_get(ctl, &state, &error))
@@ -20,10 +21,11 @@ static enum ctl_exit maintenance_run(struct ctl *ctl)
     bool is_on = strcmp(wanted, "on") == 0;
     bool ok = member && ctl_maintenance_set(ctl, member->id, is_on, &error);
     if (ok && is_on)
-        printf("%s is in maintenance: it gives leadership away, and no spare takes its place\n",
+        printf("%s is in maintenance: it will transfer leadership, "
+               "and will not be replaced by a spare\n",
                ctl_state_name(member));
     else if (ok)
-        printf("%s is a member like the others again\n", ctl_state_name(member));
+        printf("%s is no longer in maintenance\n", ctl_state_name(member));
     protobuf_c_message_free_unpacked(&state->base, NULL);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
@@ -31,7 +33,7 @@ static enum ctl_exit maintenance_run(struct ctl *ctl)
 const struct ctl_command ctl_maintenance_command = {
     .name = "maintenance",
     .arguments = "<member> [on|off]",
-    .summary = "Turns maintenance of a member on or off",
-    .details = "During maintenance it gives leadership away, and no spare member replaces it.",
+    .summary = "Turns a member's maintenance mode on or off",
+    .details = "A member in maintenance transfers leadership and is not replaced by a spare.",
     .run = maintenance_run,
 };

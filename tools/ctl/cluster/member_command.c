@@ -14,7 +14,7 @@ struct placeholder {
     const char *value;
 };
 
-/* The first one that the text begins with, or NULL. */
+/* Returns the placeholder at the start of `text`, or NULL. */
 static const struct placeholder *placeholder_at(const char *text, const struct placeholder *all)
 {
     for (; all->name; all++)
@@ -23,8 +23,8 @@ static const struct placeholder *placeholder_at(const char *text, const struct p
     return NULL;
 }
 
-/* Whoever starts a member chooses its name, and a shell reads the command. */
-static bool is_plain(const char *value)
+/* Guards against shell injection: each member chooses its own name. */
+static bool is_shell_safe(const char *value)
 {
     static const char allowed[] = "0123456789.:_-%"
                                   "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
@@ -47,13 +47,13 @@ const char *member_command_make(const char *template, const Holdfastpb__MemberSt
     struct buffer command = buffer_text(to, MEMBER_COMMAND_BYTES_MAX);
     for (const char *at = template; *at != '\0';) {
         const struct placeholder *found = placeholder_at(at, all);
-        const char *piece = found ? found->value : at;
-        size_t size = found ? strlen(piece) : 1;
-        if (found && piece[0] == '\0')
+        const char *part = found ? found->value : at;
+        size_t size = found ? strlen(part) : 1;
+        if (found && part[0] == '\0')
             return "a member has never started, so it has no name yet: start or remove it first";
-        if (found && !is_plain(piece))
-            return "a member's name or host has a character that a shell would read; use {id}";
-        if (!buffer_add(&command, slice_of(piece, size)))
+        if (found && !is_shell_safe(part))
+            return "a member's name or host contains a shell metacharacter; use {id} instead";
+        if (!buffer_add(&command, slice_of(part, size)))
             return "the command is too long";
         at += found ? strlen(found->name) : 1;
     }

@@ -1,6 +1,6 @@
-/* member_command.h: the command that restarts a member, made from what the operator gave.
+/* member_command.h: expands the operator's command template for restarting a member.
  *
- * Thread: any. Errors: a text that says what to change. */
+ * Thread: any. */
 #ifndef TOOLS_CTL_CLUSTER_MEMBER_COMMAND_H
 #define TOOLS_CTL_CLUSTER_MEMBER_COMMAND_H
 
@@ -11,8 +11,8 @@
 
 enum { MEMBER_COMMAND_BYTES_MAX = 8192 };
 
-/* Copies the template, and replaces {name}, {id} and {host} by the member's. Returns NULL, or why
- * that is not possible. */
+/* Copies the template, substituting the member's {name}, {id} and {host}. Returns NULL on success,
+ * or an error message. */
 const char *member_command_make(const char *template, const Holdfastpb__MemberState *member,
                                 char to[MEMBER_COMMAND_BYTES_MAX]) MUST_USE;
 

@@ -19,15 +19,14 @@ Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl,
                : NULL;
 }
 
-/* Asks each member for its status. Most likely none answers, so a long --command-timeout is not for
- * them. */
+/* Requests each member's status. They are most likely all down, so the timeout is capped. */
 static struct ctl_probes source_probe(const struct ctl *ctl,
                                       const Etcdserverpb__MemberListResponse *list)
 {
-    static struct ctl hasty; /* large */
+    static struct ctl impatient; /* large */
     static const Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    hasty = *ctl;
-    struct flag_value *timeout = ctl_flag_override(&hasty.args, &ctl_command_timeout_flag);
+    impatient = *ctl;
+    struct flag_value *timeout = ctl_flag_override(&impatient.args, &ctl_command_timeout_flag);
     timeout->ms = timeout->ms > SOURCE_MS_MAX ? SOURCE_MS_MAX : timeout->ms;
     const struct ctl_probe shape = { .method = &client_maintenance_status,
                                      .request = &status.base };
@@ -37,7 +36,7 @@ static struct ctl_probes source_probe(const struct ctl *ctl,
         for (size_t k = 0; k < list->members[i]->n_clienturls && count < CTL_ENDPOINT_COUNT_MAX;
              k++)
             urls[count++] = slice_of_text(list->members[i]->clienturls[k]);
-    return ctl_probes_run(&hasty, urls, count, &shape);
+    return ctl_probes_run(&impatient, urls, count, &shape);
 }
 
 bool old_cluster_is_gone(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
@@ -46,17 +45,17 @@ bool old_cluster_is_gone(const struct ctl *ctl, const Etcdserverpb__MemberListRe
     struct ctl_probes probes = source_probe(ctl, list);
     bool is_gone = true;
     for (size_t i = 0; i < probes.count && probes.items && is_gone; i++)
-        is_gone =
-            probes.items[i].response == NULL ||
-            ctl_fail(ret_error, CTL_EXIT_ERROR,
-                     "the cluster still answers at %s: two clusters would take writes. Stop it "
-                     "first, or add --force",
-                     probes.items[i].name);
+        is_gone = probes.items[i].response == NULL ||
+                  ctl_fail(ret_error, CTL_EXIT_ERROR,
+                           "the old cluster still responds at %s, so promoting would cause split "
+                           "brain; stop it first, or add --force",
+                           probes.items[i].name);
     ctl_probes_done(&probes);
     return is_gone;
 }
 
-static bool answers_for(const struct ctl_probe *probe, const Etcdserverpb__MemberListResponse *list)
+static bool is_member_of(const struct ctl_probe *probe,
+                         const Etcdserverpb__MemberListResponse *list)
 {
     const Etcdserverpb__StatusResponse *r = (const Etcdserverpb__StatusResponse *)probe->response;
     for (size_t i = 0; r != NULL && i < list->n_members; i++)
@@ -75,29 +74,29 @@ static bool writes_stop_at(const struct ctl_probe *probe)
               ctl_writes_stop(client, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why);
     client_close(client);
     if (ok)
-        printf("The old cluster refuses writes now. It ends at revision %" PRId64 ".\n", revision);
+        printf("The old cluster is fenced at revision %" PRId64 " and rejects writes.\n", revision);
     else
         fprintf(probe->ctl->errors,
-                "Warning: the old member at %s does not confirm that it refuses writes: stop it\n",
+                "Warning: the old member at %s did not confirm that it rejects writes: stop it\n",
                 probe->name);
     return ok;
 }
 
-/* The old members would hear of the new cluster from the repository only after up to a minute. Who
- * answers is checked: an address may have moved to the new cluster, and a standby that comes late
- * joins the very cluster that it has followed. */
+/* The old members could take up to a minute to learn of the new cluster from the repository. Each
+ * responder's identity is checked, because an address may have moved to the new cluster, and
+ * because a standby that is promoted late joins the very cluster that it was following. */
 void old_cluster_stop(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old)
 {
     struct ctl_error error;
     Etcdserverpb__MemberListResponse *now = old ? old_cluster_members(ctl, &error) : NULL;
     if (now == NULL) {
-        fputs("Warning: the old members were not told: stop them\n", ctl->errors);
+        fputs("Warning: the old members were not fenced: stop them\n", ctl->errors);
         return;
     }
     struct ctl_probes probes = source_probe(ctl, old);
     bool is_stopped = false;
     for (size_t i = 0; i < probes.count && probes.items && !is_stopped; i++)
-        is_stopped = answers_for(&probes.items[i], old) && !answers_for(&probes.items[i], now) &&
+        is_stopped = is_member_of(&probes.items[i], old) && !is_member_of(&probes.items[i], now) &&
                      writes_stop_at(&probes.items[i]);
     ctl_probes_done(&probes);
     protobuf_c_message_free_unpacked(&now->base, NULL);

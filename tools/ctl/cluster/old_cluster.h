@@ -1,4 +1,4 @@
-/* old_cluster.h: checks and fences the cluster that a standby followed, around a promotion.
+/* old_cluster.h: checks the old cluster before a promotion, and fences it afterwards.
  *
  * Thread:   the command's; every function blocks. */
 #ifndef TOOLS_CTL_CLUSTER_OLD_CLUSTER_H
@@ -7,12 +7,13 @@
 #include "cluster.pb-c.h"
 #include "tools/ctl/cli/run.h"
 
-/* The members that the standby at --endpoints knows, which are the old cluster's until it is
- * promoted. The read is not linearizable. The caller frees the result; NULL: the call failed. */
+/* Returns the member list of the standby at --endpoints, which is the old cluster's until the
+ * standby is promoted, or NULL on failure. The read is not linearizable. The caller frees the
+ * result. */
 Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl,
                                                       struct ctl_error *ret_error);
 
-/* False: one of these members still responds, and the error names it. */
+/* Returns false, naming the member in the error, if any of these members still responds. */
 bool old_cluster_is_gone(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
                          struct ctl_error *ret_error);
 

@@ -1,5 +1,4 @@
-/* recover plan: after the quorum is lost, finds which of the remaining data directories to continue
- * from. */
+/* recover plan: after a loss of quorum, chooses the surviving data directory to recover from. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
@@ -10,8 +9,8 @@
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 
-static const struct flag encryption_key_flag =
-    FLAG("encryption-key", FLAG_TEXT, "", "of the data directory, as for holdfastd");
+static const struct flag encryption_key_flag = FLAG(
+    "encryption-key", FLAG_TEXT, "", "encryption key of the data directories, as for holdfastd");
 
 static bool loop_make(struct loop **ret_loop, struct ctl_error *ret_error)
 {
@@ -39,8 +38,8 @@ static void print_survey(const struct survey *s)
     const struct membership_member *self = membership_by_id(&s->members, s->member_id);
     printf("    member %" PRIx64 "%s%s of cluster %" PRIx64 "\n", s->member_id, self ? ", " : "",
            self ? self->name : "", s->cluster_id);
-    printf("    log up to index %" PRIu64 " of term %" PRIu64 "; committed up to %" PRIu64
-           " at least\n",
+    printf("    last log index %" PRIu64 ", term %" PRIu64 "; committed up to at least %" PRIu64
+           "\n",
            s->last.index, s->last.term, s->commit);
 }
 
@@ -59,30 +58,31 @@ static void print_plan(const struct survey *best, size_t usable)
     uint32_t voters = 0;
     for (uint32_t i = 0; i < best->members.member_count; i++)
         voters += (best->members.members[i].roles & RAFT_VOTER) != 0;
-    printf("\nGo on from %s: its log is the longest of the newest term.\n", best->dir);
+    printf("\nRecover from %s: it has the most up-to-date log.\n", best->dir);
     if (voters > 0 && usable > voters / 2) {
-        printf("%zu of %" PRIu32 " voters' directories are there: that is a majority. Nothing is "
-               "lost, and nothing has to be given up: start these members as they are.\n",
+        printf("%zu of %" PRIu32 " voters' directories are usable, which is a quorum. No data is "
+               "lost: start these members normally.\n",
                usable, voters);
         return;
     }
-    printf("Nothing up to index %" PRIu64 " is lost. If the members that are gone had later "
-           "writes, those are lost.\n",
+    printf("Everything up to index %" PRIu64
+           " is preserved. Any later writes that only the failed members had are lost.\n",
            best->last.index);
-    print_time("The last write here is of ", best->last_ms);
+    print_time("Last write: ", best->last_ms);
     for (size_t i = 0; i < best->key_count; i++) {
-        fputs(i == 0 ? "The newest keys here: " : ", ", stdout);
+        fputs(i == 0 ? "Most recently written keys: " : ", ", stdout);
         text_print_quoted(stdout, best->keys[i]);
     }
     puts("");
-    printf(
-        "\n1. Make sure that no other member runs, or comes back by itself.\n"
-        "2. Keep a copy: cp -a %s %s.before\n"
-        "3. Start this member as before, with --force-new-cluster in addition. It does that once.\n"
-        "   If it has a configuration file, such as the package's, write there instead:\n"
-        "   force-new-cluster: true\n"
-        "4. Add members on blank disks: holdfastd --join PEER_URL_OF_THIS_MEMBER\n",
-        best->dir, best->dir);
+    printf("\n"
+           "1. Make sure that no other member is running or can restart automatically.\n"
+           "2. Keep a copy: cp -a %s %s.before\n"
+           "3. Start this member with its usual flags plus --force-new-cluster, "
+           "which takes effect once.\n"
+           "   If it uses a configuration file, as the package does, add this line instead:\n"
+           "   force-new-cluster: true\n"
+           "4. Add members with empty data directories: holdfastd --join PEER_URL_OF_THIS_MEMBER\n",
+           best->dir, best->dir);
 }
 
 static bool plan_choose(const struct survey *all, size_t count, struct ctl_error *ret_error)
@@ -91,15 +91,16 @@ static bool plan_choose(const struct survey *all, size_t count, struct ctl_error
     bool is_mixed;
     for (size_t i = 0; i < count; i++) {
         if (all[i].is_closed)
-            return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                            "there is no plan until %s can be read: it may have the newest writes",
-                            all[i].dir);
+            return ctl_fail(
+                ret_error, CTL_EXIT_ERROR,
+                "cannot plan the recovery until %s can be read: it may have the newest writes",
+                all[i].dir);
         usable += !error_is_set(&all[i].why);
     }
     const struct survey *best = survey_best(all, count, &is_mixed);
     if (!best)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        is_mixed ? "these directories are of different clusters"
+                        is_mixed ? "these directories belong to different clusters"
                                  : "none of these directories can be used; restore a snapshot");
     print_plan(best, usable);
     return true;
@@ -111,8 +112,7 @@ static enum ctl_exit recover_plan_run(struct ctl *ctl)
     struct loop *loop = NULL;
     size_t count = ctl->args.argument_count;
     if (count == 0) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS,
-                 "recover plan takes the data directories that are left");
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "recover plan takes the surviving data directories");
         return ctl_report(ctl, &error);
     }
     const char *key = ctl_flag_text(&ctl->args, &encryption_key_flag);
@@ -142,8 +142,10 @@ static enum ctl_exit recover_plan_run(struct ctl *ctl)
 const struct ctl_command ctl_recover_plan_command = {
     .name = "recover plan",
     .arguments = "<data directory>...",
-    .summary = "After a lost quorum: finds the newest data, and prints the next steps",
-    .details = "Name all data directories that are left. It changes nothing.",
+    .summary = "Plans recovery from a loss of quorum, using the surviving data directories",
+    .details =
+        "Pass all surviving data directories. The command finds the one with the newest data\n"
+        "and prints the next steps. It changes nothing.",
     .run = recover_plan_run,
     .flags = CTL_COMMAND_FLAGS(&encryption_key_flag),
 };

@@ -1,5 +1,6 @@
-/* Replaces a member by a new one. At another address that is one step, and the old member keeps its
- * vote until then. At the same address the old member has to go first. */
+/* member replace: replaces a member with a new one. At a different address this is a single step,
+ * and the old member keeps its vote until then. At the same address, the old member must be removed
+ * first. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -17,8 +18,9 @@ static void print_start(const Holdfastpb__MemberReplaceResponse *r, const char *
                         const char *url)
 {
     const char *separator = "";
-    printf("Member %16" PRIx64 " takes the place of %s when it has caught up. Start it on a blank "
-           "disk with\n\n    --initial-cluster-state existing --initial-advertise-peer-urls %s\n"
+    printf("Member %16" PRIx64
+           " will replace %s once it has caught up. Start it with an empty data directory and\n\n"
+           "    --initial-cluster-state existing --initial-advertise-peer-urls %s\n"
            "    --initial-cluster ",
            r->id, old, url);
     for (size_t i = 0; i < r->n_members; i++) {
@@ -57,11 +59,11 @@ static bool has_url(const Holdfastpb__MemberState *member, const char *url)
     return false;
 }
 
-/* Any member that the new one can join. */
-static const char *url_to_join(const Holdfastpb__ClusterStateResponse *state, uint64_t but)
+/* Returns the peer URL of a healthy member for the new one to join. */
+static const char *url_to_join(const Holdfastpb__ClusterStateResponse *state, uint64_t excluded)
 {
     for (size_t i = 0; i < state->n_members; i++)
-        if (state->members[i]->id != but && ctl_state_is_well(state->members[i]))
+        if (state->members[i]->id != excluded && ctl_state_is_healthy(state->members[i]))
             return state->members[i]->peer_urls[0];
     return "PEER_URL_OF_ANY_MEMBER";
 }
@@ -73,16 +75,20 @@ static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterSta
     Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     const char *name = ctl_state_name(old);
     if (old->is_up)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "%s is up: stop it first, or give the peer URL of another machine", name);
+        return ctl_fail(
+            ret_error, CTL_EXIT_ERROR,
+            "%s is still running: stop it first, or specify the peer URL of another machine", name);
     request.id = old->id;
     if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, &response, ret_error))
         return false;
     protobuf_c_message_free_unpacked(response, NULL);
     const char *url = url_to_join(state, old->id);
-    printf("%s is removed, and can begin anew at its address. Delete what is left of its data "
-           "directory, and\nstart it with this flag in addition to the others:\n\n    --join %s\n\n"
-           "If it has a configuration file, write there instead:\n\n    join: %s\n",
+    printf("%s was removed and can rejoin at the same address. Delete what remains of its data "
+           "directory,\n"
+           "then start it with this additional flag:\n\n"
+           "    --join %s\n\n"
+           "If it uses a configuration file, add this line instead:\n\n"
+           "    join: %s\n",
            name, url, url);
     return true;
 }
@@ -93,10 +99,9 @@ static enum ctl_exit member_replace_run(struct ctl *ctl)
     Holdfastpb__ClusterStateResponse *state = NULL;
     size_t count = ctl->args.argument_count;
     if (count != 1 && count != 2) {
-        ctl_fail(
-            &error, CTL_EXIT_BAD_ARGS,
-            "member replace takes who goes, by name or ID, and the new member's peer URL if it "
-            "has another one");
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS,
+                 "member replace takes the name or ID of the old member and, optionally, the new "
+                 "member's peer URL");
         return ctl_report(ctl, &error);
     }
     if (!ctl_state_get(ctl, &state, &error))
@@ -118,8 +123,8 @@ static enum ctl_exit member_replace_run(struct ctl *ctl)
 const struct ctl_command ctl_member_replace_command = {
     .name = "member replace",
     .arguments = "<member> [new peer URL]",
-    .summary = "Replaces a member with a new one, in one step",
-    .details = "The old member keeps its vote until the new one has all data. Without a URL, a\n"
-               "member that has lost its disk can begin anew at its old address.",
+    .summary = "Replaces a member with a new one in a single step",
+    .details = "The old member keeps its vote until the new one has caught up. Without a URL, the\n"
+               "member is removed so that it can rejoin at the same address after losing its disk.",
     .run = member_replace_run,
 };

@@ -10,7 +10,7 @@ struct restart_check restart_check_of(const Holdfastpb__ClusterStateResponse *st
     struct restart_check restart_check = { .type = RESTART_CHECK_NOTHING };
     for (size_t i = 0; i < state->n_members && restart_check.type != RESTART_CHECK_DOWN; i++) {
         const Holdfastpb__MemberState *m = state->members[i];
-        if (!m->votes || ctl_state_is_well(m))
+        if (!m->votes || ctl_state_is_healthy(m))
             continue;
         restart_check.type = m->is_up ? RESTART_CHECK_BEHIND : RESTART_CHECK_DOWN;
         if (m->is_up)

@@ -1,5 +1,4 @@
-/* restart_check.h: what speaks against a restart of a member: a voter that is down, or that has not
- * caught up with the others.
+/* restart_check.h: finds a reason not to restart a member now: a voter that is down or lagging.
  *
  * Thread: any; no state. */
 #ifndef TOOLS_CTL_CLUSTER_RESTART_CHECK_H
@@ -9,9 +8,8 @@
 
 enum restart_check_type {
     RESTART_CHECK_NOTHING,
-    RESTART_CHECK_BEHIND, /* ends by itself */
-    RESTART_CHECK_DOWN,   /* its leader has not heard from it; so it looks for a moment after its
-                             start */
+    RESTART_CHECK_BEHIND, /* transient */
+    RESTART_CHECK_DOWN,   /* no contact with the leader; also briefly true after a start */
 };
 
 struct restart_check {
@@ -19,7 +17,8 @@ struct restart_check {
     char text[256]; /* "n3 is down" */
 };
 
-/* Of several members that are not well, a member that is down comes first. */
+/* If several voters are unhealthy, reports one that is down in preference to one that is
+ * lagging. */
 struct restart_check restart_check_of(const Holdfastpb__ClusterStateResponse *state);
 
 #endif

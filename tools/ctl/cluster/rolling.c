@@ -1,4 +1,5 @@
-/* Restarts one member after the other, the leader last, and only while all others are healthy. */
+/* rolling-restart: restarts the members one at a time, the leader last, and only while all others
+ * are healthy. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,26 +14,26 @@
 #include "tools/ctl/commands.h"
 
 static const struct flag unit_flag =
-    FLAG("unit", FLAG_TEXT, "", "the systemd unit to restart on each machine, over ssh");
+    FLAG("unit", FLAG_TEXT, "", "systemd unit to restart on each machine, over ssh");
 
-enum { LOOK_MS = 200, PATIENCE_MS = 120000, DOWN_PATIENCE_MS = 10000 };
+enum { POLL_MS = 200, TIMEOUT_MS = 120000, DOWN_TIMEOUT_MS = 10000 };
 
-/* Ctrl-C ends the waiting, so that nobody stays in maintenance. */
-static volatile sig_atomic_t is_over;
+/* Signals only interrupt the wait, so that no member is left in maintenance. */
+static volatile sig_atomic_t is_interrupted;
 
 static void on_signal(int number)
 {
     (void)number;
-    is_over = 1;
+    is_interrupted = 1;
 }
 
-static void rest(void)
+static void poll_sleep(void)
 {
-    struct timespec time = { 0, LOOK_MS * 1000000L };
+    struct timespec time = { 0, POLL_MS * 1000000L };
     nanosleep(&time, NULL);
 }
 
-/* The command for any member: the words that were given, or one that restarts a systemd unit. */
+/* Builds the command template from the arguments or from --unit. */
 static bool template_make(const struct ctl *ctl, char to[MEMBER_COMMAND_BYTES_MAX],
                           struct ctl_error *ret_error)
 {
@@ -50,26 +51,26 @@ static bool template_make(const struct ctl *ctl, char to[MEMBER_COMMAND_BYTES_MA
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "the command is too long");
 }
 
-/* Who is restarted. The command may end long before the member does: `reboot`, for one. Until then
- * all are well, and the next one must not go. */
+/* The member being restarted. The command (`reboot`, for example) may return long before the member
+ * stops. All members look healthy until then, but the next one must not be restarted yet. */
 struct restarted {
     uint64_t id;
-    uint64_t began_s; /* its process, before the command; 0: not known */
-    bool was_gone;
+    uint64_t start_s; /* process start time before the command; 0: unknown */
+    bool was_down;
 };
 
-static bool is_new(const struct ctl *ctl, const struct restarted *r)
+static bool has_restarted(const struct ctl *ctl, const struct restarted *r)
 {
-    if (r->was_gone || r->began_s == 0)
+    if (r->was_down || r->start_s == 0)
         return true;
-    uint64_t began_s = ctl_state_began_s(ctl, r->id);
-    return began_s != 0 && began_s != r->began_s;
+    uint64_t start_s = ctl_state_start_time_s(ctl, r->id);
+    return start_s != 0 && start_s != r->start_s;
 }
 
-/* Looks at all voters, and, if r is not NULL, whether the member that is restarted has gone.
- * False: the cluster does not answer. */
-static bool look(const struct ctl *ctl, struct restarted *r,
-                 struct restart_check *ret_restart_check, struct ctl_error *ret_error)
+/* Checks all voters and, if r is not NULL, records whether that member has gone down. Returns false
+ * if the cluster does not respond. */
+static bool cluster_check(const struct ctl *ctl, struct restarted *r,
+                          struct restart_check *ret_restart_check, struct ctl_error *ret_error)
 {
     Holdfastpb__ClusterStateResponse *state = NULL;
     if (!ctl_state_get(ctl, &state, ret_error))
@@ -77,59 +78,59 @@ static bool look(const struct ctl *ctl, struct restarted *r,
     *ret_restart_check = restart_check_of(state);
     for (size_t i = 0; i < state->n_members && r; i++)
         if (state->members[i]->id == r->id && !state->members[i]->is_up)
-            r->was_gone = true;
+            r->was_down = true;
     protobuf_c_message_free_unpacked(&state->base, NULL);
     return true;
 }
 
-/* Before the first restart: waits for members that are behind the others, or have just started. */
-static bool wait_until_well(const struct ctl *ctl, struct ctl_error *ret_error)
+/* Waits, before the first restart, for members that are lagging or have only just started. */
+static bool wait_until_healthy(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     static const struct {
-        uint32_t patience_ms;
-        const char *then;
+        uint32_t timeout_ms;
+        const char *hint;
     } rules[] = {
-        [RESTART_CHECK_BEHIND] = { PATIENCE_MS, "try again when it has caught up" },
-        [RESTART_CHECK_DOWN] = { DOWN_PATIENCE_MS, "repair it first" },
+        [RESTART_CHECK_BEHIND] = { TIMEOUT_MS, "try again when it has caught up" },
+        [RESTART_CHECK_DOWN] = { DOWN_TIMEOUT_MS, "repair it first" },
     };
-    uint64_t began_ms = client_now_ms();
+    uint64_t start_ms = client_now_ms();
     struct restart_check restart_check;
-    for (enum restart_check_type told = RESTART_CHECK_NOTHING;; told = restart_check.type) {
-        if (!look(ctl, NULL, &restart_check, ret_error))
+    for (enum restart_check_type reported = RESTART_CHECK_NOTHING;; reported = restart_check.type) {
+        if (!cluster_check(ctl, NULL, &restart_check, ret_error))
             return false;
-        if (is_over)
+        if (is_interrupted)
             return ctl_fail(ret_error, CTL_EXIT_ERROR, "interrupted");
         if (restart_check.type == RESTART_CHECK_NOTHING)
             return true;
-        if (client_now_ms() - began_ms >= rules[restart_check.type].patience_ms)
+        if (client_now_ms() - start_ms >= rules[restart_check.type].timeout_ms)
             return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s; %s", restart_check.text,
-                            rules[restart_check.type].then);
-        if (restart_check.type != told)
+                            rules[restart_check.type].hint);
+        if (restart_check.type != reported)
             printf("%s; waiting for it\n", restart_check.text);
         fflush(stdout);
-        rest();
+        poll_sleep();
     }
 }
 
-/* After a restart: waits until r has restarted and all voters are healthy. */
+/* Waits until r has restarted and all voters are healthy. */
 static bool wait_for_restart(const struct ctl *ctl, struct restarted *r,
                              struct ctl_error *ret_error)
 {
-    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
     for (;;) {
         struct restart_check restart_check;
-        if (look(ctl, r, &restart_check, ret_error)) {
+        if (cluster_check(ctl, r, &restart_check, ret_error)) {
             if (restart_check.type != RESTART_CHECK_NOTHING)
-                ctl_fail(ret_error, CTL_EXIT_ERROR, "%s, so no other member is restarted",
+                ctl_fail(ret_error, CTL_EXIT_ERROR, "%s; not restarting the remaining members",
                          restart_check.text);
-            else if (!is_new(ctl, r))
-                ctl_fail(ret_error, CTL_EXIT_ERROR, "the command has not restarted the member");
+            else if (!has_restarted(ctl, r))
+                ctl_fail(ret_error, CTL_EXIT_ERROR, "the command did not restart the member");
             else
                 return true;
         }
-        if (is_over || client_now_ms() >= end_ms)
+        if (is_interrupted || client_now_ms() >= end_ms)
             return false;
-        rest();
+        poll_sleep();
     }
 }
 
@@ -142,24 +143,25 @@ static bool restart(const struct ctl *ctl, const char *template,
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", refusal);
     printf("%s: %s\n", member->name, command);
     fflush(stdout);
-    struct restarted restarted = { member->id, ctl_state_began_s(ctl, member->id), false };
+    struct restarted restarted = { member->id, ctl_state_start_time_s(ctl, member->id), false };
     if (!ctl_maintenance_set(ctl, member->id, true, ret_error))
         return false;
     int status = system(command);
     bool ok = status != -1 && WIFEXITED(status) && WEXITSTATUS(status) == 0;
     if (!ok)
-        ctl_fail(ret_error, CTL_EXIT_ERROR, "the command failed for %s, so it stops here",
-                 member->name);
+        ctl_fail(ret_error, CTL_EXIT_ERROR,
+                 "the command failed for %s; not restarting the remaining members", member->name);
     ok = ok && wait_for_restart(ctl, &restarted, ret_error);
     struct ctl_error why;
     if (!ctl_maintenance_set(ctl, member->id, false, &why)) {
-        printf("%s is still in maintenance (%s). To end that: holdfastctl maintenance %s off\n",
-               member->name, why.cause.message, member->name);
-        return ok && ctl_fail(ret_error, CTL_EXIT_ERROR, "no other member is restarted");
+        printf(
+            "%s is still in maintenance (%s). To clear it, run: holdfastctl maintenance %s off\n",
+            member->name, why.cause.message, member->name);
+        return ok && ctl_fail(ret_error, CTL_EXIT_ERROR, "not restarting the remaining members");
     }
     if (ok)
-        printf("%s: up, and has caught up\n", member->name);
-    return ok && (!is_over || ctl_fail(ret_error, CTL_EXIT_ERROR, "interrupted"));
+        printf("%s: up and caught up\n", member->name);
+    return ok && (!is_interrupted || ctl_fail(ret_error, CTL_EXIT_ERROR, "interrupted"));
 }
 
 static enum ctl_exit rolling_restart_run(struct ctl *ctl)
@@ -173,7 +175,7 @@ static enum ctl_exit rolling_restart_run(struct ctl *ctl)
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGHUP, &action, NULL);
-    if (!wait_until_well(ctl, &error) || !ctl_state_get(ctl, &state, &error))
+    if (!wait_until_healthy(ctl, &error) || !ctl_state_get(ctl, &state, &error))
         return ctl_report(ctl, &error);
     bool ok = true;
     for (int leader_too = 0; leader_too < 2 && ok; leader_too++)
@@ -187,11 +189,12 @@ static enum ctl_exit rolling_restart_run(struct ctl *ctl)
 const struct ctl_command ctl_rolling_restart_command = {
     .name = "rolling-restart",
     .arguments = "<command>",
-    .summary = "Restarts one member after the other, the leader last",
-    .details = "{host}, {name} and {id} in the command become the member's. These are equal:\n"
+    .summary = "Restarts the members one at a time, the leader last",
+    .details = "{host}, {name} and {id} in the command are replaced for each member. These two\n"
+               "commands are equivalent:\n"
                "    holdfastctl rolling-restart 'ssh {host} sudo systemctl restart holdfast'\n"
                "    holdfastctl rolling-restart --unit holdfast\n"
-               "It goes on when the member has caught up, and stops where something is wrong.",
+               "Waits for each member to catch up before continuing, and stops at the first error.",
     .run = rolling_restart_run,
     .flags = CTL_COMMAND_FLAGS(&unit_flag),
 };

@@ -1,4 +1,4 @@
-/* Shows how far a standby is, and makes it a cluster. */
+/* standby status, standby promote, standby switch: replication status, failover and switchover. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -15,19 +15,20 @@
 
 static const struct flag keep_revisions_flag =
     FLAG("keep-revisions", FLAG_BOOL, "false",
-         "go on with the same revisions: only if nobody has written since");
+         "do not bump the revision; safe only if no writes were lost");
 static const struct flag force_flag =
-    FLAG("force", FLAG_BOOL, "false", "even if the other cluster still answers");
+    FLAG("force", FLAG_BOOL, "false", "promote even if the old cluster still responds");
 static const struct flag without_archive_flag =
     FLAG("without-archive", FLAG_BOOL, "false",
-         "even if the archive does not answer: what only that has is lost");
-static const struct flag instead_of_flag = FLAG(
-    "instead-of", FLAG_TEXT, "", "a standby that was promoted before this one, and is lost, too");
+         "promote even if the archive is unreachable; changes that only it has are lost");
+static const struct flag instead_of_flag =
+    FLAG("instead-of", FLAG_TEXT, "",
+         "take over from this standby, which was promoted earlier and then lost");
 
 enum {
     QUIET_MS_MAX = 5000,
-    LOOK_MS = 50,
-    PATIENCE_MS = 60000,
+    POLL_MS = 50,
+    TIMEOUT_MS = 60000,
     EXPLAIN_MS = 5000,
     STUCK_MS = 5000 /* a standby retries twice in this time */
 };
@@ -35,44 +36,45 @@ enum {
 static const struct client_method standby = {
     .path = "/holdfastpb.Operations/Standby",
     .response = &holdfastpb__standby_response__descriptor,
-    .reads_only = true, /* repeating the call changes nothing */
+    .reads_only = true, /* idempotent */
 };
 
 static const char text_of_waiting[] =
-    "it has taken over, and waits for a majority of its group: start the others that its "
-    "--initial-cluster names";
+    "the standby was promoted and is waiting for a majority of its group: start the other standbys "
+    "in its --initial-cluster";
 
 static const char text_of_no_auth[] =
-    "it serves no clients while authentication is disabled: enable authentication on the cluster, "
-    "or restart the standby with --standby-allow-no-auth";
+    "the standby serves no clients while authentication is disabled: enable authentication on the "
+    "cluster, or restart the standby with --standby-allow-no-auth";
 
 static const char *text_of_member(const Holdfastpb__StandbyResponse *r)
 {
-    return r->awaits_group ? text_of_waiting : "this is a member of a cluster, not a standby";
+    return r->awaits_group ? text_of_waiting : "this node is a cluster member, not a standby";
 }
 
-enum standby_wish {
-    STANDBY_LOOK,
+enum standby_action {
+    STANDBY_QUERY,
     STANDBY_PROMOTE,
     STANDBY_PROMOTE_AS_IS,
     STANDBY_CHECK,
-    STANDBY_SWITCH, /* as is, and never repeated: a second request could outlive a cancellation */
+    STANDBY_SWITCH, /* keeps revisions; never retried, since a retry could outlive a cancellation */
     STANDBY_CANCEL,
 };
 
-static bool ask_with_fence(const struct ctl *ctl, enum standby_wish wish, struct raft_pos fence,
-                           Holdfastpb__StandbyResponse **ret_response, struct ctl_error *ret_error)
+static bool standby_call_fenced(const struct ctl *ctl, enum standby_action action,
+                                struct raft_pos fence, Holdfastpb__StandbyResponse **ret_response,
+                                struct ctl_error *ret_error)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
     struct client_method method = standby;
-    method.reads_only = wish != STANDBY_SWITCH;
-    request.keeps_revisions = wish == STANDBY_PROMOTE_AS_IS || wish == STANDBY_SWITCH;
-    request.promotes = wish == STANDBY_PROMOTE || request.keeps_revisions;
+    method.reads_only = action != STANDBY_SWITCH;
+    request.keeps_revisions = action == STANDBY_PROMOTE_AS_IS || action == STANDBY_SWITCH;
+    request.promotes = action == STANDBY_PROMOTE || request.keeps_revisions;
     request.fence_index = fence.index;
     request.fence_term = fence.term;
-    request.checks_claim = wish == STANDBY_CHECK;
-    request.cancels = wish == STANDBY_CANCEL;
+    request.checks_claim = action == STANDBY_CHECK;
+    request.cancels = action == STANDBY_CANCEL;
     request.without_archive = ctl_flag_bool(&ctl->args, &without_archive_flag);
     request.instead_of = (char *)(uintptr_t)ctl_flag_slice(&ctl->args, &instead_of_flag).data;
     if (!ctl_call(ctl, &method, &request.base, &response, ret_error))
@@ -85,16 +87,16 @@ static bool ask_with_fence(const struct ctl *ctl, enum standby_wish wish, struct
     return false;
 }
 
-static bool ask(const struct ctl *ctl, enum standby_wish wish,
-                Holdfastpb__StandbyResponse **ret_response, struct ctl_error *ret_error)
+static bool standby_call(const struct ctl *ctl, enum standby_action action,
+                         Holdfastpb__StandbyResponse **ret_response, struct ctl_error *ret_error)
 {
-    return ask_with_fence(ctl, wish, (struct raft_pos){ 0 }, ret_response, ret_error);
+    return standby_call_fenced(ctl, action, (struct raft_pos){ 0 }, ret_response, ret_error);
 }
 
 /* The newest change that a standby has. */
 struct received {
     int64_t revision;
-    uint64_t wall_ms; /* 0: not known */
+    uint64_t wall_ms; /* 0: unknown */
     uint64_t standby_id;
 };
 
@@ -111,7 +113,7 @@ static void print_received(struct received received)
         time_t seconds = (time_t)(received.wall_ms / 1000);
         struct tm utc;
         strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &utc));
-        printf(", of %s", text);
+        printf(", written at %s", text);
     }
     puts("");
 }
@@ -120,27 +122,27 @@ static void print_state(const Holdfastpb__StandbyResponse *r)
 {
     print_received(received_of(r));
     if (r->member[0] != '\0')
-        printf("it follows the member at %s\n", r->member);
+        printf("replicating from the member at %s\n", r->member);
     else if (r->members_trouble[0] != '\0')
-        printf("it follows no member: %s\n", r->members_trouble);
+        printf("not replicating from any member: %s\n", r->members_trouble);
     if (r->trouble[0] != '\0')
-        printf("it cannot follow%s: %s\n", r->member[0] != '\0' ? " the archive" : "", r->trouble);
+        printf("cannot replicate%s: %s\n", r->member[0] != '\0' ? " from the archive" : "",
+               r->trouble);
     else if (!r->has_read_all)
-        puts("it is still catching up");
+        puts("still catching up");
     else if (r->quiet_ms > QUIET_MS_MAX)
-        printf("it had everything %" PRIu64 " s ago\n", r->quiet_ms / 1000);
+        printf("last caught up %" PRIu64 " s ago\n", r->quiet_ms / 1000);
     else
-        printf("it has everything that %s has\n",
-               r->member[0] != '\0' ? "this member" : "the archive");
+        printf("caught up with %s\n", r->member[0] != '\0' ? "this member" : "the archive");
     if (r->lacks_auth)
         puts(text_of_no_auth);
     if (r->refusal[0] != '\0')
-        printf("it was not promoted: %s\n", r->refusal);
+        printf("promotion refused: %s\n", r->refusal);
 }
 
-/* ---- the status ---- */
+/* ---- status ---- */
 
-/* Each standby of a group follows by itself. */
+/* Prints one standby's status. The standbys of a group replicate independently. */
 static enum ctl_exit probe_print(struct ctl *ctl, const struct ctl_probe *probe,
                                  bool is_one_of_many)
 {
@@ -171,11 +173,11 @@ static enum ctl_exit standby_status_run(struct ctl *ctl)
     return worst;
 }
 
-/* ---- the take-over ---- */
+/* ---- failover ---- */
 
-static void rest(void)
+static void poll_sleep(void)
 {
-    const struct timespec time = { 0, LOOK_MS * 1000000L };
+    const struct timespec time = { 0, POLL_MS * 1000000L };
     nanosleep(&time, NULL);
 }
 
@@ -192,14 +194,16 @@ static bool revision_get(const struct ctl *ctl, int64_t *ret_revision, struct ct
     return ok;
 }
 
-/* The state in which the new cluster has come up. */
+/* The initial state of the new cluster. */
 struct outcome {
     int64_t revision;
     bool has_auth;
 };
 
-/* A new leader answers reads before it has raised the revision and replaced the old members. */
-static bool is_founded(const struct ctl *ctl, bool *ret_has_auth, struct ctl_error *ret_error)
+/* Returns true once the promotion is complete. A successful read does not prove that, because a new
+ * leader serves reads before it has bumped the revision and replaced the old members. */
+static bool is_promotion_complete(const struct ctl *ctl, bool *ret_has_auth,
+                                  struct ctl_error *ret_error)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
@@ -212,75 +216,78 @@ static bool is_founded(const struct ctl *ctl, bool *ret_has_auth, struct ctl_err
     return !waits || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
 }
 
-/* Says once what a wait that ends at end_ms is for, when it has taken some seconds. */
-static void wait_explain(uint64_t end_ms, const char *what, const char *advice, bool *is_said)
+/* Prints, once, the reason for a wait with deadline end_ms after it has lasted EXPLAIN_MS. */
+static void wait_explain(uint64_t end_ms, const char *what, const char *hint, bool *is_explained)
 {
-    if (*is_said || what[0] == '\0' || client_now_ms() + PATIENCE_MS < end_ms + EXPLAIN_MS)
+    if (*is_explained || what[0] == '\0' || client_now_ms() + TIMEOUT_MS < end_ms + EXPLAIN_MS)
         return;
-    printf("This takes longer: %s. %s\nIf you end this command, the promotion goes on.\n", what,
-           advice);
+    printf("Still waiting: %s. %s\n"
+           "Interrupting this command does not cancel the promotion.\n",
+           what, hint);
     fflush(stdout);
-    *is_said = true;
+    *is_explained = true;
 }
 
-/* Until the standby is a cluster, which confirms its revision. */
+/* Waits until the standby has become a cluster, and reads its revision. */
 static bool wait_for_cluster(const struct ctl *ctl, struct outcome *ret_outcome,
                              struct ctl_error *ret_error)
 {
-    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
-    bool is_said = false;
-    while (!is_founded(ctl, &ret_outcome->has_auth, ret_error) ||
+    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
+    bool is_explained = false;
+    while (!is_promotion_complete(ctl, &ret_outcome->has_auth, ret_error) ||
            !revision_get(ctl, &ret_outcome->revision, ret_error)) {
-        wait_explain(end_ms, text_of_waiting, "The old cluster must stay stopped.", &is_said);
+        wait_explain(end_ms, text_of_waiting, "The old cluster must stay stopped.", &is_explained);
         if (client_now_ms() > end_ms)
             return false;
-        rest();
+        poll_sleep();
     }
     return true;
 }
 
-/* Until it restarts as a member, or is refused. After any other restart it has forgotten that it
- * was promoted. `last` follows what it reads meanwhile. */
+/* Waits until the standby restarts as a member or its promotion is refused. Any other restart
+ * discards the pending promotion. Updates `last` as the standby receives more changes. */
 static bool wait_for_claim(const struct ctl *ctl, struct received *last,
                            struct ctl_error *ret_error)
 {
-    struct ctl_error over;
+    struct ctl_error ignored_error;
     Holdfastpb__StandbyResponse *response;
-    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
     bool ok = true;
-    bool is_said = false;
-    while (ok && ask(ctl, STANDBY_LOOK, &response, &over)) {
+    bool is_explained = false;
+    while (ok && standby_call(ctl, STANDBY_QUERY, &response, &ignored_error)) {
         wait_explain(end_ms, response->trouble, "If the archive is lost, add --without-archive.",
-                     &is_said);
+                     &is_explained);
         if (response->header->member_id == last->standby_id &&
             response->header->revision >= last->revision)
             *last = received_of(response);
         if (response->refusal[0] != '\0')
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", response->refusal);
-        else if (!response->is_promoted && ctl->args.endpoint_count == 1) /* not another one */
+        else if (!response->is_promoted && ctl->args.endpoint_count == 1) /* the same standby */
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
-                          "it has restarted before it took over, and is a standby as before. If no "
-                          "other cluster has taken over, promote it again");
+                          "the standby restarted before the promotion completed, and is still a "
+                          "standby; if no other cluster has been promoted, promote it again");
         else if (client_now_ms() > end_ms)
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
-                          "it has not taken over yet, and goes on trying: %s. If the archive is "
-                          "lost, add --without-archive",
+                          "the promotion has not completed, and the standby keeps retrying: %s. If "
+                          "the archive is lost, add --without-archive",
                           response->trouble);
         protobuf_c_message_free_unpacked(&response->base, NULL);
-        rest();
+        poll_sleep();
     }
     return ok;
 }
 
-/* Possible only if another standby of the group was promoted, too, and prevailed. */
-static bool outcome_check(const struct outcome *outcome, int64_t least, struct ctl_error *ret_error)
+/* Fails if the new cluster's revision is too low, which can happen only if another standby of the
+ * group was also promoted and won. */
+static bool outcome_check(const struct outcome *outcome, int64_t min_revision,
+                          struct ctl_error *ret_error)
 {
-    return outcome->revision >= least ||
+    return outcome->revision >= min_revision ||
            ctl_fail(ret_error, CTL_EXIT_ERROR,
                     "the new cluster is at revision %" PRId64
-                    ", but this standby's data would have "
-                    "made that %" PRId64 ": check the data before you send clients to it",
-                    outcome->revision, least);
+                    ", but this standby's data implies at least %" PRId64
+                    ": check the data before you send clients to it",
+                    outcome->revision, min_revision);
 }
 
 static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
@@ -288,18 +295,18 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
     struct outcome outcome;
     Holdfastpb__StandbyResponse *response;
     bool keeps = ctl_flag_bool(&ctl->args, &keep_revisions_flag);
-    if (!ask(ctl, keeps ? STANDBY_PROMOTE_AS_IS : STANDBY_PROMOTE, &response, ret_error))
+    if (!standby_call(ctl, keeps ? STANDBY_PROMOTE_AS_IS : STANDBY_PROMOTE, &response, ret_error))
         return false;
     struct received last = received_of(response);
     if (response->trouble[0] != '\0')
-        printf("It cannot follow: %s\n", response->trouble);
+        printf("The standby cannot replicate: %s\n", response->trouble);
     if (response->is_below_min_point && ctl_flag_bool(&ctl->args, &without_archive_flag))
         fputs("Warning: this standby is behind its minimum recovery point, so the new cluster may "
               "accept revoked credentials. Review its users and roles before clients connect.\n",
               ctl->errors);
     bool expects_auth = response->requires_auth;
     protobuf_c_message_free_unpacked(&response->base, NULL);
-    puts("It takes the rest of the archive, and calls the other standbys of its group.");
+    puts("Applying the rest of the archive and contacting the other standbys in the group.");
     fflush(stdout);
     if (!wait_for_claim(ctl, &last, ret_error))
         return false;
@@ -308,15 +315,16 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
                ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
     if (expects_auth && !outcome.has_auth)
         fputs("Warning: authentication is disabled in the new cluster, which will serve anonymous "
-              "clients. If the old cluster required users, the backup was rolled back.\n",
+              "clients. If it was enabled in the old cluster, the backup was rolled back.\n",
               ctl->errors);
-    int64_t least = last.revision + (keeps ? 0 : (int64_t)RESTORE_BUMP_REVISIONS);
-    if (!outcome_check(&outcome, least, ret_error))
+    int64_t min_revision = last.revision + (keeps ? 0 : (int64_t)RESTORE_BUMP_REVISIONS);
+    if (!outcome_check(&outcome, min_revision, ret_error))
         return false;
-    /* It may have read more after the last look, or another one of its group may have. */
-    printf("It has received everything up to %s", outcome.revision == least ? "" : "at least ");
+    /* This standby, or another in its group, may have received more since the last poll. */
+    printf("The standby received everything up to %s",
+           outcome.revision == min_revision ? "" : "at least ");
     print_received(last);
-    puts("It is the cluster now. Give clients the new addresses.");
+    puts("Promotion complete. Point clients at the new endpoints.");
     fflush(stdout);
     return true;
 }
@@ -333,7 +341,7 @@ static enum ctl_exit standby_promote_run(struct ctl *ctl)
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
-/* ---- the planned switch ---- */
+/* ---- switchover ---- */
 
 static bool follows_source(const struct ctl *ctl, struct client *source,
                            struct ctl_error *ret_error)
@@ -347,49 +355,49 @@ static bool follows_source(const struct ctl *ctl, struct client *source,
     }
     uint64_t source_id = state->header->cluster_id;
     protobuf_c_message_free_unpacked(&state->base, NULL);
-    if (!ask(ctl, STANDBY_LOOK, &response, ret_error))
+    if (!standby_call(ctl, STANDBY_QUERY, &response, ret_error))
         return false;
     uint64_t id = response->header->cluster_id;
     protobuf_c_message_free_unpacked(&response->base, NULL);
     return id == source_id ||
            ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "nothing was stopped, since the standby follows cluster %016" PRIx64
-                    ", and --from names cluster %016" PRIx64,
+                    "switchover not started: the standby follows cluster %016" PRIx64
+                    ", but --from refers to cluster %016" PRIx64 PRIx64,
                     id, source_id);
 }
 
-/* Writers must not stand still for a standby that cannot follow, or that is far behind. */
-static bool wait_for_level(const struct ctl *ctl, struct ctl_error *ret_error)
+/* Waits for the standby to catch up, so that writes are not stopped for one that is stuck or far
+ * behind. */
+static bool wait_for_catch_up(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
     bool ok = true;
-    bool is_level = false;
-    while (ok && !is_level) {
+    bool is_caught_up = false;
+    while (ok && !is_caught_up) {
         Holdfastpb__StandbyResponse *response;
-        if (!ask(ctl, STANDBY_LOOK, &response, ret_error))
+        if (!standby_call(ctl, STANDBY_QUERY, &response, ret_error))
             return false;
-        is_level = response->has_read_all && response->quiet_ms <= QUIET_MS_MAX;
+        is_caught_up = response->has_read_all && response->quiet_ms <= QUIET_MS_MAX;
         if (response->trouble[0] != '\0')
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
-                          "nothing was stopped, since the standby cannot follow: %s",
+                          "switchover not started: the standby cannot replicate: %s",
                           response->trouble);
-        else if (!is_level && client_now_ms() > end_ms)
-            ok =
-                ctl_fail(ret_error, CTL_EXIT_ERROR,
-                         "nothing was stopped, since the standby is still behind: try again later");
-        else if (!is_level)
-            rest();
+        else if (!is_caught_up && client_now_ms() > end_ms)
+            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
+                          "switchover not started: the standby is still behind; try again later");
+        else if (!is_caught_up)
+            poll_sleep();
         protobuf_c_message_free_unpacked(&response->base, NULL);
     }
     return ok;
 }
 
-/* The cluster is asked too: if `auth disable` is still on its way to the standby, that would shut
- * this command out after it has stopped the writes. */
+/* Also queries the cluster: an `auth disable` that has not yet reached the standby would lock this
+ * command out after it has stopped writes. */
 static bool auth_check(const struct ctl *ctl, struct client *source, struct ctl_error *ret_error)
 {
     Holdfastpb__StandbyResponse *response;
-    if (!ask(ctl, STANDBY_LOOK, &response, ret_error))
+    if (!standby_call(ctl, STANDBY_QUERY, &response, ret_error))
         return false;
     bool requires_auth = response->requires_auth;
     protobuf_c_message_free_unpacked(&response->base, NULL);
@@ -405,33 +413,32 @@ static bool auth_check(const struct ctl *ctl, struct client *source, struct ctl_
     bool is_enabled = ((const Etcdserverpb__AuthStatusResponse *)status)->enabled;
     protobuf_c_message_free_unpacked(status, NULL);
     return is_enabled ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "nothing was stopped, since the standby is not ready: %s", text_of_no_auth);
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "switchover not started: %s", text_of_no_auth);
 }
 
 static bool promotion_check(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
     bool ok = true;
     bool is_checking = true;
-    for (enum standby_wish wish = STANDBY_CHECK; ok && is_checking; wish = STANDBY_LOOK) {
+    for (enum standby_action action = STANDBY_CHECK; ok && is_checking; action = STANDBY_QUERY) {
         Holdfastpb__StandbyResponse *response;
-        if (!ask(ctl, wish, &response, ret_error))
+        if (!standby_call(ctl, action, &response, ret_error))
             return false;
         is_checking = response->is_checking;
         if (is_checking ? client_now_ms() > end_ms : response->obstacle[0] != '\0')
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
-                          "nothing was stopped, since the standby cannot be promoted: %s",
+                          "switchover not started: the standby cannot be promoted: %s",
                           is_checking ? "checking the repository timed out" : response->obstacle);
         else if (is_checking)
-            rest();
+            poll_sleep();
         protobuf_c_message_free_unpacked(&response->base, NULL);
     }
     return ok;
 }
 
-/* Where this command has stopped writes. A revision would miss users, roles and leases, and the
- * alarm on a standby may be that of an earlier switch. */
+/* Reads the log position at which this command stopped writes. A revision would not cover users,
+ * roles and leases, and the alarm on a standby may be from an earlier switchover. */
 static bool fence_get(struct client *source, struct raft_pos *ret_fence,
                       struct ctl_error *ret_error)
 {
@@ -448,17 +455,17 @@ static bool fence_get(struct client *source, struct raft_pos *ret_fence,
     return true;
 }
 
-/* Asks all of --endpoints, since any of them may get the request to take over. The one that does
- * checks the fence itself, and the rest of its group gets its log. */
+/* Polls all of --endpoints, since any of them may receive the promotion request. The promoted
+ * standby checks the fence itself, and the rest of its group receives its log. */
 static bool wait_for_fence(const struct ctl *ctl, struct raft_pos fence,
                            struct ctl_error *ret_error)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     const struct ctl_probe shape = { .method = &standby, .request = &request.base };
-    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
     request.fence_index = fence.index;
     request.fence_term = fence.term;
-    for (; client_now_ms() <= end_ms; rest()) {
+    for (; client_now_ms() <= end_ms; poll_sleep()) {
         struct ctl_probes probes =
             ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &shape);
         size_t standbys = 0;
@@ -471,40 +478,41 @@ static bool wait_for_fence(const struct ctl *ctl, struct raft_pos fence,
         }
         ctl_probes_done(&probes);
         if (standbys == 0)
-            return ctl_fail(ret_error, CTL_EXIT_ERROR, "no standby responds any more");
+            return ctl_fail(ret_error, CTL_EXIT_ERROR, "no standby is responding");
         if (fenced == standbys)
             return true;
     }
-    return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "a standby does not get the last changes: writes stopped at log index %" PRIu64,
-                    fence.index);
+    return ctl_fail(
+        ret_error, CTL_EXIT_ERROR,
+        "a standby did not receive the last changes: writes stopped at log index %" PRIu64 PRIu64,
+        fence.index);
 }
 
-/* Whether the standby confirms that no promotion is pending. */
+/* Returns true if the standby confirms that no promotion is pending. */
 static bool is_unpromoted(const struct ctl *ctl)
 {
     struct ctl_error ignored;
     Holdfastpb__StandbyResponse *response;
-    if (!ask(ctl, STANDBY_LOOK, &response, &ignored))
+    if (!standby_call(ctl, STANDBY_QUERY, &response, &ignored))
         return false;
     bool is_promoted = response->is_promoted;
     protobuf_c_message_free_unpacked(&response->base, NULL);
     return !is_promoted;
 }
 
-/* Watches the promotion of the standby `id`, and cancels it if it is stuck. Returns true only if
- * that standby confirms the cancellation; *ret_error then says why the switch failed. */
+/* Monitors the promotion of the standby `id`, and cancels it if it is stuck. Returns true only if
+ * that standby confirms the cancellation; *ret_error then holds the reason. */
 static bool promotion_cancel_if_stuck(const struct ctl *ctl, uint64_t id,
                                       struct ctl_error *ret_error)
 {
     struct ctl_error ignored;
     Holdfastpb__StandbyResponse *r;
     uint64_t healthy_ms = client_now_ms();
-    uint64_t end_ms = healthy_ms + PATIENCE_MS;
-    enum standby_wish wish = STANDBY_LOOK;
+    uint64_t end_ms = healthy_ms + TIMEOUT_MS;
+    enum standby_action action = STANDBY_QUERY;
     bool is_pending = true;
     bool is_cancelled = false;
-    while (is_pending && ask(ctl, wish, &r, &ignored)) {
+    while (is_pending && standby_call(ctl, action, &r, &ignored)) {
         uint64_t now_ms = client_now_ms();
         is_pending = r->is_promoted && now_ms < end_ms + STUCK_MS;
         is_cancelled = r->is_cancelled && r->header->member_id == id;
@@ -513,15 +521,15 @@ static bool promotion_cancel_if_stuck(const struct ctl *ctl, uint64_t id,
                      r->trouble[0] != '\0' ? r->trouble : "it timed out");
         if (r->trouble[0] == '\0')
             healthy_ms = now_ms;
-        wish = now_ms > healthy_ms + STUCK_MS || now_ms > end_ms ? STANDBY_CANCEL : STANDBY_LOOK;
+        action = now_ms > healthy_ms + STUCK_MS || now_ms > end_ms ? STANDBY_CANCEL : STANDBY_QUERY;
         protobuf_c_message_free_unpacked(&r->base, NULL);
-        rest();
+        poll_sleep();
     }
     return is_cancelled;
 }
 
-/* After a failure, *ret_may_resume says whether it is certain that the standby will not take over
- * because of this command. */
+/* Promotes the standby once it has reached the fence. On failure, *ret_may_resume is true only if
+ * this command can no longer cause a promotion. */
 static bool cut_over(const struct ctl *ctl, struct client *source, int64_t *revision,
                      bool *ret_may_resume, struct ctl_error *ret_error)
 {
@@ -534,9 +542,9 @@ static bool cut_over(const struct ctl *ctl, struct client *source, int64_t *revi
         *ret_may_resume = is_unpromoted(ctl);
         return false;
     }
-    puts("The standby takes over now. From here on, writes to the old cluster must not go on.");
+    puts("Promoting the standby. From this point, do not re-enable writes on the old cluster.");
     fflush(stdout);
-    if (!ask_with_fence(ctl, STANDBY_SWITCH, fence, &response, ret_error))
+    if (!standby_call_fenced(ctl, STANDBY_SWITCH, fence, &response, ret_error))
         return false;
     uint64_t id = response->header->member_id;
     protobuf_c_message_free_unpacked(&response->base, NULL);
@@ -549,7 +557,8 @@ static bool cut_over(const struct ctl *ctl, struct client *source, int64_t *revi
     return true;
 }
 
-/* Counts the MOVED alarms of the old cluster, and disarms them if asked to. Other alarms stay. */
+/* Counts the old cluster's MOVED alarms, and optionally disarms them. Other alarms are left
+ * alone. */
 static bool moved_alarms_visit(struct client *source, bool disarms, size_t *ret_count,
                                struct client_error *ret_error)
 {
@@ -588,7 +597,7 @@ static void roll_back(const struct ctl *ctl, struct client *source, bool may_res
         return;
     }
     fprintf(ctl->errors,
-            "Warning: the old cluster may still refuse writes, and a standby may yet take over.\n"
+            "Warning: the old cluster may still reject writes, and a standby may yet be promoted.\n"
             "To abandon the switch, restart the standbys, which discards a pending promotion.\n"
             "Only if `standby status` then shows that every one is still a standby, run:\n"
             "    holdfastctl --endpoints %.*s alarm disarm\n",
@@ -601,14 +610,14 @@ static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error
     struct client_error why;
     size_t earlier_alarms; /* of another switch or a failover, which this command must not undo */
     bool may_resume;
-    if (!follows_source(ctl, source, ret_error) || !wait_for_level(ctl, ret_error) ||
+    if (!follows_source(ctl, source, ret_error) || !wait_for_catch_up(ctl, ret_error) ||
         !promotion_check(ctl, ret_error) || !auth_check(ctl, source, ret_error))
         return false;
     if (!moved_alarms_visit(source, false, &earlier_alarms, &why)) {
         ctl_error_of_call(&why, ret_error);
         return false;
     }
-    uint64_t began_ms = client_now_ms();
+    uint64_t start_ms = client_now_ms();
     ctl_writes_stop_announce(ctl);
     if (!ctl_writes_stop(source, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why)) {
         ctl_error_of_call(&why, ret_error);
@@ -619,10 +628,10 @@ static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error
         return false;
     }
     printf(
-        "Switched at revision %" PRId64 ". Writers stood still for %" PRIu64 " ms.\n"
-        "Give clients the new addresses. The old cluster refuses writes. Its members follow this\n"
-        "one, if they have the flag --standby-of; otherwise restart them with it.\n",
-        revision, client_now_ms() - began_ms);
+        "Switched at revision %" PRId64 ". Writes were paused for %" PRIu64 " ms.\n"
+        "Point clients at the new endpoints. The old cluster rejects writes. Its members become\n"
+        "standbys of the new cluster if they have --standby-of; otherwise restart them with it.\n",
+        revision, client_now_ms() - start_ms);
     return true;
 }
 
@@ -632,7 +641,8 @@ static enum ctl_exit standby_switch_run(struct ctl *ctl)
     struct client *client = NULL;
     struct ctl_error error;
     bool ok = ctl_flag_slice(&ctl->args, &ctl_from_flag).size > 0 ||
-              ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--from has to name the cluster's endpoints");
+              ctl_fail(&error, CTL_EXIT_BAD_ARGS,
+                       "--from is required: the endpoints of the primary cluster");
     ok = ok && ctl_source_of(ctl, &source, &error) &&
          ctl_client_open(&source, source.args.endpoints, source.args.endpoint_count, &client,
                          &error) &&
@@ -643,16 +653,17 @@ static enum ctl_exit standby_switch_run(struct ctl *ctl)
 
 const struct ctl_command ctl_standby_status_command = {
     .name = "standby status",
-    .summary = "Shows how far a standby is",
-    .details = "A standby follows another cluster: holdfastd --standby-of URL.",
+    .summary = "Shows a standby's replication status",
+    .details = "A standby is a read-only replica of another cluster: holdfastd --standby-of URL.",
     .run = standby_status_run,
 };
 
 const struct ctl_command ctl_standby_switch_command = {
     .name = "standby switch",
-    .summary = "Moves all writes from a cluster to its standby, without a loss",
-    .details = "--endpoints names the standby, --from the cluster. It stops writes there, waits\n"
-               "until the standby has all of them, and makes the standby the cluster.",
+    .summary = "Performs a planned switchover to a standby, without losing writes",
+    .details =
+        "--endpoints is the standby, and --from is the primary cluster. Stops writes on the\n"
+        "primary, waits for the standby to catch up, and then promotes it.",
     .run = standby_switch_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_from_flag, &ctl_from_user_flag, &ctl_from_password_flag,
                                &ctl_from_cacert_flag, &ctl_from_cert_flag, &ctl_from_key_flag,
@@ -661,12 +672,12 @@ const struct ctl_command ctl_standby_switch_command = {
 
 const struct ctl_command ctl_standby_promote_command = {
     .name = "standby promote",
-    .summary = "Makes a standby a cluster, when the other one is lost",
+    .summary = "Fails over to a standby after the primary cluster is lost",
     .details =
-        "It takes everything that the archive has, and calls the other standbys that its\n"
-        "--initial-cluster names: a majority of them has to answer. Revisions begin\n"
-        "1,000,000,000 higher, because clients may have seen some that were lost. Of standbys\n"
-        "in several places only the first one that is promoted takes over.",
+        "The standby applies the rest of the archive and forms a cluster with the other\n"
+        "standbys in its --initial-cluster, a majority of which must be reachable. The revision\n"
+        "is bumped by 1,000,000,000, because clients may have seen revisions that were lost.\n"
+        "If standbys in several regions are promoted, only the first promotion succeeds.",
     .run = standby_promote_run,
     .flags = CTL_COMMAND_FLAGS(&keep_revisions_flag, &force_flag, &without_archive_flag,
                                &instead_of_flag),

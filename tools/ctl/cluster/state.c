@@ -13,7 +13,7 @@ static const struct client_method cluster_state = {
 static const struct client_method maintenance = {
     .path = "/holdfastpb.Operations/Maintenance",
     .response = &holdfastpb__maintenance_response__descriptor,
-    .reads_only = true, /* repeating the call changes nothing */
+    .reads_only = true, /* idempotent */
 };
 
 const struct client_method ctl_member_stats = {
@@ -77,8 +77,8 @@ const Holdfastpb__MemberState *ctl_state_find(const Holdfastpb__ClusterStateResp
     for (size_t i = 0; i < state->n_members && is_id; i++)
         if (state->members[i]->id == id)
             return state->members[i];
-    ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "no member has the name or ID %s; see member list",
-             name_or_id);
+    ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+             "no member has the name or ID %s; see `holdfastctl member list`", name_or_id);
     return NULL;
 }
 
@@ -95,7 +95,7 @@ bool ctl_state_id_of(const struct ctl *ctl, const char *name, uint64_t *ret_id)
     return member != NULL;
 }
 
-bool ctl_state_is_well(const Holdfastpb__MemberState *member)
+bool ctl_state_is_healthy(const Holdfastpb__MemberState *member)
 {
     return member->is_up && member->is_caught_up;
 }
@@ -109,7 +109,7 @@ uint64_t ctl_state_statistic(const Holdfastpb__MemberStatsResponse *r, const cha
     return 0;
 }
 
-uint64_t ctl_state_began_s(const struct ctl *ctl, uint64_t id)
+uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id)
 {
     Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
@@ -118,10 +118,10 @@ uint64_t ctl_state_began_s(const struct ctl *ctl, uint64_t id)
     request.after_ms = UINT64_MAX;
     if (!ctl_call(ctl, &ctl_member_stats, &request.base, &response, &ignored))
         return 0;
-    uint64_t began_s = ctl_state_statistic((const Holdfastpb__MemberStatsResponse *)response,
+    uint64_t start_s = ctl_state_statistic((const Holdfastpb__MemberStatsResponse *)response,
                                            "process_start_time_seconds");
     protobuf_c_message_free_unpacked(response, NULL);
-    return began_s;
+    return start_s;
 }
 
 bool ctl_maintenance_set(const struct ctl *ctl, uint64_t id, bool is_on,

@@ -1,4 +1,4 @@
-/* state.h: the state of the cluster as its leader sees it, for the operators' commands. */
+/* state.h: the leader's view of the cluster, for the administration commands. */
 #ifndef TOOLS_CTL_CLUSTER_STATE_H
 #define TOOLS_CTL_CLUSTER_STATE_H
 
@@ -6,34 +6,34 @@
 
 #include "operations.pb-c.h"
 
-/* The members are sorted by name. The caller frees the state with
+/* Fetches the state, with the members sorted by name. The caller frees it with
  * protobuf_c_message_free_unpacked(&state->base, NULL). */
 bool ctl_state_get(const struct ctl *ctl, Holdfastpb__ClusterStateResponse **ret_state,
                    struct ctl_error *ret_error) MUST_USE;
 
-/* The same through a client that is open already. */
+/* The same, using an open client. */
 bool ctl_state_read(struct client *client, Holdfastpb__ClusterStateResponse **ret_state,
                     struct client_error *ret_error) MUST_USE;
 
-/* Finds a member by name, or by ID in hexadecimal. NULL: not found, *ret_error says so. */
+/* Finds a member by name or hexadecimal ID. Returns NULL and sets *ret_error if there is none. */
 const Holdfastpb__MemberState *ctl_state_find(const Holdfastpb__ClusterStateResponse *state,
                                               const char *name_or_id, struct ctl_error *ret_error);
 
-/* Asks the cluster for the ID of the member with this name. False: there is none, or no answer. */
+/* Looks up a member's ID by name. Returns false if there is no such member or the request fails. */
 bool ctl_state_id_of(const struct ctl *ctl, const char *name, uint64_t *ret_id) MUST_USE;
 
-/* The member's name, or its peer URL while it has no name. */
+/* Returns the member's name, or its peer URL if it has no name yet. */
 const char *ctl_state_name(const Holdfastpb__MemberState *member);
 
-/* Whether the member is up and has caught up with the others. */
-bool ctl_state_is_well(const Holdfastpb__MemberState *member);
+/* Returns true if the member is up and caught up. */
+bool ctl_state_is_healthy(const Holdfastpb__MemberState *member);
 
-/* Asks a member about itself, through whoever answers. */
+/* Fetches any member's statistics; the endpoint forwards the request. */
 extern const struct client_method ctl_member_stats;
-/* 0: the answer does not have it. */
+/* Returns the named statistic, or 0 if the response lacks it. */
 uint64_t ctl_state_statistic(const Holdfastpb__MemberStatsResponse *r, const char *name);
-/* When the member's process began, in seconds since 1970; 0: not known. */
-uint64_t ctl_state_began_s(const struct ctl *ctl, uint64_t id);
+/* Returns the start time of the member's process in Unix seconds, or 0 if it is unknown. */
+uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id);
 
 bool ctl_maintenance_set(const struct ctl *ctl, uint64_t id, bool is_on,
                          struct ctl_error *ret_error) MUST_USE;

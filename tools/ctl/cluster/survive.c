@@ -1,4 +1,4 @@
-/* Shows what may fail now without loss of service: each member, each zone, each pair. */
+/* survive: shows whether quorum would survive the loss of each member, zone and pair of members. */
 #include <stdio.h>
 
 #include "server/members/survival.h"
@@ -10,7 +10,7 @@ struct cluster {
     const Holdfastpb__ClusterStateResponse *state;
     struct survival_member members[SURVIVAL_MEMBERS_MAX];
     size_t count;
-    bool stands_any_member;
+    bool tolerates_any_member;
 };
 
 static size_t voters_left(const struct cluster *c, uint32_t lost)
@@ -35,18 +35,18 @@ static bool print_loss(const struct cluster *c, const char *what, uint32_t lost)
     size_t voters = voter_count(c);
     printf("%-32s ", what);
     if (holds)
-        puts("goes on");
+        puts("available");
     else
-        printf("STOPS: %zu of %zu voters would be left, %zu are needed\n", voters_left(c, lost),
+        printf("UNAVAILABLE: %zu of %zu voters would remain; quorum is %zu\n", voters_left(c, lost),
                voters, voters / 2 + 1);
     return holds;
 }
 
 static void print_members(struct cluster *c)
 {
-    c->stands_any_member = true;
+    c->tolerates_any_member = true;
     for (size_t i = 0; i < c->count; i++)
-        c->stands_any_member &= print_loss(c, ctl_state_name(c->state->members[i]), 1u << i);
+        c->tolerates_any_member &= print_loss(c, ctl_state_name(c->state->members[i]), 1u << i);
 }
 
 static void print_zones(const struct cluster *c)
@@ -74,12 +74,12 @@ static void print_pairs(const struct cluster *c)
     }
 }
 
-static void print_restart_check(const struct cluster *c)
+static void print_member_notes(const struct cluster *c)
 {
     for (size_t i = 0; i < c->count; i++) {
         const Holdfastpb__MemberState *m = c->state->members[i];
         if (!m->is_started)
-            printf("%s was never started\n", ctl_state_name(m));
+            printf("%s has never started\n", ctl_state_name(m));
         else if (!m->is_up)
             printf("%s is down\n", ctl_state_name(m));
         else if (!m->is_caught_up)
@@ -87,37 +87,37 @@ static void print_restart_check(const struct cluster *c)
                    (unsigned long long)m->entries_behind);
         if (!m->votes)
             printf("%s is a learner%s\n", ctl_state_name(m),
-                   m->gets_a_vote ? ", and gets a vote when it has caught up" : "");
+                   m->gets_a_vote ? ", and will be promoted once it has caught up" : "");
         if (m->is_in_maintenance)
             printf("%s is in maintenance\n", ctl_state_name(m));
     }
 }
 
-/* ---- what the zones do not say ---- */
+/* ---- correlated failures across zones ---- */
 
 enum { CORRELATION_PERCENT = 80 };
 
-/* Reads what the member went through in the last hour. */
-static bool signs_read(const struct ctl *ctl, uint64_t id,
-                       struct correlation signs[CORRELATION_SIGNS])
+/* Reads the member's samples of the last hour. */
+static bool signals_read(const struct ctl *ctl, uint64_t id,
+                         struct correlation signals[CORRELATION_SIGNALS])
 {
     struct ctl_error error;
     ProtobufCMessage *response = NULL;
     Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
     request.id = id;
     if (!ctl_call(ctl, &ctl_member_stats, &request.base, &response, &error))
-        return false; /* a member that is down is told of above */
-    for (enum correlation_sign sign = 0; sign < CORRELATION_SIGNS; sign++) {
-        signs[sign].sign = sign;
-        correlation_add(&signs[sign], (const Holdfastpb__MemberStatsResponse *)response);
+        return false; /* members that are down were reported earlier */
+    for (enum correlation_signal sign = 0; sign < CORRELATION_SIGNALS; sign++) {
+        signals[sign].sign = sign;
+        correlation_add(&signals[sign], (const Holdfastpb__MemberStatsResponse *)response);
     }
     protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
 
-static void print_sign(const struct cluster *c, const struct correlation *t)
+static void print_correlated(const struct cluster *c, const struct correlation *t)
 {
-    static const char *const what[CORRELATION_SIGNS] = {
+    static const char *const what[CORRELATION_SIGNALS] = {
         [CORRELATION_DISK] = "had slow disks",
         [CORRELATION_TRIP] = "had slow links",
         [CORRELATION_PAUSE] = "paused",
@@ -128,8 +128,9 @@ static void print_sign(const struct cluster *c, const struct correlation *t)
             int percent = (int)(100 * correlation_of(t, i, k));
             if (percent >= CORRELATION_PERCENT &&
                 !(survival_zone_of(c->members, c->count, i) >> k & 1))
-                printf("\n%s and %s %s at the same times in the last hour "
-                       "(correlation 0.%02d).\nThey may share hardware, and fail together.\n",
+                printf("\n"
+                       "%s and %s %s at the same times in the last hour (correlation 0.%02d).\n"
+                       "They may share hardware and fail together.\n",
                        ctl_state_name(c->state->members[i]), ctl_state_name(c->state->members[k]),
                        what[t->sign], percent < 100 ? percent : 99);
         }
@@ -137,12 +138,12 @@ static void print_sign(const struct cluster *c, const struct correlation *t)
 
 static void print_correlation(const struct ctl *ctl, const struct cluster *c)
 {
-    static struct correlation signs[CORRELATION_SIGNS]; /* large */
+    static struct correlation signals[CORRELATION_SIGNALS]; /* large */
     for (size_t i = 0; i < c->count; i++)
-        if (!c->state->members[i]->is_up || !signs_read(ctl, c->state->members[i]->id, signs))
-            return; /* the others do not tell two that belong together from two under load */
-    for (size_t sign = 0; sign < CORRELATION_SIGNS; sign++)
-        print_sign(c, &signs[sign]);
+        if (!c->state->members[i]->is_up || !signals_read(ctl, c->state->members[i]->id, signals))
+            return; /* without all members, load cannot be told apart from shared hardware */
+    for (size_t sign = 0; sign < CORRELATION_SIGNALS; sign++)
+        print_correlated(c, &signals[sign]);
 }
 
 static enum ctl_exit survive_run(struct ctl *ctl)
@@ -154,24 +155,24 @@ static enum ctl_exit survive_run(struct ctl *ctl)
     struct cluster c = { .state = state };
     for (; c.count < state->n_members && c.count < SURVIVAL_MEMBERS_MAX; c.count++) {
         const Holdfastpb__MemberState *m = state->members[c.count];
-        c.members[c.count] = (struct survival_member){ m->zone, m->votes, ctl_state_is_well(m) };
+        c.members[c.count] = (struct survival_member){ m->zone, m->votes, ctl_state_is_healthy(m) };
     }
-    printf("%zu of %zu voters are well, %zu are needed\n", voters_left(&c, 0), voter_count(&c),
+    printf("%zu of %zu voters are healthy; quorum is %zu\n", voters_left(&c, 0), voter_count(&c),
            voter_count(&c) / 2 + 1);
-    print_restart_check(&c);
-    printf("\n%-32s %s\n", "WHEN THIS FAILS", "SERVICE");
+    print_member_notes(&c);
+    printf("\n%-32s %s\n", "IF THIS FAILS", "SERVICE");
     print_members(&c);
     print_zones(&c);
     print_pairs(&c);
     print_correlation(ctl, &c);
     protobuf_c_message_free_unpacked(&state->base, NULL);
-    return c.stands_any_member ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
+    return c.tolerates_any_member ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
 
 const struct ctl_command ctl_survive_command = {
     .name = "survive",
-    .summary = "Shows what may fail now without loss of service",
-    .details = "Each member, each zone, each pair. Exits with 1 when the loss of a single\n"
-               "member would stop the service.",
+    .summary = "Shows which failures the cluster can currently tolerate",
+    .details = "Checks whether quorum survives the loss of each member, zone and pair of members.\n"
+               "Exits with status 1 if losing a single member would lose quorum.",
     .run = survive_run,
 };

@@ -1,4 +1,5 @@
-/* Shows what all members do, again and again: in a terminal until q is pressed, otherwise once. */
+/* top: live statistics for all members. Refreshes until q is pressed, or prints once if not on a
+ * terminal. */
 #include "tools/ctl/cluster/top.h"
 
 #include <poll.h>
@@ -12,19 +13,19 @@
 #include "tools/ctl/commands.h"
 
 static const struct flag interval_flag =
-    FLAG("interval", FLAG_DURATION, "2s", "between two looks", .max = CTL_TIMEOUT_MS_MAX);
+    FLAG("interval", FLAG_DURATION, "2s", "refresh interval", .max = CTL_TIMEOUT_MS_MAX);
 static const struct flag once_flag =
-    FLAG("once", FLAG_BOOL, "false", "print one look, also in a terminal");
+    FLAG("once", FLAG_BOOL, "false", "print once and exit, even on a terminal");
 
 /* ---- the terminal ---- */
 
-static volatile sig_atomic_t is_over;
+static volatile sig_atomic_t should_quit;
 
-/* A change of the window's size only ends the waiting, so that all is drawn anew. */
+/* SIGWINCH only interrupts the wait, which triggers a redraw. */
 static void on_signal(int number)
 {
     if (number != SIGWINCH)
-        is_over = 1;
+        should_quit = 1;
 }
 
 static void catch_signals(void)
@@ -35,14 +36,14 @@ static void catch_signals(void)
         sigaction(numbers[i], &action, NULL);
 }
 
-/* Keys arrive at once and are not shown; the text that was there comes back at the end. */
+/* Disables line buffering and echo, and switches to the alternate screen. */
 static void screen_open(struct termios *ret_before)
 {
     tcgetattr(STDIN_FILENO, ret_before);
     struct termios raw = *ret_before;
     raw.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
     tcsetattr(STDIN_FILENO, TCSANOW, &raw);
-    fputs("\x1b[?1049h\x1b[?25l\x1b[?7l", stdout); /* other page, no cursor, long lines are cut */
+    fputs("\x1b[?1049h\x1b[?25l\x1b[?7l", stdout); /* also hides the cursor and disables wrapping */
 }
 
 static void screen_close(const struct termios *before)
@@ -52,7 +53,7 @@ static void screen_close(const struct termios *before)
     tcsetattr(STDIN_FILENO, TCSANOW, before);
 }
 
-/* As many lines as there is room for. */
+/* Draws as many lines as fit on the screen. */
 static void screen_draw(const char *text)
 {
     struct winsize size;
@@ -67,9 +68,9 @@ static void screen_draw(const char *text)
     fflush(stdout);
 }
 
-/* ---- what is shown ---- */
+/* ---- rendering ---- */
 
-static char *frame_of(const struct top *t, const struct ctl_error *error, bool is_coloured)
+static char *frame_of(const struct top *t, const struct ctl_error *error, bool is_colored)
 {
     char *text = NULL;
     size_t size = 0;
@@ -77,35 +78,36 @@ static char *frame_of(const struct top *t, const struct ctl_error *error, bool i
     if (!out)
         return NULL;
     if (error)
-        fprintf(out, "%s: %s\n", t->count > 0 ? "What you see is old" : "No member answers",
+        fprintf(out, "%s: %s\n",
+                t->count > 0 ? "The data shown is stale" : "No member is reachable",
                 error->cause.message);
     if (t->count > 0)
-        top_show(out, t, is_coloured);
+        top_show(out, t, is_colored);
     return fclose(out) == 0 ? text : NULL;
 }
 
-/* Until the interval has passed or q was pressed. */
+/* Waits for the interval to elapse or a key to be pressed; q quits. */
 static void wait_for_key(uint64_t interval_ms)
 {
     struct pollfd keys = { .fd = STDIN_FILENO, .events = POLLIN };
     char key;
     if (poll(&keys, 1, (int)interval_ms) > 0 && (read(STDIN_FILENO, &key, 1) <= 0 || key == 'q'))
-        is_over = 1;
+        should_quit = 1;
 }
 
-static void show_again_and_again(struct top *t, uint64_t interval_ms)
+static void show_live(struct top *t, uint64_t interval_ms)
 {
     struct termios before;
     struct ctl_error error;
-    bool is_coloured = getenv("NO_COLOR") == NULL;
+    bool is_colored = getenv("NO_COLOR") == NULL;
     catch_signals();
     screen_open(&before);
-    while (!is_over) {
+    while (!should_quit) {
         bool ok = top_read(t, &error);
-        char *frame = frame_of(t, ok ? NULL : &error, is_coloured);
+        char *frame = frame_of(t, ok ? NULL : &error, is_colored);
         screen_draw(frame ? frame : "");
         free(frame);
-        /* The rates need a second answer: it comes soon. */
+        /* Rates need two samples, so take the second one early. */
         wait_for_key(ok && t->count > 0 && !t->members[0].before ? 500 : interval_ms);
     }
     screen_close(&before);
@@ -130,13 +132,13 @@ static enum ctl_exit top_run(struct ctl *ctl)
     bool is_live = isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
     bool ok = true;
     if (interval_ms < 100 || interval_ms > 3600000) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--interval is from 100ms to 1h");
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--interval must be between 100ms and 1h");
         return ctl_report(ctl, &error);
     }
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &t.client, &error))
         return ctl_report(ctl, &error);
     if (is_live && !ctl_flag_bool(&ctl->args, &once_flag))
-        show_again_and_again(&t, interval_ms);
+        show_live(&t, interval_ms);
     else
         ok = show_once(&t, interval_ms, &error);
     top_done(&t);
@@ -146,9 +148,10 @@ static enum ctl_exit top_run(struct ctl *ctl)
 
 const struct ctl_command ctl_top_command = {
     .name = "top",
-    .summary = "Shows what all members do: calls, latency, disk, memory",
-    .details = "In a terminal it goes on until q is pressed. Otherwise it prints the figures of\n"
-               "one interval. It works without a leader, too.",
+    .summary = "Shows live statistics for all members: requests, latency, disk and memory",
+    .details =
+        "On a terminal, refreshes until you press q. Otherwise, prints the statistics for one\n"
+        "interval. Works even if the cluster has no leader.",
     .run = top_run,
     .flags = CTL_COMMAND_FLAGS(&interval_flag, &once_flag),
 };

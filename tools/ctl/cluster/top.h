@@ -1,10 +1,11 @@
-/* top.h: what all members tell about themselves, read again and again, and how `top` shows it.
+/* top.h: polls the statistics of all members, and renders them for `top`.
  *
- * The member behind the endpoint answers for all others, with a leader or without one.
+ * The member at the endpoint forwards the requests to the others, even without a leader.
  *
- * Owner:    top_read fills `struct top`, which starts as zeros with a client; top_done frees what
- * it holds, without the client. Bounds:   SURVIVAL_MEMBERS_MAX members. Errors:   top_read fails
- * when no endpoint answers; what was read before stays. */
+ * Owner:    the caller zeroes `struct top` and sets its client; top_done frees everything but the
+ *           client.
+ * Bounds:   SURVIVAL_MEMBERS_MAX members.
+ * Errors:   top_read fails if no endpoint responds, and keeps the previous data. */
 #ifndef TOOLS_CTL_CLUSTER_TOP_H
 #define TOOLS_CTL_CLUSTER_TOP_H
 
@@ -25,15 +26,15 @@ struct top_member {
     bool is_caught_up;
     bool is_in_maintenance;
     uint64_t entries_behind;
-    Holdfastpb__MemberStatsResponse *now;    /* NULL: it does not answer */
-    Holdfastpb__MemberStatsResponse *before; /* NULL: this is its first answer */
+    Holdfastpb__MemberStatsResponse *now;    /* NULL: no response */
+    Holdfastpb__MemberStatsResponse *before; /* NULL: no previous response */
 };
 
 struct top {
     struct client *client;
     struct top_member members[SURVIVAL_MEMBERS_MAX]; /* sorted by name */
     size_t count;
-    uint64_t leader; /* 0: none is known */
+    uint64_t leader; /* 0: no known leader */
     uint64_t term;
     uint64_t revision;
 };
@@ -41,7 +42,7 @@ struct top {
 bool top_read(struct top *t, struct ctl_error *ret_error) MUST_USE;
 void top_done(struct top *t);
 
-/* Prints all of it; the rates are those between the last two answers. */
-void top_show(FILE *out, const struct top *t, bool is_coloured);
+/* Prints one frame. Rates are computed from the last two responses. */
+void top_show(FILE *out, const struct top *t, bool is_colored);
 
 #endif

@@ -14,9 +14,9 @@ static void free_stats(Holdfastpb__MemberStatsResponse *stats)
         protobuf_c_message_free_unpacked(&stats->base, NULL);
 }
 
-/* id 0: of the member that answers. NULL: no answer. */
-static Holdfastpb__MemberStatsResponse *ask(struct top *t, uint64_t id, uint64_t after_ms,
-                                            struct client_error *ret_error)
+/* Fetches a member's statistics; ID 0 means the endpoint itself. Returns NULL on failure. */
+static Holdfastpb__MemberStatsResponse *stats_fetch(struct top *t, uint64_t id, uint64_t after_ms,
+                                                    struct client_error *ret_error)
 {
     Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
@@ -27,10 +27,10 @@ static Holdfastpb__MemberStatsResponse *ask(struct top *t, uint64_t id, uint64_t
     return (Holdfastpb__MemberStatsResponse *)response;
 }
 
-/* ---- who there is ---- */
+/* ---- membership ---- */
 
-/* The member with this id, with the answers that it has given. */
-static struct top_member *place_of(struct top *t, size_t i, uint64_t id)
+/* Moves the member with this ID to position i, keeping its earlier responses, or adds it there. */
+static struct top_member *member_place(struct top *t, size_t i, uint64_t id)
 {
     size_t at = i;
     while (at < t->count && t->members[at].id != id)
@@ -59,11 +59,11 @@ static void copy_name(char to[TOP_NAME_BYTES], const char *from)
     snprintf(to, TOP_NAME_BYTES, "%s", from);
     for (char *c = to; *c != '\0'; c++) {
         if ((unsigned char)*c < ' ' || *c == 0x7f)
-            *c = '?'; /* a terminal would obey it */
+            *c = '?'; /* prevent terminal escape injection */
     }
 }
 
-static void take_state(struct top *t, const Holdfastpb__ClusterStateResponse *state)
+static void update_state(struct top *t, const Holdfastpb__ClusterStateResponse *state)
 {
     size_t count = 0;
     t->leader = state->leader;
@@ -71,7 +71,7 @@ static void take_state(struct top *t, const Holdfastpb__ClusterStateResponse *st
         const Holdfastpb__MemberState *from = state->members[count];
         if (t->count == SURVIVAL_MEMBERS_MAX)
             drop_from(t, count);
-        struct top_member *m = place_of(t, count, from->id);
+        struct top_member *m = member_place(t, count, from->id);
         copy_name(m->name, ctl_state_name(from));
         copy_name(m->zone, from->zone);
         m->votes = from->votes;
@@ -96,8 +96,8 @@ static int compare_in_list(const void *a, const void *b)
     return strcmp(name_in_list(*one), name_in_list(*other));
 }
 
-/* Without a leader a member still knows who the others are; whether they are up, their answers
- * will show. */
+/* Reads the local member list, which works without a leader. read_stats then determines which
+ * members are up. */
 static bool read_list(struct top *t, struct client_error *ret_error)
 {
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
@@ -113,7 +113,7 @@ static bool read_list(struct top *t, struct client_error *ret_error)
         const Etcdserverpb__Member *from = list->members[count];
         if (t->count == SURVIVAL_MEMBERS_MAX)
             drop_from(t, count);
-        struct top_member *m = place_of(t, count, from->id);
+        struct top_member *m = member_place(t, count, from->id);
         copy_name(m->name, name_in_list(from));
         m->votes = !from->islearner;
         m->is_started = true;
@@ -124,17 +124,17 @@ static bool read_list(struct top *t, struct client_error *ret_error)
     return true;
 }
 
-/* ---- what they say ---- */
+/* ---- statistics ---- */
 
-static void take_answer(struct top_member *m, Holdfastpb__MemberStatsResponse *answer)
+static void update_stats(struct top_member *m, Holdfastpb__MemberStatsResponse *stats)
 {
-    if (answer && answer->is_silent) {
-        free_stats(answer);
-        answer = NULL;
+    if (stats && stats->is_silent) {
+        free_stats(stats);
+        stats = NULL;
     }
     free_stats(m->before);
     m->before = m->now;
-    m->now = answer;
+    m->now = stats;
 }
 
 static void read_stats(struct top *t)
@@ -143,7 +143,7 @@ static void read_stats(struct top *t)
     for (size_t i = 0; i < t->count; i++) {
         struct top_member *m = &t->members[i];
         uint64_t after_ms = m->now ? m->now->unix_ms - HISTORY_MS : 0;
-        take_answer(m, m->is_started ? ask(t, m->id, after_ms, &ignored) : NULL);
+        update_stats(m, m->is_started ? stats_fetch(t, m->id, after_ms, &ignored) : NULL);
         if (t->leader == 0)
             m->is_up = m->is_caught_up = m->now != NULL;
     }
@@ -158,7 +158,7 @@ bool top_read(struct top *t, struct ctl_error *ret_error)
 {
     struct client_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
-    Holdfastpb__MemberStatsResponse *own = ask(t, 0, UINT64_MAX, &error);
+    Holdfastpb__MemberStatsResponse *own = stats_fetch(t, 0, UINT64_MAX, &error);
     if (!own) {
         ctl_error_of_call(&error, ret_error);
         return false;
@@ -168,7 +168,7 @@ bool top_read(struct top *t, struct ctl_error *ret_error)
     bool has_leader = knows_leader(own);
     free_stats(own);
     if (has_leader && ctl_state_read(t->client, &state, &error)) {
-        take_state(t, state);
+        update_state(t, state);
         protobuf_c_message_free_unpacked(&state->base, NULL);
     } else if (!read_list(t, &error)) {
         ctl_error_of_call(&error, ret_error);

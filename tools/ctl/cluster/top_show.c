@@ -14,7 +14,7 @@
 enum { METHODS_MAX = 64, METHODS_SHOWN = 8, SLOWEST_SHOWN = 8, STRIP_WIDTH = 40 };
 enum { STRIP_BYTES = STRIP_WIDTH * 3 + 1 };
 
-/* ---- figures of one member ---- */
+/* ---- per-member statistics ---- */
 
 static void add_times(struct histogram *to, const Holdfastpb__Times *from)
 {
@@ -32,7 +32,7 @@ static struct histogram times_of(const Holdfastpb__MemberStatsResponse *r, const
     return h;
 }
 
-/* Whether there are two answers of one process to compare. */
+/* Returns true if there are two responses from the same process to compare. */
 static bool has_span(const struct top_member *m)
 {
     return m->now && m->before && m->now->unix_ms > m->before->unix_ms &&
@@ -45,7 +45,7 @@ static double seconds_of(const struct top_member *m)
     return (double)(m->now->unix_ms - m->before->unix_ms) / 1000;
 }
 
-/* ---- calls of all members, by method ---- */
+/* ---- requests by method, summed over all members ---- */
 
 struct method {
     const char *path;
@@ -55,12 +55,12 @@ struct method {
     struct histogram before;
 };
 
-static bool is_of_keys(const char *path)
+static bool is_kv_method(const char *path)
 {
     return strncmp(path, "/etcdserverpb.KV/", strlen("/etcdserverpb.KV/")) == 0;
 }
 
-/* What this command itself asks. */
+/* Returns true for the requests that this command sends. */
 static bool is_own(const char *path)
 {
     return strncmp(path, "/holdfastpb.", strlen("/holdfastpb.")) == 0;
@@ -153,8 +153,8 @@ static struct cell clock_cell(uint64_t unix_ms)
     return local_cell(unix_ms, "%H:%M:%S");
 }
 
-/* As `restore --time` takes it. */
-static struct cell moment_cell(uint64_t unix_ms)
+/* Formats a time as `restore --time` accepts it. */
+static struct cell timestamp_cell(uint64_t unix_ms)
 {
     return local_cell(unix_ms, "%Y-%m-%d %H:%M:%S");
 }
@@ -165,14 +165,14 @@ static const char *method_name(const char *path)
     return slash ? slash + 1 : path;
 }
 
-/* ---- what may fail ---- */
+/* ---- fault tolerance ---- */
 
-static size_t voters_of(const struct top *t, bool only_well)
+static size_t voters_of(const struct top *t, bool only_healthy)
 {
     size_t count = 0;
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
-        count += m->votes && (!only_well || (m->is_up && m->is_caught_up));
+        count += m->votes && (!only_healthy || (m->is_up && m->is_caught_up));
     }
     return count;
 }
@@ -188,37 +188,35 @@ static void print_zones(FILE *out, const struct top *t)
         uint32_t zone = survival_zone_of(members, t->count, i);
         bool is_first = (zone & ((1u << i) - 1)) == 0;
         if (members[i].zone[0] != '\0' && is_first && !survival_holds(members, t->count, zone))
-            fprintf(out, " Zone %s must not fail.", members[i].zone);
+            fprintf(out, " Losing zone %s loses quorum.", members[i].zone);
     }
 }
 
-static void show_verdict(FILE *out, const struct top *t, bool is_coloured)
+static void show_verdict(FILE *out, const struct top *t, bool is_colored)
 {
     enum { GREEN = 32, YELLOW = 33, RED = 31 };
     size_t voters = voters_of(t, false);
-    size_t well = voters_of(t, true);
+    size_t healthy = voters_of(t, true);
     size_t needed = voters / 2 + 1;
-    char text[64] = "No member may fail now";
-    int colour = YELLOW;
-    if (well < needed || t->leader == 0) {
+    char text[64] = "Degraded: one more failure loses quorum";
+    int color = YELLOW;
+    if (healthy < needed || t->leader == 0) {
         snprintf(text, sizeof text, "%s",
-                 well < needed ? "The cluster takes no writes" : "No leader is known");
-        colour = RED;
-    } else if (well > needed) {
-        static const char *const numbers[] = { "", "one member", "two members", "three members" };
-        if (well - needed < sizeof numbers / sizeof numbers[0])
-            snprintf(text, sizeof text, "Any %s may fail", numbers[well - needed]);
-        else
-            snprintf(text, sizeof text, "Any %zu members may fail", well - needed);
-        colour = GREEN;
+                 healthy < needed ? "Unavailable: quorum is lost" : "No leader");
+        color = RED;
+    } else if (healthy > needed) {
+        snprintf(text, sizeof text, "Healthy: tolerates %zu failure%s", healthy - needed,
+                 healthy - needed == 1 ? "" : "s");
+        color = GREEN;
+    } else if (voters == 1) {
+        snprintf(text, sizeof text, "Single member: no fault tolerance");
     }
-    if (is_coloured)
-        fprintf(out, "\x1b[1;%dm%s\x1b[0m", colour, text);
+    if (is_colored)
+        fprintf(out, "\x1b[1;%dm%s\x1b[0m", color, text);
     else
         fputs(text, out);
-    fprintf(out, ". %zu of %zu voters are well, %zu %s needed.", well, voters, needed,
-            needed == 1 ? "is" : "are");
-    if (well >= needed)
+    fprintf(out, ". %zu of %zu voters are healthy; quorum is %zu.", healthy, voters, needed);
+    if (healthy >= needed)
         print_zones(out, t);
     fprintf(out, "\nRevision %" PRIu64 ", term %" PRIu64 "\n", t->revision, t->term);
 }
@@ -230,13 +228,12 @@ static void show_alarms(FILE *out, const struct top *t)
     static const struct {
         const char *statistic;
         const char *text;
-        const char *section; /* of docs/runbook.md */
+        const char *section; /* in docs/runbook.md */
     } alarms[] = {
-        { "holdfast_alarm_nospace", "the cluster refuses puts", "HoldfastNoSpace" },
-        { "holdfast_alarm_moved", "another cluster has taken over", "HoldfastMoved" },
-        { "holdfast_alarm_corrupt", "its data differs from the majority's",
-          "HoldfastStateDiffers" },
-        { "holdfast_disk_low", "its disk is nearly full", "HoldfastDiskLow" },
+        { "holdfast_alarm_nospace", "the cluster rejects puts", "HoldfastNoSpace" },
+        { "holdfast_alarm_moved", "fenced by a failover or migration", "HoldfastMoved" },
+        { "holdfast_alarm_corrupt", "data has diverged from the majority", "HoldfastStateDiffers" },
+        { "holdfast_disk_low", "disk is nearly full", "HoldfastDiskLow" },
     };
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
@@ -249,7 +246,8 @@ static void show_alarms(FILE *out, const struct top *t)
 
 /* ---- backups ---- */
 
-/* The leader's word; without a leader that of any member. NULL: none has an archive. */
+/* Returns the archive status from the leader or else from any member, or NULL if none has an
+ * archive. */
 static const Holdfastpb__BackupStats *backup_of(const struct top *t)
 {
     const Holdfastpb__BackupStats *found = NULL;
@@ -265,16 +263,16 @@ static void show_backup(FILE *out, const struct top *t)
 {
     const Holdfastpb__BackupStats *backup = backup_of(t);
     if (!backup) {
-        fputs("There is no archive: nothing that is deleted can be restored\n", out);
+        fputs("No archive is configured: point-in-time recovery is unavailable\n", out);
         return;
     }
     if (backup->restorable_ms == 0)
-        fputs("Nothing can be restored yet\n", out);
+        fputs("No restore point yet\n", out);
     else
-        fprintf(out, "Restorable until %s\n", moment_cell(backup->restorable_ms).text);
+        fprintf(out, "Latest restore point: %s\n", timestamp_cell(backup->restorable_ms).text);
     if (backup->trouble[0] != '\0') {
-        fputs("The backup repository fails: ", out);
-        text_print_quoted(out, slice_of_text(backup->trouble)); /* a terminal would obey it */
+        fputs("Repository error: ", out);
+        text_print_quoted(out, slice_of_text(backup->trouble)); /* escapes control codes */
         fputs(" (runbook: HoldfastArchiveBehind)\n", out);
     }
 }
@@ -283,7 +281,7 @@ static void show_backup(FILE *out, const struct top *t)
 
 static struct cell state_cell(const struct top_member *m)
 {
-    struct cell c = { "well" };
+    struct cell c = { "healthy" };
     if (!m->is_started)
         snprintf(c.text, sizeof c.text, "never started");
     else if (!m->is_up)
@@ -303,7 +301,7 @@ static void set_rates(struct ctl_rows *rows, size_t row, const struct top_member
     static const char peers[] = "etcd_network_peer_round_trip_time_seconds";
     struct method keys = { 0 };
     for (size_t k = 0; k < m->now->n_methods; k++) {
-        if (is_of_keys(m->now->methods[k]->path))
+        if (is_kv_method(m->now->methods[k]->path))
             add_method(&keys, m, m->now->methods[k]);
     }
     struct histogram now = times_of(m->now, journal);
@@ -327,9 +325,9 @@ static void set_rates(struct ctl_rows *rows, size_t row, const struct top_member
 static void show_members(FILE *out, const struct top *t)
 {
     static const char *const headings[] = {
-        [MEMBER] = "MEMBER",  [ZONE] = "ZONE",   [ROLE] = "ROLE",     [STATE] = "STATE",
-        [RATE] = "CALLS/S",   [P50] = "P50",     [P99] = "P99",       [JOURNAL] = "JOURNAL P99",
-        [PEERS] = "PING P99", [STORE] = "STORE", [MEMORY] = "MEMORY", [CPU] = "CPU",
+        [MEMBER] = "MEMBER", [ZONE] = "ZONE",   [ROLE] = "ROLE",     [STATE] = "STATE",
+        [RATE] = "REQ/S",    [P50] = "P50",     [P99] = "P99",       [JOURNAL] = "FSYNC P99",
+        [PEERS] = "RTT P99", [STORE] = "STORE", [MEMORY] = "MEMORY", [CPU] = "CPU",
     };
     struct ctl_rows rows = ctl_rows_make(headings, COLUMNS, t->count);
     for (size_t i = 0; i < t->count; i++) {
@@ -365,7 +363,7 @@ static int compare_rates(const void *a, const void *b)
 
 static void show_methods(FILE *out, const struct top *t)
 {
-    static const char *const headings[] = { "METHOD", "CALLS/S", "P50", "P99", "FAILED/S" };
+    static const char *const headings[] = { "METHOD", "REQ/S", "P50", "P99", "FAILED/S" };
     struct method methods[METHODS_MAX];
     size_t count = sum_methods(t, methods);
     size_t shown = 0;
@@ -386,7 +384,7 @@ static void show_methods(FILE *out, const struct top *t)
     ctl_rows_print_columns(out, rows, 1);
 }
 
-/* ---- the slowest calls ---- */
+/* ---- slowest requests ---- */
 
 struct slow {
     const struct top_member *member;
@@ -402,8 +400,8 @@ static int compare_slow(const void *a, const void *b)
 
 static void show_slowest(FILE *out, const struct top *t)
 {
-    static const char *const headings[] = { "SLOWEST OF 5 MIN", "MEMBER", "AT", "TOOK",
-                                            "WAITED FOR MEMBERS" };
+    static const char *const headings[] = { "SLOWEST (5 MIN)", "MEMBER", "TIME", "DURATION",
+                                            "RAFT WAIT" };
     struct slow calls[SURVIVAL_MEMBERS_MAX * SLOWEST_SHOWN];
     size_t count = 0;
     for (size_t i = 0; i < t->count; i++) {
@@ -430,7 +428,7 @@ static void show_slowest(FILE *out, const struct top *t)
     ctl_rows_print_columns(out, rows, 3);
 }
 
-/* ---- the last minutes ---- */
+/* ---- recent history ---- */
 
 static uint32_t calls_at(const Holdfastpb__Sample *s)
 {
@@ -442,7 +440,7 @@ static uint32_t p99_at(const Holdfastpb__Sample *s)
     return s->call_p99_us;
 }
 
-/* The last samples as a row of bars; the highest is the largest of them. */
+/* Draws the most recent samples as a sparkline, scaled to their maximum. */
 static void draw_strip(char to[STRIP_BYTES], const Holdfastpb__MemberStatsResponse *r,
                        uint32_t (*value)(const Holdfastpb__Sample *s))
 {
@@ -458,7 +456,7 @@ static void draw_strip(char to[STRIP_BYTES], const Holdfastpb__MemberStatsRespon
 
 static void show_strips(FILE *out, const struct top *t)
 {
-    static const char *const headings[] = { "LAST MINUTES", "CALLS", "P99" };
+    static const char *const headings[] = { "HISTORY", "REQUESTS", "P99" };
     char strip[STRIP_BYTES];
     struct ctl_rows rows = ctl_rows_make(headings, 3, t->count);
     for (size_t i = 0; i < t->count; i++) {
@@ -475,9 +473,9 @@ static void show_strips(FILE *out, const struct top *t)
     ctl_rows_print_columns(out, rows, 3);
 }
 
-void top_show(FILE *out, const struct top *t, bool is_coloured)
+void top_show(FILE *out, const struct top *t, bool is_colored)
 {
-    show_verdict(out, t, is_coloured);
+    show_verdict(out, t, is_colored);
     show_alarms(out, t);
     show_backup(out, t);
     fputc('\n', out);

@@ -1,4 +1,4 @@
-/* Shows how far an upgrade of the members is, and finishes it. */
+/* upgrade: shows the progress of a rolling upgrade, or finishes it. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -6,12 +6,12 @@
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/commands.h"
 
-enum { LOOK_MS = 100, PATIENCE_MS = 10000 };
+enum { POLL_MS = 100, TIMEOUT_MS = 10000 };
 
 static const struct client_method finish_upgrade = {
     .path = "/holdfastpb.Operations/FinishUpgrade",
     .response = &holdfastpb__finish_upgrade_response__descriptor,
-    .reads_only = true, /* repeating the call changes nothing */
+    .reads_only = true, /* idempotent */
 };
 
 static uint32_t newest_level(const Holdfastpb__ClusterStateResponse *state)
@@ -23,7 +23,7 @@ static uint32_t newest_level(const Holdfastpb__ClusterStateResponse *state)
     return newest;
 }
 
-/* Prints each member. Returns how many do not know the newest level. */
+/* Prints each member's version. Returns how many do not support the newest feature level. */
 static size_t print_members(const Holdfastpb__ClusterStateResponse *state, uint32_t newest)
 {
     size_t behind = 0;
@@ -34,7 +34,7 @@ static size_t print_members(const Holdfastpb__ClusterStateResponse *state, uint3
         behind += !is_new;
         printf("%-32s %s\n", ctl_state_name(m),
                is_new              ? "new"
-               : m->level_max == 0 ? "not known: the leader has not heard of it"
+               : m->level_max == 0 ? "unknown: it has not contacted the leader"
                                    : "OLD: upgrade and restart it");
     }
     return behind;
@@ -43,22 +43,26 @@ static size_t print_members(const Holdfastpb__ClusterStateResponse *state, uint3
 static void print_next(uint32_t level, uint32_t newest, size_t behind)
 {
     if (level == newest)
-        puts("\nNo upgrade is under way.");
+        puts("\nNo upgrade is in progress.");
     else if (behind > 0)
-        puts("\nUpgrade the other members, one at a time. The old version can still come back.");
+        puts("\n"
+             "Upgrade the remaining members, one at a time. You can still roll back to the old "
+             "version.");
     else
-        puts("\nAll members run the new version, and the old one can still come back. The cluster "
-             "uses\n"
-             "what is new after `holdfastctl upgrade finish`, or by itself after a day. Then there "
+        puts("\n"
+             "All members run the new version, and you can still roll back. New features are "
+             "enabled\n"
+             "by `holdfastctl upgrade finish`, or automatically after a day. After that, rollback "
              "is\n"
-             "no way back.");
+             "no longer possible.");
 }
 
-/* The leader has taken the request; its entry may still be lost with it. */
+/* Waits for the feature level to rise. The leader has accepted the request, but a leader change
+ * could still lose its entry. */
 static bool wait_until_raised(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    const struct timespec time = { 0, LOOK_MS * 1000000L };
-    uint64_t end_ms = client_now_ms() + PATIENCE_MS;
+    const struct timespec time = { 0, POLL_MS * 1000000L };
+    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
     while (client_now_ms() < end_ms) {
         Holdfastpb__ClusterStateResponse *state = NULL;
         if (!ctl_state_get(ctl, &state, ret_error))
@@ -69,9 +73,9 @@ static bool wait_until_raised(const struct ctl *ctl, struct ctl_error *ret_error
             return true;
         nanosleep(&time, NULL);
     }
-    return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "the cluster has not finished the upgrade; see `holdfastctl upgrade`, and try "
-                    "again");
+    return ctl_fail(
+        ret_error, CTL_EXIT_ERROR,
+        "the cluster has not finished the upgrade; check `holdfastctl upgrade` and try again");
 }
 
 static bool finish(const struct ctl *ctl, struct ctl_error *ret_error)
@@ -84,7 +88,7 @@ static bool finish(const struct ctl *ctl, struct ctl_error *ret_error)
     bool is_done = state->level == newest_level(state);
     protobuf_c_message_free_unpacked(&state->base, NULL);
     if (is_done) {
-        puts("No upgrade is under way.");
+        puts("No upgrade is in progress.");
         return true;
     }
     if (!ctl_call(ctl, &finish_upgrade, &request.base, &response, ret_error))
@@ -92,7 +96,7 @@ static bool finish(const struct ctl *ctl, struct ctl_error *ret_error)
     protobuf_c_message_free_unpacked(response, NULL);
     if (!wait_until_raised(ctl, ret_error))
         return false;
-    puts("The upgrade is finished. The version before cannot join the cluster any more.");
+    puts("The upgrade is finished. Members running the previous version can no longer join.");
     return true;
 }
 
@@ -102,7 +106,7 @@ static enum ctl_exit upgrade_run(struct ctl *ctl)
     Holdfastpb__ClusterStateResponse *state = NULL;
     size_t count = ctl->args.argument_count;
     if (count > 1 || (count == 1 && strcmp(ctl_argument(ctl, 0), "finish") != 0)) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "upgrade takes nothing, or the word finish");
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "upgrade takes no argument other than \"finish\"");
         return ctl_report(ctl, &error);
     }
     if (count == 1)
@@ -118,8 +122,9 @@ static enum ctl_exit upgrade_run(struct ctl *ctl)
 const struct ctl_command ctl_upgrade_command = {
     .name = "upgrade",
     .arguments = "[finish]",
-    .summary = "Shows how far an upgrade of the members is, or finishes it",
-    .details = "Until it is finished, the version before can come back. It finishes by itself\n"
-               "when all members have run the new version for a day.",
+    .summary = "Shows the progress of a rolling upgrade, or finishes it",
+    .details =
+        "You can roll back to the previous version until the upgrade is finished. It finishes\n"
+        "automatically once all members have run the new version for a day.",
     .run = upgrade_run,
 };

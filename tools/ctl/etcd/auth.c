@@ -9,9 +9,9 @@
 
 /* ---- status ---- */
 
-static void status_simple(const struct ctl *ctl, const void *answer)
+static void status_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__AuthStatusResponse *r = answer;
+    const Etcdserverpb__AuthStatusResponse *r = result;
     fprintf(ctl->out, "Authentication Status: %s\nAuthRevision: %" PRIu64 "\n",
             r->enabled ? "true" : "false", r->authrevision);
 }
@@ -25,14 +25,14 @@ static const struct ctl_form status_form = { {
 static const struct ctl_call status = {
     .method = &client_auth_status,
     .form = &status_form,
-    .misuse = "auth status command does not accept any arguments",
+    .usage_error = "auth status command does not accept any arguments",
 };
 
 /* ---- enable, disable ---- */
 
-/* Makes a call whose answer holds no information. */
-static bool call_plainly(const struct ctl *ctl, const struct client_method *method,
-                         const ProtobufCMessage *request, struct ctl_error *ret_error)
+/* Makes a call and discards the response. */
+static bool call_discarding(const struct ctl *ctl, const struct client_method *method,
+                            const ProtobufCMessage *request, struct ctl_error *ret_error)
 {
     ProtobufCMessage *response = NULL;
     if (!ctl_call(ctl, method, request, &response, ret_error))
@@ -53,12 +53,12 @@ static enum ctl_exit enable_run(struct ctl *ctl)
     bool ok =
         ctl->args.argument_count == 0 ||
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "auth enable command does not accept any arguments");
-    if (ok && !call_plainly(ctl, &client_auth_enable, &enable.base, &error)) {
-        /* Root needs the role root. Create and grant it, as etcdctl does. */
+    if (ok && !call_discarding(ctl, &client_auth_enable, &enable.base, &error)) {
+        /* The root user needs the root role. Create and grant it, as etcdctl does. */
         ok = strcmp(error.cause.message, "etcdserver: root user does not have root role") == 0 &&
-             call_plainly(ctl, &client_auth_role_add, &role.base, &error) &&
-             call_plainly(ctl, &client_auth_user_grant_role, &grant.base, &error) &&
-             call_plainly(ctl, &client_auth_enable, &enable.base, &error);
+             call_discarding(ctl, &client_auth_role_add, &role.base, &error) &&
+             call_discarding(ctl, &client_auth_user_grant_role, &grant.base, &error) &&
+             call_discarding(ctl, &client_auth_enable, &enable.base, &error);
     }
     if (!ok) {
         enum ctl_exit code = ctl_report(ctl, &error);
@@ -77,7 +77,7 @@ static enum ctl_exit disable_run(struct ctl *ctl)
     bool ok =
         ctl->args.argument_count == 0 ||
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "auth disable command does not accept any arguments");
-    if (!ok || !call_plainly(ctl, &client_auth_disable, &request.base, &error))
+    if (!ok || !call_discarding(ctl, &client_auth_disable, &request.base, &error))
         return ctl_report(ctl, &error);
     fputs("Authentication Disabled\n", ctl->out);
     return CTL_EXIT_SUCCESS;
@@ -85,18 +85,18 @@ static enum ctl_exit disable_run(struct ctl *ctl)
 
 const struct ctl_command ctl_auth_enable_command = {
     .name = "auth enable",
-    .summary = "Turns authentication on; the user root must exist",
+    .summary = "Enables authentication and RBAC; the root user must exist",
     .run = enable_run,
 };
 
 const struct ctl_command ctl_auth_disable_command = {
     .name = "auth disable",
-    .summary = "Turns authentication off",
+    .summary = "Disables authentication and RBAC",
     .run = disable_run,
 };
 
 const struct ctl_command ctl_auth_status_command = {
     .name = "auth status",
-    .summary = "Prints whether authentication is on",
+    .summary = "Prints whether authentication is enabled",
     .call = &status,
 };

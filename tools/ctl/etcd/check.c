@@ -1,5 +1,5 @@
-/* check perf and check datascale. They use the loads and limits of etcdctl's checks, so that the
- * verdicts can be compared. */
+/* check perf, check datascale. They use the same workloads and thresholds as etcdctl, so the
+ * results are comparable. */
 #include <inttypes.h>
 #include <math.h>
 #include <poll.h>
@@ -18,11 +18,11 @@
 
 #include "maintenance.pb-c.h"
 
-static const struct flag load_flag = FLAG("load", FLAG_TEXT, "s", "s, m, l or xl");
+static const struct flag load_flag = FLAG("load", FLAG_TEXT, "s", "workload size: s, m, l or xl");
 static const struct flag perf_prefix_flag =
-    FLAG("prefix", FLAG_TEXT, "/etcdctl-check-perf/", "of the keys it writes");
+    FLAG("prefix", FLAG_TEXT, "/etcdctl-check-perf/", "prefix for the test keys");
 static const struct flag datascale_prefix_flag =
-    FLAG("prefix", FLAG_TEXT, "/etcdctl-check-datascale/", "of the keys it writes");
+    FLAG("prefix", FLAG_TEXT, "/etcdctl-check-datascale/", "prefix for the test keys");
 static const struct flag auto_compact_flag =
     FLAG("auto-compact", FLAG_BOOL, "false", "compact afterwards");
 static const struct flag auto_defrag_flag =
@@ -50,7 +50,7 @@ struct load {
     struct slice prefix;
     size_t key_bytes;
     size_t value_bytes;
-    uint64_t puts_per_second; /* 0: as fast as they are answered */
+    uint64_t puts_per_second; /* 0: unthrottled */
     uint64_t puts_max;
     uint64_t start_ns;
     atomic_uint_fast64_t next;
@@ -70,14 +70,13 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
 }
 
-/* Waits until the put is due. */
 static void wait_until(uint64_t due_ns)
 {
     for (uint64_t now = now_ns(); now < due_ns; now = now_ns())
-        IGNORE(poll(NULL, 0, (int)((due_ns - now) / 1000000 + 1)) < 0, "it is looked at again");
+        IGNORE(poll(NULL, 0, (int)((due_ns - now) / 1000000 + 1)) < 0, "the loop retries");
 }
 
-static void load_note(struct load *load, double seconds, const struct client_error *error)
+static void load_record(struct load *load, double seconds, const struct client_error *error)
 {
     pthread_mutex_lock(&load->lock);
     load->done++;
@@ -103,9 +102,9 @@ static void put_one(struct load *load, struct client *client, struct prng *prng)
     memcpy(key + load->prefix.size, &number, sizeof number);
     request.key = (ProtobufCBinaryData){ .len = load->prefix.size + load->key_bytes, .data = key };
     request.value = ctl_pb_of_slice(slice_of(value, load->value_bytes));
-    uint64_t began_ns = now_ns();
+    uint64_t put_start_ns = now_ns();
     bool ok = client_call(client, &client_kv_put, &request.base, &response, &error);
-    load_note(load, (double)(now_ns() - began_ns) / 1e9, ok ? NULL : &error);
+    load_record(load, (double)(now_ns() - put_start_ns) / 1e9, ok ? NULL : &error);
     if (ok)
         protobuf_c_message_free_unpacked(response, NULL);
 }
@@ -131,8 +130,8 @@ static void *load_run(void *argument)
     return NULL;
 }
 
-/* Makes all puts and waits for their answers. Shows the progress on a terminal. */
-static bool load_make(struct load *load, struct ctl_error *ret_error)
+/* Sends all puts and waits for their responses, showing progress on a terminal. */
+static bool load_generate(struct load *load, struct ctl_error *ret_error)
 {
     pthread_t *threads = calloc(load->model->clients, sizeof *threads);
     pthread_attr_t attributes;
@@ -155,10 +154,10 @@ static bool load_make(struct load *load, struct ctl_error *ret_error)
         pthread_join(threads[i], NULL);
     pthread_attr_destroy(&attributes);
     free(threads);
-    return started > 0 || ctl_fail(ret_error, CTL_EXIT_ERROR, "no thread could be started");
+    return started > 0 || ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot create a thread");
 }
 
-/* ---- before and after ---- */
+/* ---- setup and cleanup ---- */
 
 static bool model_find(struct ctl *ctl, const struct model **ret_model, struct ctl_error *ret_error)
 {
@@ -193,7 +192,7 @@ static bool prefix_is_free(const struct load *load, struct ctl_error *ret_error)
                     prefix, prefix);
 }
 
-/* Deletes the keys of the check. Then compacts and defragments if the flags ask for it. */
+/* Deletes the test keys, then compacts and defragments if requested. */
 static void clean_up(const struct load *load)
 {
     const struct ctl *ctl = load->ctl;
@@ -241,7 +240,7 @@ static void clean_up(const struct load *load)
     }
 }
 
-/* ---- verdicts ---- */
+/* ---- results ---- */
 
 static bool failures_show(const struct load *load)
 {
@@ -251,26 +250,28 @@ static bool failures_show(const struct load *load)
     return load->failed == 0;
 }
 
-static bool perf_judge(const struct load *load, double seconds)
+static bool perf_evaluate(const struct load *load, double seconds)
 {
     FILE *out = load->ctl->out;
     double count = load->done > 0 ? (double)load->done : 1;
     double mean = load->seconds_sum / count;
     double deviation = sqrt(fmax(load->seconds_squares / count - mean * mean, 0));
     double rate = (double)load->done / seconds;
-    bool fast = rate / (double)load->puts_per_second > 0.9;
-    bool prompt = load->seconds_max <= 0.5;
-    bool even = deviation <= 0.1;
-    bool sound = failures_show(load);
+    bool throughput_ok = rate / (double)load->puts_per_second > 0.9;
+    bool latency_ok = load->seconds_max <= 0.5;
+    bool stddev_ok = deviation <= 0.1;
+    bool no_errors = failures_show(load);
     fprintf(out,
-            fast ? "PASS: Throughput is %d writes/s\n" : "FAIL: Throughput too low: %d writes/s\n",
+            throughput_ok ? "PASS: Throughput is %d writes/s\n"
+                          : "FAIL: Throughput too low: %d writes/s\n",
             (int)rate + 1);
     fprintf(out,
-            prompt ? "PASS: Slowest request took %fs\n" : "Slowest request took too long: %fs\n",
+            latency_ok ? "PASS: Slowest request took %fs\n"
+                       : "Slowest request took too long: %fs\n",
             load->seconds_max);
-    fprintf(out, even ? "PASS: Stddev is %fs\n" : "Stddev too high: %fs\n", deviation);
-    fputs(sound && fast && prompt && even ? "PASS\n" : "FAIL\n", out);
-    return sound && fast && prompt && even;
+    fprintf(out, stddev_ok ? "PASS: Stddev is %fs\n" : "Stddev too high: %fs\n", deviation);
+    fputs(no_errors && throughput_ok && latency_ok && stddev_ok ? "PASS\n" : "FAIL\n", out);
+    return no_errors && throughput_ok && latency_ok && stddev_ok;
 }
 
 static enum ctl_exit check_perf_run(struct ctl *ctl)
@@ -285,11 +286,11 @@ static enum ctl_exit check_perf_run(struct ctl *ctl)
         return ctl_report(ctl, &error);
     load.puts_per_second = load.model->puts_per_second;
     load.puts_max = load.puts_per_second * PERF_SECONDS;
-    if (!load_make(&load, &error))
+    if (!load_generate(&load, &error))
         return ctl_report(ctl, &error);
     double seconds = (double)(now_ns() - load.start_ns) / 1e9;
     clean_up(&load);
-    return perf_judge(&load, seconds) ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
+    return perf_evaluate(&load, seconds) ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
 
 static enum ctl_exit check_datascale_run(struct ctl *ctl)
@@ -312,7 +313,8 @@ static enum ctl_exit check_datascale_run(struct ctl *ctl)
             "key-value, %zu concurrent clients].\n",
             load.puts_max, load.key_bytes + load.value_bytes, load.model->clients);
     fflush(ctl->out);
-    if (!load_make(&load, &error) || !ctl_memory_read(ctl, ctl->args.endpoints[0], &after, &error))
+    if (!load_generate(&load, &error) ||
+        !ctl_memory_read(ctl, ctl->args.endpoints[0], &after, &error))
         return ctl_report(ctl, &error);
     clean_up(&load);
     if (!failures_show(&load))
@@ -324,7 +326,7 @@ static enum ctl_exit check_datascale_run(struct ctl *ctl)
 
 const struct ctl_command ctl_check_perf_command = {
     .name = "check perf",
-    .summary = "Writes at a steady rate for a minute, and prints whether the cluster keeps up",
+    .summary = "Checks whether the cluster sustains a fixed write rate for one minute",
     .run = check_perf_run,
     .flags =
         CTL_COMMAND_FLAGS(&load_flag, &perf_prefix_flag, &auto_compact_flag, &auto_defrag_flag),
@@ -332,7 +334,7 @@ const struct ctl_command ctl_check_perf_command = {
 
 const struct ctl_command ctl_check_datascale_command = {
     .name = "check datascale",
-    .summary = "Writes many keys, and prints how much memory they need",
+    .summary = "Writes many keys and reports the memory that they use",
     .run = check_datascale_run,
     .flags = CTL_COMMAND_FLAGS(&load_flag, &datascale_prefix_flag, &auto_compact_flag,
                                &auto_defrag_flag),

@@ -9,7 +9,7 @@
 
 #include "base/assert.h"
 
-enum { ANSWER_BYTES_MAX = 8 << 20 };
+enum { RESPONSE_BYTES_MAX = 8 << 20 };
 
 /* Returns a socket that times out after --command-timeout, or -1. */
 static int endpoint_connect(const struct ctl *ctl, const char *host, const char *port)
@@ -37,14 +37,14 @@ static int endpoint_connect(const struct ctl *ctl, const char *host, const char 
     return fd;
 }
 
-/* Reads the whole answer, up to a limit, and ends it with a NUL. The caller frees it. */
-static char *answer_read(int fd)
+/* Reads the whole response, up to a limit, as a NUL-terminated string. The caller frees it. */
+static char *response_read(int fd)
 {
-    char *text = malloc(ANSWER_BYTES_MAX + 1);
+    char *text = malloc(RESPONSE_BYTES_MAX + 1);
     size_t size = 0;
     ssize_t got = 0;
-    while (text != NULL && size < ANSWER_BYTES_MAX &&
-           (got = recv(fd, text + size, ANSWER_BYTES_MAX - size, 0)) > 0)
+    while (text != NULL && size < RESPONSE_BYTES_MAX &&
+           (got = recv(fd, text + size, RESPONSE_BYTES_MAX - size, 0)) > 0)
         size += (size_t)got;
     if (text != NULL)
         text[size] = '\0';
@@ -59,22 +59,22 @@ bool ctl_memory_read(const struct ctl *ctl, struct slice endpoint, double *ret_b
     char request[CLIENT_ENDPOINT_BYTES_MAX + 128];
     const char *at = (const char *)endpoint.data;
     at += strncmp(at, "http://", 7) == 0 ? 7 : 0;
-    IGNORE(snprintf(host, sizeof host, "%s", at) < 0, "a cut name is not found");
+    IGNORE(snprintf(host, sizeof host, "%s", at) < 0, "a truncated name fails to resolve");
     int size = snprintf(request, sizeof request,
                         "GET /metrics HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n", host);
     char *colon = strrchr(host, ':');
     if (colon != NULL)
         *colon = '\0';
     int fd = colon == NULL ? -1 : endpoint_connect(ctl, host, colon + 1);
-    char *answer = NULL;
+    char *response = NULL;
     if (fd >= 0 && send(fd, request, (size_t)size, MSG_NOSIGNAL) == size)
-        answer = answer_read(fd);
+        response = response_read(fd);
     if (fd >= 0)
         close(fd);
-    const char *found = answer == NULL ? NULL : strstr(answer, name);
+    const char *found = response == NULL ? NULL : strstr(response, name);
     if (found != NULL)
         *ret_bytes = strtod(found + sizeof name - 1, NULL);
-    free(answer);
+    free(response);
     return found != NULL || ctl_fail(ret_error, CTL_EXIT_ERROR,
                                      "could not read process_resident_memory_bytes of %s", at);
 }

@@ -1,4 +1,4 @@
-/* check_memory.h: reads from a server's metrics how much memory it uses. */
+/* check_memory.h: reads a server's memory usage from its metrics. */
 #ifndef TOOLS_CTL_ETCD_CHECK_MEMORY_H
 #define TOOLS_CTL_ETCD_CHECK_MEMORY_H
 

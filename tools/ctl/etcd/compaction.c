@@ -3,8 +3,8 @@
 #include "base/number.h"
 #include "tools/ctl/commands.h"
 
-static const struct flag physical_flag =
-    FLAG("physical", FLAG_BOOL, "false", "wait until the data is deleted on disk");
+static const struct flag physical_flag = FLAG(
+    "physical", FLAG_BOOL, "false", "wait until the compacted revisions are removed from disk");
 
 static enum ctl_exit compaction_run(struct ctl *ctl)
 {
@@ -32,7 +32,7 @@ const struct ctl_command ctl_compaction_command = {
     .name = "compaction",
     .arguments = "<revision>",
     .summary = "Compacts the event history",
-    .details = "Deletes all values that were replaced at <revision> or before.",
+    .details = "Discards all values that were superseded at or before <revision>.",
     .run = compaction_run,
     .flags = CTL_COMMAND_FLAGS(&physical_flag),
 };

@@ -9,15 +9,16 @@
 #include "tools/ctl/etcd/requests.h"
 
 static const struct flag prefix_flag =
-    FLAG("prefix", FLAG_BOOL, "false", "all keys that begin with KEY");
+    FLAG("prefix", FLAG_BOOL, "false", "delete all keys with the prefix <key>");
 static const struct flag from_key_flag =
-    FLAG("from-key", FLAG_BOOL, "false", "all keys from KEY on, in byte order");
+    FLAG("from-key", FLAG_BOOL, "false",
+         "delete all keys greater than or equal to <key>, in byte order");
 static const struct flag prev_kv_flag =
-    FLAG("prev-kv", FLAG_BOOL, "false", "print the keys that were deleted");
+    FLAG("prev-kv", FLAG_BOOL, "false", "print the deleted key-value pairs");
 static const struct flag range_flag =
-    FLAG("range", FLAG_BOOL, "false", "confirm a range: delete without waiting");
+    FLAG("range", FLAG_BOOL, "false", "delete a range without the warning delay");
 
-enum { SECOND_THOUGHT_MS = 2000 };
+enum { WARNING_DELAY_MS = 2000 };
 
 bool ctl_del_parse(const struct ctl_args *args, struct ctl_del_request *ret_del,
                    struct ctl_error *ret_error)
@@ -38,8 +39,8 @@ bool ctl_del_parse(const struct ctl_args *args, struct ctl_del_request *ret_del,
     return true;
 }
 
-/* Somebody who gives a second argument may have meant two keys, not a range. Only a terminal gets
- * the warning and the pause, not a script. */
+/* A user who passes a second argument may have meant two keys rather than a range. Only interactive
+ * use gets the warning and the delay. */
 static void range_warn(const struct ctl *ctl)
 {
     const struct ctl_args *args = &ctl->args;
@@ -53,7 +54,7 @@ static void range_warn(const struct ctl *ctl)
     fputs(" will be deleted. Please interrupt the command within next 2 seconds to cancel. "
           "You can provide `--range` flag to avoid the delay.\n",
           ctl->errors);
-    IGNORE(poll(NULL, 0, SECOND_THOUGHT_MS) < 0, "an interrupt ends the program");
+    IGNORE(poll(NULL, 0, WARNING_DELAY_MS) < 0, "an interrupt terminates the program");
 }
 
 static enum ctl_exit del_run(struct ctl *ctl)
@@ -78,7 +79,7 @@ const struct ctl_command ctl_del_command = {
     .name = "del",
     .arguments = "<key> [range_end]",
     .summary = "Removes the specified key or range of keys [key, range_end)",
-    .details = "Prints how many keys were deleted.",
+    .details = "Prints the number of deleted keys.",
     .run = del_run,
     .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag, &prev_kv_flag, &range_flag),
 };

@@ -12,10 +12,9 @@
 #include "maintenance.pb-c.h"
 
 static const struct flag rev_flag =
-    FLAG("rev", FLAG_INT, "0", "hash up to this revision; 0: the newest");
+    FLAG("rev", FLAG_INT, "0", "maximum revision to hash; 0 means the latest");
 
-/* The answer of one endpoint. The fields are views; the response is NULL when only health is asked
- * for. */
+/* One endpoint's result. The fields are views; the response may be NULL in a health check. */
 struct result {
     const char *endpoint;
     const ProtobufCMessage *response;
@@ -23,13 +22,13 @@ struct result {
     uint64_t took_ns;
 };
 
-/* The answers that the forms below print. */
+/* The input of the forms below. */
 struct results {
     struct result items[CTL_ENDPOINT_COUNT_MAX];
     size_t count;
 };
 
-/* How to report an endpoint that failed: apart, on stderr, or among the others, as health does. */
+/* Where to report a failed endpoint: separately on stderr, or among the results, as health does. */
 enum failures { FAILURES_APART, FAILURES_SHOWN };
 
 /* Collects the results. *ret_failed is the last failure, or NULL. */
@@ -105,9 +104,9 @@ static void results_json(const struct ctl *ctl, const struct results *results, c
 
 /* ---- health ---- */
 
-static void health_simple(const struct ctl *ctl, const void *answer)
+static void health_simple(const struct ctl *ctl, const void *result)
 {
-    const struct results *results = answer;
+    const struct results *results = result;
     for (size_t i = 0; i < results->count; i++) {
         const struct result *r = &results->items[i];
         char took[DURATION_TEXT_BYTES];
@@ -121,9 +120,9 @@ static void health_simple(const struct ctl *ctl, const void *answer)
     }
 }
 
-static void health_json(const struct ctl *ctl, const void *answer)
+static void health_json(const struct ctl *ctl, const void *result)
 {
-    const struct results *results = answer;
+    const struct results *results = result;
     for (size_t i = 0; i < results->count; i++) {
         const struct result *r = &results->items[i];
         char took[DURATION_TEXT_BYTES];
@@ -141,9 +140,9 @@ static void health_json(const struct ctl *ctl, const void *answer)
     fputs("]\n", ctl->out);
 }
 
-static void health_fields(const struct ctl *ctl, const void *answer)
+static void health_fields(const struct ctl *ctl, const void *result)
 {
-    const struct results *results = answer;
+    const struct results *results = result;
     for (size_t i = 0; i < results->count; i++) {
         const struct result *r = &results->items[i];
         char took[DURATION_TEXT_BYTES];
@@ -154,10 +153,10 @@ static void health_fields(const struct ctl *ctl, const void *answer)
     }
 }
 
-static void health_table(const struct ctl *ctl, const void *answer)
+static void health_table(const struct ctl *ctl, const void *result)
 {
     static const char *const headings[] = { "ENDPOINT", "HEALTH", "TOOK", "ERROR" };
-    const struct results *results = answer;
+    const struct results *results = result;
     struct ctl_rows rows = ctl_rows_make(headings, COUNT(headings), results->count);
     for (size_t i = 0; i < results->count; i++) {
         const struct result *r = &results->items[i];
@@ -180,7 +179,7 @@ static const struct ctl_form health_form = { {
 
 static enum ctl_exit health_run(struct ctl *ctl)
 {
-    /* Any key will do: an answer to a linearizable read shows that a majority works. */
+    /* Any key will do: a successful linearizable read proves that there is a quorum. */
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = ctl_pb_of_slice(slice_of_text("health"));
     const struct ctl_error *failed = NULL;
@@ -250,7 +249,7 @@ static struct ctl_rows status_rows(const struct results *results)
     return rows;
 }
 
-/* Without the patch, since the storage version has none. */
+/* Compares major and minor versions only, since the storage version has no patch level. */
 static bool is_same_minor(const char *a, const char *b)
 {
     const char *a_patch = strrchr(a, '.');
@@ -259,39 +258,39 @@ static bool is_same_minor(const char *a, const char *b)
            memcmp(a, b, (size_t)(a_patch - a)) == 0;
 }
 
-/* The storage version stays behind until the old version cannot come back. */
+/* The storage version lags the server version until an upgrade is finished. */
 static void hint_at_upgrade(const struct ctl *ctl, const struct results *results)
 {
     for (size_t i = 0; i < results->count; i++) {
         const Etcdserverpb__StatusResponse *s = (const void *)results->items[i].response;
         if (s->storageversion[0] == '\0' || is_same_minor(s->version, s->storageversion))
             continue;
-        fputs("An upgrade is not finished yet; `holdfastctl upgrade` says what is next.\n",
+        fputs("An upgrade is not finished yet; run `holdfastctl upgrade` for the next step.\n",
               ctl->errors);
         return;
     }
 }
 
-static void status_simple(const struct ctl *ctl, const void *answer)
+static void status_simple(const struct ctl *ctl, const void *result)
 {
-    ctl_rows_print_simple(ctl->out, status_rows(answer));
-    hint_at_upgrade(ctl, answer);
+    ctl_rows_print_simple(ctl->out, status_rows(result));
+    hint_at_upgrade(ctl, result);
 }
 
-static void status_table(const struct ctl *ctl, const void *answer)
+static void status_table(const struct ctl *ctl, const void *result)
 {
-    ctl_rows_print_table(ctl->out, status_rows(answer));
-    hint_at_upgrade(ctl, answer);
+    ctl_rows_print_table(ctl->out, status_rows(result));
+    hint_at_upgrade(ctl, result);
 }
 
-static void status_json(const struct ctl *ctl, const void *answer)
+static void status_json(const struct ctl *ctl, const void *result)
 {
-    results_json(ctl, answer, "Status");
+    results_json(ctl, result, "Status");
 }
 
-static void status_fields(const struct ctl *ctl, const void *answer)
+static void status_fields(const struct ctl *ctl, const void *result)
 {
-    const struct results *results = answer;
+    const struct results *results = result;
     for (size_t i = 0; i < results->count; i++) {
         const Etcdserverpb__StatusResponse *s = (const void *)results->items[i].response;
         const Etcdserverpb__DowngradeInfo *downgrade = s->downgradeinfo;
@@ -350,24 +349,24 @@ static struct ctl_rows hash_rows(const struct results *results)
     return rows;
 }
 
-static void hash_simple(const struct ctl *ctl, const void *answer)
+static void hash_simple(const struct ctl *ctl, const void *result)
 {
-    ctl_rows_print_simple(ctl->out, hash_rows(answer));
+    ctl_rows_print_simple(ctl->out, hash_rows(result));
 }
 
-static void hash_table(const struct ctl *ctl, const void *answer)
+static void hash_table(const struct ctl *ctl, const void *result)
 {
-    ctl_rows_print_table(ctl->out, hash_rows(answer));
+    ctl_rows_print_table(ctl->out, hash_rows(result));
 }
 
-static void hash_json(const struct ctl *ctl, const void *answer)
+static void hash_json(const struct ctl *ctl, const void *result)
 {
-    results_json(ctl, answer, "HashKV");
+    results_json(ctl, result, "HashKV");
 }
 
-static void hash_fields(const struct ctl *ctl, const void *answer)
+static void hash_fields(const struct ctl *ctl, const void *result)
 {
-    const struct results *results = answer;
+    const struct results *results = result;
     for (size_t i = 0; i < results->count; i++) {
         const Etcdserverpb__HashKVResponse *h = (const void *)results->items[i].response;
         ctl_field_header(ctl, h->header);
@@ -398,24 +397,25 @@ static enum ctl_exit hash_run(struct ctl *ctl)
 
 const struct ctl_command ctl_endpoint_status_command = {
     .name = "endpoint status",
-    .summary = "Prints version, size, leader and raft index of each of --endpoints",
-    .details = "The columns of the simple format are those of -w table, which has headings.\n"
-               "VERSION is that of etcd whose API the member has: clients look at it.",
+    .summary = "Prints the version, size, leader and Raft index of each endpoint",
+    .details = "The simple format has the same columns as -w table, without headings.\n"
+               "VERSION is the etcd version whose API the member implements, which clients check.",
     .run = status_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag),
 };
 
 const struct ctl_command ctl_endpoint_health_command = {
     .name = "endpoint health",
-    .summary = "Checks whether each of --endpoints can serve requests",
-    .details = "Each is asked for a linearizable read; exits with 1 when one does not answer.",
+    .summary = "Checks whether each endpoint can serve requests",
+    .details =
+        "Sends a linearizable read to each endpoint. Exits with status 1 if any is unhealthy.",
     .run = health_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag),
 };
 
 const struct ctl_command ctl_endpoint_hashkv_command = {
     .name = "endpoint hashkv",
-    .summary = "Prints the hash of all keys and their history on each of --endpoints",
+    .summary = "Prints the KV history hash of each endpoint",
     .details = "Members with the same history up to a revision print the same hash.",
     .run = hash_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag, &rev_flag),

@@ -11,32 +11,33 @@
 
 static const struct flag consistency_flag =
     FLAG("consistency", FLAG_TEXT, "l", "l: linearizable, s: serializable");
-static const struct flag order_flag = FLAG("order", FLAG_TEXT, "", "ASCEND or DESCEND");
+static const struct flag order_flag = FLAG("order", FLAG_TEXT, "", "sort order: ASCEND or DESCEND");
 static const struct flag sort_by_flag =
-    FLAG("sort-by", FLAG_TEXT, "", "CREATE, KEY, MODIFY, VALUE or VERSION");
-static const struct flag limit_flag = FLAG("limit", FLAG_INT, "0", "at most so many keys; 0: all");
+    FLAG("sort-by", FLAG_TEXT, "", "sort target: CREATE, KEY, MODIFY, VALUE or VERSION");
+static const struct flag limit_flag =
+    FLAG("limit", FLAG_INT, "0", "maximum number of keys; 0 means no limit");
 static const struct flag prefix_flag =
-    FLAG("prefix", FLAG_BOOL, "false", "all keys that begin with KEY");
-static const struct flag from_key_flag =
-    FLAG("from-key", FLAG_BOOL, "false", "all keys from KEY on, in byte order");
+    FLAG("prefix", FLAG_BOOL, "false", "get all keys with the prefix <key>");
+static const struct flag from_key_flag = FLAG(
+    "from-key", FLAG_BOOL, "false", "get all keys greater than or equal to <key>, in byte order");
 static const struct flag rev_flag =
-    FLAG("rev", FLAG_INT, "0", "as of this revision; 0: the newest");
+    FLAG("rev", FLAG_INT, "0", "read at this revision; 0 means the latest");
 static const struct flag keys_only_flag =
-    FLAG("keys-only", FLAG_BOOL, "false", "keys without their values");
+    FLAG("keys-only", FLAG_BOOL, "false", "get only the keys");
 static const struct flag count_only_flag =
-    FLAG("count-only", FLAG_BOOL, "false", "how many keys (with -w fields)");
+    FLAG("count-only", FLAG_BOOL, "false", "get only the count (requires -w fields)");
 static const struct flag print_value_only_flag =
-    FLAG("print-value-only", FLAG_BOOL, "false", "values alone (with -w simple)");
+    FLAG("print-value-only", FLAG_BOOL, "false", "print only the values (requires -w simple)");
 static const struct flag min_create_rev_flag =
-    FLAG("min-create-rev", FLAG_INT, "0", "keys created at this revision or later");
+    FLAG("min-create-rev", FLAG_INT, "0", "minimum create revision");
 static const struct flag max_create_rev_flag =
-    FLAG("max-create-rev", FLAG_INT, "0", "keys created at this revision or before");
+    FLAG("max-create-rev", FLAG_INT, "0", "maximum create revision");
 static const struct flag min_mod_rev_flag =
-    FLAG("min-mod-rev", FLAG_INT, "0", "keys modified at this revision or later");
+    FLAG("min-mod-rev", FLAG_INT, "0", "minimum modification revision");
 static const struct flag max_mod_rev_flag =
-    FLAG("max-mod-rev", FLAG_INT, "0", "keys modified at this revision or before");
+    FLAG("max-mod-rev", FLAG_INT, "0", "maximum modification revision");
 static const struct flag stream_flag =
-    FLAG("stream", FLAG_BOOL, "false", "in chunks, however large the range is");
+    FLAG("stream", FLAG_BOOL, "false", "stream the result in chunks, for ranges of any size");
 
 struct choice {
     const char *name;
@@ -80,8 +81,8 @@ static bool sort_parse(const struct ctl_args *args, Etcdserverpb__RangeRequest *
         !choice_find(targets, sizeof targets / sizeof targets[0],
                      ctl_flag_text(args, &sort_by_flag), "target", &target, ret_error))
         return false;
-    /* The server returns keys in ascending order anyway. If it were asked for that order, it would
-     * sort all of them. */
+    /* Ascending key order is the default. Requesting it explicitly would make the server sort the
+     * whole range. */
     if (target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY &&
         order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND)
         order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE;
@@ -144,7 +145,7 @@ bool ctl_get_parse(const struct ctl_args *args, struct ctl_get_request *ret_get,
     return true;
 }
 
-static bool formats_fit(const struct ctl *ctl, struct ctl_error *ret_error)
+static bool format_check(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &ctl->args;
     if (!ctl_form_check(ctl, &ctl_form_get, ret_error))
@@ -158,8 +159,7 @@ static bool formats_fit(const struct ctl *ctl, struct ctl_error *ret_error)
     return true;
 }
 
-/* Appends a chunk's encoding. Encoded parts of a message, one after the other, are an
- * encoding of the whole message. */
+/* Appends a chunk's encoding. Concatenating protobuf encodings merges the messages. */
 static bool chunk_add(const Etcdserverpb__RangeStreamResponse *chunk, struct buffer *bytes)
 {
     if (chunk->range_response == NULL)
@@ -179,13 +179,13 @@ static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest 
     struct client_stream *stream = NULL;
     struct client_error why = { 0 };
     ProtobufCMessage *chunk = NULL;
-    struct buffer bytes = buffer_growable(BUFFER_UNCAPPED); /* all that the user asked for */
+    struct buffer bytes = buffer_growable(BUFFER_UNCAPPED); /* holds the whole result */
     uint64_t deadline_ms = client_now_ms() + ctl_flag_ms(&ctl->args, &ctl_command_timeout_flag);
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
         return false;
     bool ok = client_stream_open(client, &client_kv_range_stream, &stream, &why);
     if (ok)
-        IGNORE(client_stream_send(stream, &request->base, true), "the stream's end has the error");
+        IGNORE(client_stream_send(stream, &request->base, true), "reported when the stream ends");
     enum client_stream_event event = CLIENT_STREAM_MESSAGE;
     while (ok && (event = client_stream_next(stream, deadline_ms, &chunk, &why)) ==
                      CLIENT_STREAM_MESSAGE) {
@@ -213,7 +213,7 @@ static enum ctl_exit get_run(struct ctl *ctl)
     struct ctl_error error;
     struct ctl_get_request get = { 0 };
     ProtobufCMessage *response = NULL;
-    bool ok = ctl_get_parse(&ctl->args, &get, &error) && formats_fit(ctl, &error);
+    bool ok = ctl_get_parse(&ctl->args, &get, &error) && format_check(ctl, &error);
     if (ok && ctl_flag_bool(&ctl->args, &stream_flag))
         ok = stream_call(ctl, &get.request, &response, &error);
     else if (ok)
@@ -231,9 +231,10 @@ const struct ctl_command ctl_get_command = {
     .name = "get",
     .arguments = "<key> [range_end]",
     .summary = "Gets the key or a range of keys",
-    .details = "A range is from <key> up to, but without, [range_end]. Keys and values are\n"
-               "printed one a line:\n"
-               "    holdfastctl get --prefix users/ --limit 10",
+    .details =
+        "A range includes <key> and excludes [range_end]. Each key and each value is printed\n"
+        "on its own line:\n"
+        "    holdfastctl get --prefix users/ --limit 10",
     .run = get_run,
     .flags =
         CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag, &limit_flag, &order_flag, &sort_by_flag,

@@ -35,17 +35,17 @@ void ctl_field_kv(const struct ctl *ctl, const char *prefix, const Mvccpb__KeyVa
 
 /* ---- put ---- */
 
-static void put_simple(const struct ctl *ctl, const void *answer)
+static void put_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__PutResponse *r = answer;
+    const Etcdserverpb__PutResponse *r = result;
     fputs("OK\n", ctl->out);
     if (r->prev_kv != NULL)
         ctl_print_kv(ctl, r->prev_kv);
 }
 
-static void put_fields(const struct ctl *ctl, const void *answer)
+static void put_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__PutResponse *r = answer;
+    const Etcdserverpb__PutResponse *r = result;
     ctl_field_header(ctl, r->header);
     if (r->prev_kv != NULL)
         ctl_field_kv(ctl, "Prev", r->prev_kv);
@@ -60,16 +60,16 @@ const struct ctl_form ctl_form_put = { {
 
 /* ---- get ---- */
 
-static void get_simple(const struct ctl *ctl, const void *answer)
+static void get_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__RangeResponse *r = answer;
+    const Etcdserverpb__RangeResponse *r = result;
     for (size_t i = 0; i < r->n_kvs; i++)
         ctl_print_kv(ctl, r->kvs[i]);
 }
 
-static void get_fields(const struct ctl *ctl, const void *answer)
+static void get_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__RangeResponse *r = answer;
+    const Etcdserverpb__RangeResponse *r = result;
     ctl_field_header(ctl, r->header);
     for (size_t i = 0; i < r->n_kvs; i++)
         ctl_field_kv(ctl, "", r->kvs[i]);
@@ -86,17 +86,17 @@ const struct ctl_form ctl_form_get = { {
 
 /* ---- del ---- */
 
-static void del_simple(const struct ctl *ctl, const void *answer)
+static void del_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__DeleteRangeResponse *r = answer;
+    const Etcdserverpb__DeleteRangeResponse *r = result;
     fprintf(ctl->out, "%" PRId64 "\n", r->deleted);
     for (size_t i = 0; i < r->n_prev_kvs; i++)
         ctl_print_kv(ctl, r->prev_kvs[i]);
 }
 
-static void del_fields(const struct ctl *ctl, const void *answer)
+static void del_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__DeleteRangeResponse *r = answer;
+    const Etcdserverpb__DeleteRangeResponse *r = result;
     ctl_field_header(ctl, r->header);
     ctl_field_i64(ctl, "Deleted", r->deleted);
     for (size_t i = 0; i < r->n_prev_kvs; i++)
@@ -112,7 +112,7 @@ const struct ctl_form ctl_form_del = { {
 
 /* ---- txn ---- */
 
-/* Prints one operation's answer in the format of that operation's own command. */
+/* Prints one operation's response as the corresponding command would. */
 static void show_response(const struct ctl *ctl, const Etcdserverpb__ResponseOp *op)
 {
     if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)
@@ -125,9 +125,9 @@ static void show_response(const struct ctl *ctl, const Etcdserverpb__ResponseOp 
         ctl_show(ctl, &ctl_form_txn, op->response_txn);
 }
 
-static void txn_simple(const struct ctl *ctl, const void *answer)
+static void txn_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__TxnResponse *r = answer;
+    const Etcdserverpb__TxnResponse *r = result;
     fputs(r->succeeded ? "SUCCESS\n" : "FAILURE\n", ctl->out);
     for (size_t i = 0; i < r->n_responses; i++) {
         fputc('\n', ctl->out);
@@ -135,9 +135,9 @@ static void txn_simple(const struct ctl *ctl, const void *answer)
     }
 }
 
-static void txn_fields(const struct ctl *ctl, const void *answer)
+static void txn_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__TxnResponse *r = answer;
+    const Etcdserverpb__TxnResponse *r = result;
     ctl_field_header(ctl, r->header);
     ctl_field_bool(ctl, "Succeeded", r->succeeded);
     for (size_t i = 0; i < r->n_responses; i++)

@@ -1,4 +1,4 @@
-/* kv_form.h: how keys and the answers of the KV service are printed. */
+/* kv_form.h: output formats for key-value pairs and the responses of the KV service. */
 #ifndef TOOLS_CTL_ETCD_KV_FORM_H
 #define TOOLS_CTL_ETCD_KV_FORM_H
 

@@ -10,9 +10,10 @@
 
 static const struct flag keys_flag =
     FLAG("keys", FLAG_BOOL, "false", "print the keys attached to the lease");
-static const struct flag once_flag = FLAG("once", FLAG_BOOL, "false", "renew once, and end");
+static const struct flag once_flag =
+    FLAG("once", FLAG_BOOL, "false", "renew the lease once and exit");
 
-/* Go's client puts the header's fields next to the others, and so does the JSON of these answers.
+/* Go's client embeds the header in these responses, so their JSON has its fields at the top level.
  * The protobuf format prints only the header. */
 static void json_begin(const struct ctl *ctl, const Etcdserverpb__ResponseHeader *header)
 {
@@ -23,9 +24,9 @@ static void json_begin(const struct ctl *ctl, const Etcdserverpb__ResponseHeader
     }
 }
 
-static void show_protobuf_header(const struct ctl *ctl, const void *answer)
+static void show_protobuf_header(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseGrantResponse *r = answer; /* they all begin with the header */
+    const Etcdserverpb__LeaseGrantResponse *r = result; /* the header always comes first */
     if (r->header != NULL)
         ctl_show_protobuf(ctl, r->header);
 }
@@ -41,24 +42,24 @@ static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *r
                     ctl_argument(ctl, 0), why);
 }
 
-static void grant_simple(const struct ctl *ctl, const void *answer)
+static void grant_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseGrantResponse *r = answer;
+    const Etcdserverpb__LeaseGrantResponse *r = result;
     fprintf(ctl->out, "lease %016" PRIx64 " granted with TTL(%" PRId64 "s)\n", r->id, r->ttl);
 }
 
-static void grant_json(const struct ctl *ctl, const void *answer)
+static void grant_json(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseGrantResponse *r = answer;
+    const Etcdserverpb__LeaseGrantResponse *r = result;
     json_begin(ctl, r->header);
     fprintf(ctl->out, "\"ID\":%" PRId64 ",\"TTL\":%" PRId64 ",\"Error\":", r->id, r->ttl);
     text_print_json(ctl->out, slice_of_text(r->error));
     fputs("}\n", ctl->out);
 }
 
-static void grant_fields(const struct ctl *ctl, const void *answer)
+static void grant_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseGrantResponse *r = answer;
+    const Etcdserverpb__LeaseGrantResponse *r = result;
     ctl_field_header(ctl, r->header);
     ctl_field_lease(ctl, "ID", r->id);
     ctl_field_i64(ctl, "TTL", r->ttl);
@@ -76,7 +77,7 @@ static const struct ctl_call grant = {
     .form = &grant_form,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "lease grant command needs TTL argument",
+    .usage_error = "lease grant command needs TTL argument",
     .fill = grant_fill,
     .failure = "failed to grant lease",
 };
@@ -89,9 +90,9 @@ static bool revoke_fill(const struct ctl *ctl, void *request, struct ctl_error *
                            ret_error);
 }
 
-static void revoke_simple(const struct ctl *ctl, const void *answer)
+static void revoke_simple(const struct ctl *ctl, const void *result)
 {
-    (void)answer;
+    (void)result;
     int64_t id = 0;
     struct ctl_error error;
     if (ctl_lease_parse(ctl_argument(ctl, 0), &id, &error))
@@ -110,7 +111,7 @@ static const struct ctl_call revoke = {
     .form = &revoke_form,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "lease revoke command needs 1 argument",
+    .usage_error = "lease revoke command needs 1 argument",
     .fill = revoke_fill,
     .failure = "failed to revoke lease",
 };
@@ -124,9 +125,9 @@ static bool ttl_fill(const struct ctl *ctl, void *request, struct ctl_error *ret
     return ctl_lease_parse(ctl_argument(ctl, 0), &r->id, ret_error);
 }
 
-static void ttl_simple(const struct ctl *ctl, const void *answer)
+static void ttl_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseTimeToLiveResponse *r = answer;
+    const Etcdserverpb__LeaseTimeToLiveResponse *r = result;
     if (r->grantedttl == 0 && r->ttl == -1) {
         fprintf(ctl->out, "lease %016" PRIx64 " already expired\n", r->id);
         return;
@@ -145,9 +146,9 @@ static void ttl_simple(const struct ctl *ctl, const void *answer)
     fputc('\n', ctl->out);
 }
 
-static void ttl_json(const struct ctl *ctl, const void *answer)
+static void ttl_json(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseTimeToLiveResponse *r = answer;
+    const Etcdserverpb__LeaseTimeToLiveResponse *r = result;
     json_begin(ctl, r->header);
     fprintf(ctl->out,
             "\"id\":%" PRId64 ",\"ttl\":%" PRId64 ",\"granted-ttl\":%" PRId64 ",\"keys\":", r->id,
@@ -160,9 +161,9 @@ static void ttl_json(const struct ctl *ctl, const void *answer)
     fputs(r->n_keys == 0 ? "null}\n" : "]}\n", ctl->out);
 }
 
-static void ttl_fields(const struct ctl *ctl, const void *answer)
+static void ttl_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseTimeToLiveResponse *r = answer;
+    const Etcdserverpb__LeaseTimeToLiveResponse *r = result;
     ctl_field_header(ctl, r->header);
     ctl_field_lease(ctl, "ID", r->id);
     ctl_field_i64(ctl, "TTL", r->ttl);
@@ -183,24 +184,24 @@ static const struct ctl_call time_to_live = {
     .form = &ttl_form,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "lease timetolive command needs lease ID as argument",
+    .usage_error = "lease timetolive command needs lease ID as argument",
     .fill = ttl_fill,
     .failure_code = CTL_EXIT_BAD_CONNECTION,
 };
 
 /* ---- list ---- */
 
-static void list_simple(const struct ctl *ctl, const void *answer)
+static void list_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseLeasesResponse *r = answer;
+    const Etcdserverpb__LeaseLeasesResponse *r = result;
     fprintf(ctl->out, "found %zu leases\n", r->n_leases);
     for (size_t i = 0; i < r->n_leases; i++)
         fprintf(ctl->out, "%016" PRIx64 "\n", r->leases[i]->id);
 }
 
-static void list_json(const struct ctl *ctl, const void *answer)
+static void list_json(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseLeasesResponse *r = answer;
+    const Etcdserverpb__LeaseLeasesResponse *r = result;
     json_begin(ctl, r->header);
     fputs("\"leases\":[", ctl->out);
     for (size_t i = 0; i < r->n_leases; i++)
@@ -208,9 +209,9 @@ static void list_json(const struct ctl *ctl, const void *answer)
     fputs("]}\n", ctl->out);
 }
 
-static void list_fields(const struct ctl *ctl, const void *answer)
+static void list_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseLeasesResponse *r = answer;
+    const Etcdserverpb__LeaseLeasesResponse *r = result;
     ctl_field_header(ctl, r->header);
     for (size_t i = 0; i < r->n_leases; i++)
         ctl_field_lease(ctl, "ID", r->leases[i]->id);
@@ -232,22 +233,22 @@ static const struct ctl_call list = {
 
 /* ---- keep-alive ---- */
 
-static void keep_simple(const struct ctl *ctl, const void *answer)
+static void keep_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseKeepAliveResponse *r = answer;
+    const Etcdserverpb__LeaseKeepAliveResponse *r = result;
     fprintf(ctl->out, "lease %016" PRIx64 " keepalived with TTL(%" PRId64 ")\n", r->id, r->ttl);
 }
 
-static void keep_json(const struct ctl *ctl, const void *answer)
+static void keep_json(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseKeepAliveResponse *r = answer;
+    const Etcdserverpb__LeaseKeepAliveResponse *r = result;
     json_begin(ctl, r->header);
     fprintf(ctl->out, "\"ID\":%" PRId64 ",\"TTL\":%" PRId64 "}\n", r->id, r->ttl);
 }
 
-static void keep_fields(const struct ctl *ctl, const void *answer)
+static void keep_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__LeaseKeepAliveResponse *r = answer;
+    const Etcdserverpb__LeaseKeepAliveResponse *r = result;
     ctl_field_header(ctl, r->header);
     ctl_field_lease(ctl, "ID", r->id);
     ctl_field_i64(ctl, "TTL", r->ttl);
@@ -292,21 +293,21 @@ static enum ctl_exit keep_alive_run(struct ctl *ctl)
 const struct ctl_command ctl_lease_grant_command = {
     .name = "lease grant",
     .arguments = "<ttl>",
-    .summary = "Creates a lease with a time to live in seconds",
+    .summary = "Creates a lease with a TTL in seconds",
     .call = &grant,
 };
 
 const struct ctl_command ctl_lease_revoke_command = {
     .name = "lease revoke",
     .arguments = "<leaseID>",
-    .summary = "Revokes a lease, and deletes the keys attached to it",
+    .summary = "Revokes a lease and deletes its attached keys",
     .call = &revoke,
 };
 
 const struct ctl_command ctl_lease_timetolive_command = {
     .name = "lease timetolive",
     .arguments = "<leaseID>",
-    .summary = "Prints the remaining time of a lease",
+    .summary = "Prints the remaining TTL of a lease",
     .flags = CTL_COMMAND_FLAGS(&keys_flag),
     .call = &time_to_live,
 };
@@ -320,7 +321,7 @@ const struct ctl_command ctl_lease_list_command = {
 const struct ctl_command ctl_lease_keep_alive_command = {
     .name = "lease keep-alive",
     .arguments = "<leaseID>",
-    .summary = "Renews a lease as long as this program runs",
+    .summary = "Keeps a lease alive until interrupted",
     .run = keep_alive_run,
     .flags = CTL_COMMAND_FLAGS(&once_flag),
 };

@@ -15,9 +15,9 @@
 #include "lock.pb-c.h"
 
 static const struct flag ttl_flag =
-    FLAG("ttl", FLAG_INT, "10", "seconds until a crashed client loses it");
-static const struct flag listen_flag =
-    FLAG("listen", FLAG_BOOL, "false", "print the leader, do not be a candidate", .letter = 'l');
+    FLAG("ttl", FLAG_INT, "10", "session TTL: seconds until a crashed client loses the lock");
+static const struct flag listen_flag = FLAG(
+    "listen", FLAG_BOOL, "false", "observe the election instead of campaigning", .letter = 'l');
 
 enum { ELECTION_TTL_S = 60 };
 
@@ -29,12 +29,12 @@ static bool key_show(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error 
     request.key = key;
     if (!ctl_call(ctl, &client_kv_range, &request.base, &response, ret_error))
         return false;
-    bool is_there = ((const Etcdserverpb__RangeResponse *)(const void *)response)->n_kvs > 0;
-    if (is_there)
+    bool exists = ((const Etcdserverpb__RangeResponse *)(const void *)response)->n_kvs > 0;
+    if (exists)
         ctl_show(ctl, &ctl_form_get, response);
     protobuf_c_message_free_unpacked(response, NULL);
     fflush(ctl->out);
-    return is_there || ctl_fail(ret_error, CTL_EXIT_ERROR, "lock lost on init");
+    return exists || ctl_fail(ret_error, CTL_EXIT_ERROR, "lock lost on init");
 }
 
 /* ---- lock ---- */
@@ -57,10 +57,10 @@ static bool run_locked(struct ctl *ctl, const V3lockpb__LockResponse *held,
     char *key = NULL;
     char *revision = NULL;
     struct ctl_error unlocked;
-    int made = asprintf(&key, "ETCD_LOCK_KEY=%.*s", (int)held->key.len, (char *)held->key.data);
-    if (made >= 0)
-        made = asprintf(&revision, "ETCD_LOCK_REV=%" PRId64, held->header->revision);
-    bool ok = made >= 0 || ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+    int length = asprintf(&key, "ETCD_LOCK_KEY=%.*s", (int)held->key.len, (char *)held->key.data);
+    if (length >= 0)
+        length = asprintf(&revision, "ETCD_LOCK_REV=%" PRId64, held->header->revision);
+    bool ok = length >= 0 || ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
     ok = ok && ctl_program_run(ctl->args.arguments + 1, ctl->args.argument_count - 1,
                                (char *[]){ key, revision, NULL }, ret_error);
     if (!unlock(ctl, held->key, &unlocked) && ok) {
@@ -147,13 +147,13 @@ static bool campaign(struct ctl *ctl, struct ctl_error *ret_error)
     return ok;
 }
 
-static void end_well(int signal_number)
+static void exit_on_signal(int signal_number)
 {
     (void)signal_number;
     _exit(CTL_EXIT_SUCCESS); /* all output is already flushed */
 }
 
-/* Prints each new leader until a signal ends the program. */
+/* Prints each new leader until a signal terminates the program. */
 static bool observe(struct ctl *ctl, struct ctl_error *ret_error)
 {
     struct client *client = NULL;
@@ -162,12 +162,12 @@ static bool observe(struct ctl *ctl, struct ctl_error *ret_error)
     ProtobufCMessage *response = NULL;
     V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
     request.name = ctl_pb_of_slice(ctl->args.arguments[0]);
-    signal(SIGINT, end_well);
-    signal(SIGTERM, end_well);
+    signal(SIGINT, exit_on_signal);
+    signal(SIGTERM, exit_on_signal);
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
         return false;
     if (client_stream_open(client, &client_election_observe, &stream, &why))
-        IGNORE(client_stream_send(stream, &request.base, true), "the stream's end has the error");
+        IGNORE(client_stream_send(stream, &request.base, true), "reported when the stream ends");
     while (stream != NULL &&
            client_stream_next(stream, UINT64_MAX, &response, &why) == CLIENT_STREAM_MESSAGE) {
         V3electionpb__LeaderResponse *leader = (void *)response;
@@ -189,14 +189,14 @@ static enum ctl_exit elect_run(struct ctl *ctl)
     struct ctl_error error;
     size_t count = ctl->args.argument_count;
     bool listens = ctl_flag_bool(&ctl->args, &listen_flag);
-    const char *misuse = NULL;
+    const char *usage_error = NULL;
     if (count != 1 && count != 2)
-        misuse = "elect takes one election name argument and an optional proposal argument";
+        usage_error = "elect takes one election name argument and an optional proposal argument";
     else if (count == 1 && !listens)
-        misuse = "no proposal argument but -l not set";
+        usage_error = "no proposal argument but -l not set";
     else if (count == 2 && listens)
-        misuse = "proposal given but -l is set";
-    bool ok = misuse == NULL || ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", misuse);
+        usage_error = "proposal given but -l is set";
+    bool ok = usage_error == NULL || ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", usage_error);
     ok = ok && ctl_form_check(ctl, &ctl_form_get, &error) &&
          (listens ? observe(ctl, &error) : campaign(ctl, &error));
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
@@ -205,11 +205,10 @@ static enum ctl_exit elect_run(struct ctl *ctl)
 const struct ctl_command ctl_lock_command = {
     .name = "lock",
     .arguments = "<name> [program argument...]",
-    .summary = "Acquires a named lock, and holds it until a program or holdfastctl itself ends",
-    .details =
-        "The program finds the lock's key in ETCD_LOCK_KEY and its revision in ETCD_LOCK_REV.\n"
-        "Its own flags go after '--':\n"
-        "    holdfastctl lock nightly -- sh -c 'make backup'",
+    .summary = "Acquires a named lock and holds it until a program exits, or until interrupted",
+    .details = "The program receives the lock's key in ETCD_LOCK_KEY and its revision in\n"
+               "ETCD_LOCK_REV. Use '--' before a program that has flags:\n"
+               "    holdfastctl lock nightly -- sh -c 'make backup'",
     .run = lock_run,
     .flags = CTL_COMMAND_FLAGS(&ttl_flag),
 };
@@ -217,8 +216,8 @@ const struct ctl_command ctl_lock_command = {
 const struct ctl_command ctl_elect_command = {
     .name = "elect",
     .arguments = "<election> [proposal]",
-    .summary = "Stands for election until it wins, then leads until it ends",
-    .details = "With --listen it prints who leads, and each new leader.",
+    .summary = "Campaigns in a leader election and holds leadership until interrupted",
+    .details = "With --listen, prints the current leader and each new one.",
     .run = elect_run,
     .flags = CTL_COMMAND_FLAGS(&listen_flag),
 };

@@ -18,9 +18,9 @@ static const char *alarm_name(Etcdserverpb__AlarmType alarm)
 }
 
 /* Prints an alarm as Go prints a message: memberID:1 alarm:NOSPACE. */
-static void alarm_simple(const struct ctl *ctl, const void *answer)
+static void alarm_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__AlarmResponse *r = answer;
+    const Etcdserverpb__AlarmResponse *r = result;
     for (size_t i = 0; i < r->n_alarms; i++) {
         const Etcdserverpb__AlarmMember *a = r->alarms[i];
         const char *separator = "";
@@ -34,9 +34,9 @@ static void alarm_simple(const struct ctl *ctl, const void *answer)
     }
 }
 
-static void alarm_fields(const struct ctl *ctl, const void *answer)
+static void alarm_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__AlarmResponse *r = answer;
+    const Etcdserverpb__AlarmResponse *r = result;
     ctl_field_header(ctl, r->header);
     for (size_t i = 0; i < r->n_alarms; i++) {
         ctl_field_member(ctl, "MemberID", r->alarms[i]->memberid);
@@ -54,10 +54,10 @@ static const struct ctl_form alarm_form = { {
 static const struct ctl_call alarm_list = {
     .method = &client_maintenance_alarm,
     .form = &alarm_form,
-    .misuse = "alarm list command accepts no arguments",
+    .usage_error = "alarm list command accepts no arguments",
 };
 
-/* Each active alarm is ended by a separate call; the answers are shown as one. */
+/* Disarms each active alarm with a separate request, and prints them as one response. */
 static enum ctl_exit alarm_disarm_run(struct ctl *ctl)
 {
     struct ctl_error error;
@@ -98,14 +98,14 @@ static bool defrag_one(struct ctl *ctl, struct slice endpoint)
     ProtobufCMessage *response = NULL;
     char took[DURATION_TEXT_BYTES];
     Etcdserverpb__DefragmentRequest request = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
-    uint64_t began_ms = client_now_ms();
+    uint64_t start_ms = client_now_ms();
     bool ok = ctl_client_open(ctl, &endpoint, 1, &client, &error);
     if (ok &&
         !client_call(client, &client_maintenance_defragment, &request.base, &response, &why)) {
         ctl_error_of_call(&why, &error);
         ok = false;
     }
-    duration_format(took, (client_now_ms() - began_ms) * 1000000);
+    duration_format(took, (client_now_ms() - start_ms) * 1000000);
     if (ok) {
         protobuf_c_message_free_unpacked(response, NULL);
         fprintf(ctl->out, "Finished defragmenting etcd member[%.*s]. took %s\n", (int)endpoint.size,
@@ -118,7 +118,7 @@ static bool defrag_one(struct ctl *ctl, struct slice endpoint)
     return ok;
 }
 
-/* Defragments one endpoint after the other, so that the others can serve meanwhile. */
+/* Defragments one endpoint at a time, so that the others keep serving. */
 static enum ctl_exit defrag_run(struct ctl *ctl)
 {
     struct ctl_error error;
@@ -141,9 +141,9 @@ static enum ctl_exit defrag_run(struct ctl *ctl)
 
 /* ---- downgrade ---- */
 
-static void downgrade_simple(const struct ctl *ctl, const void *answer)
+static void downgrade_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__DowngradeResponse *r = answer;
+    const Etcdserverpb__DowngradeResponse *r = result;
     fprintf(ctl->out, "Downgrade %s success, cluster version %s\n",
             ctl->args.command->name + sizeof "downgrade", r->version);
 }
@@ -191,7 +191,7 @@ static const struct ctl_call downgrade_validate = {
     .form = &downgrade_form,
     .argument_min = 1,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
-    .misuse = "TARGET_VERSION not provided",
+    .usage_error = "TARGET_VERSION not provided",
     .fill = validate_fill,
 };
 
@@ -200,7 +200,7 @@ static const struct ctl_call downgrade_enable = {
     .form = &downgrade_form,
     .argument_min = 1,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
-    .misuse = "TARGET_VERSION not provided",
+    .usage_error = "TARGET_VERSION not provided",
     .fill = enable_fill,
 };
 
@@ -219,13 +219,13 @@ const struct ctl_command ctl_alarm_list_command = {
 
 const struct ctl_command ctl_alarm_disarm_command = {
     .name = "alarm disarm",
-    .summary = "Ends all alarms",
+    .summary = "Disarms all alarms",
     .run = alarm_disarm_run,
 };
 
 const struct ctl_command ctl_defrag_command = {
     .name = "defrag",
-    .summary = "Returns unused space in the stores of --endpoints to the disk",
+    .summary = "Defragments each endpoint's store, releasing unused disk space",
     .run = defrag_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag, &ctl_offline_data_dir_flag),
 };

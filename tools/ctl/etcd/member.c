@@ -15,13 +15,13 @@
 static const struct flag consistency_flag =
     FLAG("consistency", FLAG_TEXT, "l", "l: linearizable, s: serializable");
 static const struct flag peer_urls_flag =
-    FLAG("peer-urls", FLAG_TEXT, "", "where members reach it, separated by commas");
+    FLAG("peer-urls", FLAG_TEXT, "", "comma-separated peer URLs of the member");
 static const struct flag learner_flag =
-    FLAG("learner", FLAG_BOOL, "false", "add it as a learner, without a vote");
-static const struct flag auto_promote_flag =
-    FLAG("auto-promote", FLAG_BOOL, "false", "with --learner: promote it when caught up");
+    FLAG("learner", FLAG_BOOL, "false", "add the member as a non-voting learner");
+static const struct flag auto_promote_flag = FLAG(
+    "auto-promote", FLAG_BOOL, "false", "with --learner, promote the member once it has caught up");
 
-/* The most URLs that --peer-urls can list. */
+/* Limits for --peer-urls. */
 enum { PEER_URL_COUNT_MAX = 64, PEER_URLS_BYTES_MAX = 2048 };
 
 /* ---- list ---- */
@@ -44,19 +44,19 @@ static struct ctl_rows member_rows(const Etcdserverpb__MemberListResponse *r)
     return rows;
 }
 
-static void list_simple(const struct ctl *ctl, const void *answer)
+static void list_simple(const struct ctl *ctl, const void *result)
 {
-    ctl_rows_print_simple(ctl->out, member_rows(answer));
+    ctl_rows_print_simple(ctl->out, member_rows(result));
 }
 
-static void list_table(const struct ctl *ctl, const void *answer)
+static void list_table(const struct ctl *ctl, const void *result)
 {
-    ctl_rows_print_table(ctl->out, member_rows(answer));
+    ctl_rows_print_table(ctl->out, member_rows(result));
 }
 
-static void list_fields(const struct ctl *ctl, const void *answer)
+static void list_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__MemberListResponse *r = answer;
+    const Etcdserverpb__MemberListResponse *r = result;
     ctl_field_header(ctl, r->header);
     for (size_t i = 0; i < r->n_members; i++) {
         const Etcdserverpb__Member *m = r->members[i];
@@ -99,8 +99,7 @@ static const struct ctl_call list = {
 
 /* ---- changes ---- */
 
-/* Fills the request's list from --peer-urls. The list points into static memory, which lasts for
- * this run. */
+/* Splits --peer-urls into a list, which points into static memory. */
 static bool peer_urls_parse(const struct ctl *ctl, char ***ret_urls, size_t *ret_count,
                             struct ctl_error *ret_error)
 {
@@ -139,17 +138,17 @@ static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret
     }
     if (ctl->args.argument_count > 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many arguments%s", hints);
-    /* With auto-promotion, the new member gets its vote only once it has caught up: it is added as
-     * a learner and promoted later. */
+    /* Auto-promotion is requested by leaving islearner unset: the server adds every new voter as a
+     * learner, and promotes it once it has caught up. */
     r->islearner =
         ctl_flag_bool(&ctl->args, &learner_flag) && !ctl_flag_bool(&ctl->args, &auto_promote_flag);
     return peer_urls_parse(ctl, &r->peerurls, &r->n_peerurls, ret_error);
 }
 
-/* Prints the settings to start the new member with, as environment variables. */
-static void add_simple(const struct ctl *ctl, const void *answer)
+/* Prints the new member's settings as environment variables. */
+static void add_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__MemberAddResponse *r = answer;
+    const Etcdserverpb__MemberAddResponse *r = result;
     struct slice name = ctl->args.arguments[0];
     const char *separator = "\"";
     fprintf(ctl->out,
@@ -182,15 +181,15 @@ static const struct ctl_call add = {
     .form = &add_form,
     .argument_min = 1,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
-    .misuse = "member name not provided",
+    .usage_error = "member name not provided",
     .fill = add_fill,
     .explain = ctl_explain_addition,
 };
 
-/* A random ID is hardly ever as short as that, but names are, and `a1` is a number, too. */
+/* A name such as `a1` is also valid hexadecimal. Random IDs are almost never this short. */
 enum { NAME_LIKE_DIGITS_MAX = 12 };
 
-/* Reads the member's ID as etcdctl does; but a member's name is fine, too. */
+/* Parses a member ID as etcdctl does, but also accepts a member's name. */
 bool ctl_member_read(const struct ctl *ctl, const char *text, uint64_t *ret_id,
                      struct ctl_error *ret_error)
 {
@@ -200,7 +199,7 @@ bool ctl_member_read(const struct ctl *ctl, const char *text, uint64_t *ret_id,
     return ctl_state_id_of(ctl, text, ret_id) || is_id;
 }
 
-static uint64_t changed_id; /* of the member that this run changes */
+static uint64_t changed_id; /* the member being changed */
 
 static bool member_read(const struct ctl *ctl, uint64_t *ret_id, struct ctl_error *ret_error)
 {
@@ -222,10 +221,10 @@ static bool remove_fill(const struct ctl *ctl, void *request, struct ctl_error *
     return member_read(ctl, &r->id, ret_error);
 }
 
-static void remove_simple(const struct ctl *ctl, const void *answer)
+static void remove_simple(const struct ctl *ctl, const void *result)
 {
     print_changed(ctl, "removed from",
-                  ((const Etcdserverpb__MemberRemoveResponse *)answer)->header);
+                  ((const Etcdserverpb__MemberRemoveResponse *)result)->header);
 }
 
 static const struct ctl_form remove_form = { {
@@ -239,7 +238,7 @@ static const struct ctl_call removal = {
     .form = &remove_form,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "member ID is not provided",
+    .usage_error = "member ID is not provided",
     .fill = remove_fill,
     .explain = ctl_explain_removal,
 };
@@ -251,9 +250,9 @@ static bool update_fill(const struct ctl *ctl, void *request, struct ctl_error *
            peer_urls_parse(ctl, &r->peerurls, &r->n_peerurls, ret_error);
 }
 
-static void update_simple(const struct ctl *ctl, const void *answer)
+static void update_simple(const struct ctl *ctl, const void *result)
 {
-    print_changed(ctl, "updated in", ((const Etcdserverpb__MemberUpdateResponse *)answer)->header);
+    print_changed(ctl, "updated in", ((const Etcdserverpb__MemberUpdateResponse *)result)->header);
 }
 
 static const struct ctl_form update_form = { {
@@ -267,7 +266,7 @@ static const struct ctl_call update = {
     .form = &update_form,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "member ID is not provided",
+    .usage_error = "member ID is not provided",
     .fill = update_fill,
     .explain = ctl_explain_member,
 };
@@ -278,10 +277,10 @@ static bool promote_fill(const struct ctl *ctl, void *request, struct ctl_error 
     return member_read(ctl, &r->id, ret_error);
 }
 
-static void promote_simple(const struct ctl *ctl, const void *answer)
+static void promote_simple(const struct ctl *ctl, const void *result)
 {
     print_changed(ctl, "promoted in",
-                  ((const Etcdserverpb__MemberPromoteResponse *)answer)->header);
+                  ((const Etcdserverpb__MemberPromoteResponse *)result)->header);
 }
 
 static const struct ctl_form promote_form = { {
@@ -295,7 +294,7 @@ static const struct ctl_call promote = {
     .form = &promote_form,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "member ID is not provided",
+    .usage_error = "member ID is not provided",
     .fill = promote_fill,
     .explain = ctl_explain_member,
 };
@@ -303,7 +302,7 @@ static const struct ctl_call promote = {
 const struct ctl_command ctl_member_list_command = {
     .name = "member list",
     .summary = "Lists all members in the cluster",
-    .details = "The columns are ID, status, name, peer addresses, client addresses, is learner.",
+    .details = "The columns are: ID, status, name, peer addresses, client addresses, is learner.",
     .flags = CTL_COMMAND_FLAGS(&consistency_flag),
     .call = &list,
 };
@@ -312,7 +311,7 @@ const struct ctl_command ctl_member_add_command = {
     .name = "member add",
     .arguments = "<name>",
     .summary = "Adds a member to the cluster; start the member afterwards",
-    .details = "Prints the settings that the new member is to be started with.",
+    .details = "Prints the settings needed to start the new member.",
     .flags = CTL_COMMAND_FLAGS(&peer_urls_flag, &learner_flag, &auto_promote_flag),
     .call = &add,
 };

@@ -1,5 +1,5 @@
-/* make-mirror: copies all keys of one cluster to another, and then each change as it comes. The
- * changes of one revision go into one transaction. */
+/* make-mirror: copies all keys to another cluster, then streams every change. The changes of one
+ * revision go into one transaction. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,29 +11,29 @@
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/requests.h"
 
-static const struct flag prefix_flag =
-    FLAG("prefix", FLAG_TEXT, "", "mirror the keys that begin with it");
+static const struct flag prefix_flag = FLAG("prefix", FLAG_TEXT, "", "key prefix to mirror");
 static const struct flag rev_flag =
-    FLAG("rev", FLAG_INT, "0", "changes from this revision on; 0: copy all keys first");
+    FLAG("rev", FLAG_INT, "0", "revision to start from; 0 copies all keys first");
 static const struct flag dest_prefix_flag =
-    FLAG("dest-prefix", FLAG_TEXT, "", "prefix that replaces --prefix there");
+    FLAG("dest-prefix", FLAG_TEXT, "", "prefix that replaces --prefix in the destination");
 static const struct flag no_dest_prefix_flag =
-    FLAG("no-dest-prefix", FLAG_BOOL, "false", "keys there without --prefix");
-static const struct flag max_txn_ops_flag =
-    FLAG("max-txn-ops", FLAG_INT, "128", "changes in one transaction there");
+    FLAG("no-dest-prefix", FLAG_BOOL, "false", "strip --prefix from the keys in the destination");
+static const struct flag max_txn_ops_flag = FLAG(
+    "max-txn-ops", FLAG_INT, "128", "maximum number of operations per destination transaction");
 static const struct flag dest_user_flag =
-    FLAG("dest-user", FLAG_TEXT, "", "name[:password] to call the destination as",
+    FLAG("dest-user", FLAG_TEXT, "", "username[:password] for the destination cluster",
          .tag = CTL_TAG_CREDENTIALS);
 static const struct flag dest_password_flag =
-    FLAG("dest-password", FLAG_TEXT, "", "of --dest-user", .tag = CTL_TAG_PASSWORD);
+    FLAG("dest-password", FLAG_TEXT, "", "password for --dest-user", .tag = CTL_TAG_PASSWORD);
 static const struct flag dest_cacert_flag =
-    FLAG("dest-cacert", FLAG_TEXT, "", "as --cacert, of the destination");
+    FLAG("dest-cacert", FLAG_TEXT, "", "like --cacert, for the destination cluster");
 static const struct flag dest_cert_flag =
-    FLAG("dest-cert", FLAG_TEXT, "", "as --cert, of the destination");
+    FLAG("dest-cert", FLAG_TEXT, "", "like --cert, for the destination cluster");
 static const struct flag dest_key_flag =
-    FLAG("dest-key", FLAG_TEXT, "", "as --key, of the destination");
+    FLAG("dest-key", FLAG_TEXT, "", "like --key, for the destination cluster");
 static const struct flag dest_insecure_transport_flag =
-    FLAG("dest-insecure-transport", FLAG_BOOL, "true", "as --insecure-transport");
+    FLAG("dest-insecure-transport", FLAG_BOOL, "true",
+         "like --insecure-transport, for the destination cluster");
 
 enum {
     PAGE_KEYS = 1000,
@@ -44,15 +44,15 @@ enum {
 
 struct mirror {
     struct ctl *ctl;
-    struct ctl there; /* the same run, but with the user of the other cluster */
+    struct ctl dest; /* a copy with the destination's credentials */
     struct client *from;
     struct client *to;
     struct slice prefix; /* in the source cluster */
     struct slice to_prefix;
     uint8_t *end; /* end of the prefix's range; owned */
     struct slice range_end;
-    int64_t revision;   /* everything up to this revision is copied */
-    struct arena arena; /* memory of the transaction that is being gathered */
+    int64_t revision;   /* copied up to this revision */
+    struct arena arena; /* holds the pending transaction */
     Etcdserverpb__RequestOp **ops;
     size_t op_count;
     size_t op_max;
@@ -91,17 +91,17 @@ static bool transaction_send(struct mirror *m, struct ctl_error *ret_error)
     return true;
 }
 
-/* The key in the other cluster: its prefix replaces ours. */
+/* Translates a key by replacing the source prefix with the destination prefix. */
 static bool key_translate(struct mirror *m, ProtobufCBinaryData key, ProtobufCBinaryData *ret_key)
 {
     size_t rest = key.len - m->prefix.size;
-    uint8_t *made = arena_alloc(&m->arena, m->to_prefix.size + rest + 1);
-    if (made == NULL)
+    uint8_t *translated = arena_alloc(&m->arena, m->to_prefix.size + rest + 1);
+    if (translated == NULL)
         return false;
     if (m->to_prefix.size > 0)
-        memcpy(made, m->to_prefix.data, m->to_prefix.size);
-    memcpy(made + m->to_prefix.size, key.data + m->prefix.size, rest);
-    *ret_key = (ProtobufCBinaryData){ .len = m->to_prefix.size + rest, .data = made };
+        memcpy(translated, m->to_prefix.data, m->to_prefix.size);
+    memcpy(translated + m->to_prefix.size, key.data + m->prefix.size, rest);
+    *ret_key = (ProtobufCBinaryData){ .len = m->to_prefix.size + rest, .data = translated };
     return true;
 }
 
@@ -115,20 +115,20 @@ static bool op_add(struct mirror *m, ProtobufCBinaryData key, const ProtobufCBin
     Etcdserverpb__PutRequest *put = arena_alloc(&m->arena, sizeof *put);
     Etcdserverpb__DeleteRangeRequest *del = arena_alloc(&m->arena, sizeof *del);
     struct slice copy = { 0 };
-    ProtobufCBinaryData there = { 0 };
-    if (op == NULL || put == NULL || del == NULL || !key_translate(m, key, &there) ||
+    ProtobufCBinaryData dest = { 0 };
+    if (op == NULL || put == NULL || del == NULL || !key_translate(m, key, &dest) ||
         (value != NULL && !arena_copy(&m->arena, slice_of_pb(*value), &copy)))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
     etcdserverpb__request_op__init(op);
     if (value != NULL) {
         etcdserverpb__put_request__init(put);
-        put->key = there;
+        put->key = dest;
         put->value = ctl_pb_of_slice(copy);
         op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
         op->request_put = put;
     } else {
         etcdserverpb__delete_range_request__init(del);
-        del->key = there;
+        del->key = dest;
         op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
         op->request_delete_range = del;
     }
@@ -137,7 +137,7 @@ static bool op_add(struct mirror *m, ProtobufCBinaryData key, const ProtobufCBin
     return true;
 }
 
-/* ---- what is there already ---- */
+/* ---- initial copy ---- */
 
 /* Copies a page of keys, starting at `first`. It reads at the mirror's revision, which the first
  * page sets. */
@@ -190,7 +190,7 @@ static bool keys_copy(struct mirror *m, struct ctl_error *ret_error)
     return ok;
 }
 
-/* ---- what comes ---- */
+/* ---- streaming changes ---- */
 
 static bool changes_copy(struct mirror *m, const Etcdserverpb__WatchResponse *r,
                          struct ctl_error *ret_error)
@@ -257,7 +257,7 @@ static bool mirror_open(struct mirror *m, struct ctl_error *ret_error)
             ret_error, CTL_EXIT_BAD_ARGS,
             "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one");
     if (op_max < 1 || op_max > MAX_OPS_LIMIT)
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--max-txn-ops is from 1 to %d",
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--max-txn-ops must be between 1 and %d",
                         MAX_OPS_LIMIT);
     if (!is_bare && m->to_prefix.size == 0)
         m->to_prefix = m->prefix;
@@ -269,15 +269,15 @@ static bool mirror_open(struct mirror *m, struct ctl_error *ret_error)
     m->range_end = m->prefix.size > 0 ? ctl_prefix_end(m->prefix, m->end) : slice_of(lowest, 1);
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &m->from, ret_error))
         return false;
-    m->there = *ctl;
-    ctl_flag_copy(&m->there.args, &ctl_user_flag, &dest_user_flag);
-    ctl_flag_copy(&m->there.args, &ctl_password_flag, &dest_password_flag);
-    ctl_flag_copy(&m->there.args, &ctl_cacert_flag, &dest_cacert_flag);
-    ctl_flag_copy(&m->there.args, &ctl_cert_flag, &dest_cert_flag);
-    ctl_flag_copy(&m->there.args, &ctl_key_flag, &dest_key_flag);
-    ctl_flag_copy(&m->there.args, &ctl_insecure_transport_flag, &dest_insecure_transport_flag);
-    return ctl_user_parse(&m->there, ret_error) &&
-           ctl_client_open(&m->there, ctl->args.arguments, 1, &m->to, ret_error);
+    m->dest = *ctl;
+    ctl_flag_copy(&m->dest.args, &ctl_user_flag, &dest_user_flag);
+    ctl_flag_copy(&m->dest.args, &ctl_password_flag, &dest_password_flag);
+    ctl_flag_copy(&m->dest.args, &ctl_cacert_flag, &dest_cacert_flag);
+    ctl_flag_copy(&m->dest.args, &ctl_cert_flag, &dest_cert_flag);
+    ctl_flag_copy(&m->dest.args, &ctl_key_flag, &dest_key_flag);
+    ctl_flag_copy(&m->dest.args, &ctl_insecure_transport_flag, &dest_insecure_transport_flag);
+    return ctl_user_parse(&m->dest, ret_error) &&
+           ctl_client_open(&m->dest, ctl->args.arguments, 1, &m->to, ret_error);
 }
 
 static enum ctl_exit make_mirror_run(struct ctl *ctl)
@@ -301,8 +301,8 @@ static enum ctl_exit make_mirror_run(struct ctl *ctl)
 const struct ctl_command ctl_make_mirror_command = {
     .name = "make-mirror",
     .arguments = "<destination>",
-    .summary = "Copies all keys to another cluster, then each change as it comes",
-    .details = "Runs until it is interrupted, and regularly prints the number of copied keys.",
+    .summary = "Mirrors keys to another cluster continuously",
+    .details = "Runs until interrupted, and periodically prints the number of copied keys.",
     .run = make_mirror_run,
     .flags = CTL_COMMAND_FLAGS(&prefix_flag, &rev_flag, &dest_prefix_flag, &no_dest_prefix_flag,
                                &max_txn_ops_flag, &dest_user_flag, &dest_password_flag,

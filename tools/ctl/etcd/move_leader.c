@@ -10,7 +10,7 @@
 static bool id_read(struct ctl *ctl, uint64_t *ret_id, struct ctl_error *ret_error)
 {
     const char *why = NULL;
-    struct ctl_error ignored; /* etcdctl has other words for it here */
+    struct ctl_error ignored; /* etcdctl uses a different message here */
     if (ctl->args.argument_count != 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "move-leader command needs 1 argument");
     const char *text = ctl_argument(ctl, 0);
@@ -20,7 +20,7 @@ static bool id_read(struct ctl *ctl, uint64_t *ret_id, struct ctl_error *ret_err
                     why);
 }
 
-/* Returns a client of the endpoint if that is the leader, otherwise NULL, which is not an error. */
+/* Returns a client for the endpoint if it is the leader, or else NULL. */
 static struct client *leader_client(struct ctl *ctl, size_t i, uint64_t *ret_leader)
 {
     struct client *client = NULL;
@@ -43,28 +43,28 @@ static struct client *leader_client(struct ctl *ctl, size_t i, uint64_t *ret_lea
     return NULL;
 }
 
-/* The answer together with both ids, which it does not contain. */
+/* The response, plus the two member IDs that it lacks. */
 struct moved {
     uint64_t from;
     uint64_t to;
     const ProtobufCMessage *response;
 };
 
-static void moved_simple(const struct ctl *ctl, const void *answer)
+static void moved_simple(const struct ctl *ctl, const void *result)
 {
-    const struct moved *moved = answer;
+    const struct moved *moved = result;
     fprintf(ctl->out, "Leadership transferred from %" PRIx64 " to %" PRIx64 "\n", moved->from,
             moved->to);
 }
 
-static void moved_json(const struct ctl *ctl, const void *answer)
+static void moved_json(const struct ctl *ctl, const void *result)
 {
-    ctl_show_json(ctl, ((const struct moved *)answer)->response);
+    ctl_show_json(ctl, ((const struct moved *)result)->response);
 }
 
-static void moved_protobuf(const struct ctl *ctl, const void *answer)
+static void moved_protobuf(const struct ctl *ctl, const void *result)
 {
-    ctl_show_protobuf(ctl, ((const struct moved *)answer)->response);
+    ctl_show_protobuf(ctl, ((const struct moved *)result)->response);
 }
 
 static const struct ctl_form moved_form = { {
@@ -73,8 +73,7 @@ static const struct ctl_form moved_form = { {
     [CTL_PROTOBUF] = moved_protobuf,
 } };
 
-/* Only the leader can hand over its leadership. So the command looks for it among the endpoints, as
- * etcdctl does. */
+/* Only the leader can transfer leadership, so search the endpoints for it, as etcdctl does. */
 static enum ctl_exit move_leader_run(struct ctl *ctl)
 {
     struct ctl_error error = { 0 };
@@ -106,7 +105,7 @@ static enum ctl_exit move_leader_run(struct ctl *ctl)
 const struct ctl_command ctl_move_leader_command = {
     .name = "move-leader",
     .arguments = "<memberID or name>",
-    .summary = "Makes another member the leader",
-    .details = "The leader's endpoint has to be among --endpoints.",
+    .summary = "Transfers leadership to another member",
+    .details = "--endpoints must include the current leader.",
     .run = move_leader_run,
 };

@@ -3,11 +3,11 @@
 #include <unistd.h>
 
 const struct flag ctl_offline_data_dir_flag =
-    FLAG("data-dir", FLAG_TEXT, "", "of a member that does not run");
+    FLAG("data-dir", FLAG_TEXT, "", "data directory of a stopped member");
 
 enum { PATH_BYTES_MAX = 4096 };
 
-static bool is_there(const char *data_dir, const char *name)
+static bool file_exists(const char *data_dir, const char *name)
 {
     char path[PATH_BYTES_MAX];
     int size = snprintf(path, sizeof path, "%s/%s", data_dir, name);
@@ -20,13 +20,13 @@ enum ctl_exit ctl_offline_run(struct ctl *ctl)
     const char *data_dir = ctl_flag_text(&ctl->args, &ctl_offline_data_dir_flag);
     if (data_dir[0] == '\0')
         ctl_fail(&error, CTL_EXIT_ERROR, "required flag(s) \"data-dir\" not set");
-    else if (is_there(data_dir, "member/snap/db"))
+    else if (file_exists(data_dir, "member/snap/db"))
         ctl_fail(&error, CTL_EXIT_ERROR,
-                 "%s is a data directory of etcd: use etcd's own etcdutl, or move it here with "
-                 "snapshot restore",
+                 "%s is an etcd data directory: use etcd's own etcdutl, or convert it with "
+                 "`holdfastctl snapshot restore`",
                  data_dir);
-    else if (!is_there(data_dir, "identity"))
-        ctl_fail(&error, CTL_EXIT_ERROR, "%s is no data directory of Holdfast", data_dir);
+    else if (!file_exists(data_dir, "identity"))
+        ctl_fail(&error, CTL_EXIT_ERROR, "%s is not a Holdfast data directory", data_dir);
     else
         return CTL_EXIT_SUCCESS;
     return ctl_report(ctl, &error);

@@ -1,6 +1,5 @@
-/* offline.h: etcdutl's defrag and migrate of a data directory. They exist so that scripts that call
- * them keep working. They have nothing to do: the store reuses free pages, and a data directory
- * needs no offline migration. */
+/* offline.h: etcdutl's defrag and migrate of a data directory, kept so that existing scripts work.
+ * Both are no-ops: the store reuses free pages, and a data directory needs no offline migration. */
 #ifndef TOOLS_CTL_ETCD_OFFLINE_H
 #define TOOLS_CTL_ETCD_OFFLINE_H
 

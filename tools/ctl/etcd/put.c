@@ -7,15 +7,16 @@
 #include "tools/ctl/etcd/requests.h"
 
 static const struct flag lease_flag =
-    FLAG("lease", FLAG_TEXT, "0", "lease to attach to the key, in hexadecimal");
+    FLAG("lease", FLAG_TEXT, "0", "lease ID to attach to the key, in hexadecimal");
 static const struct flag prev_kv_flag =
-    FLAG("prev-kv", FLAG_BOOL, "false", "print the key as it was before");
+    FLAG("prev-kv", FLAG_BOOL, "false", "print the previous key-value pair");
 static const struct flag ignore_value_flag =
     FLAG("ignore-value", FLAG_BOOL, "false", "keep the key's current value");
 static const struct flag ignore_lease_flag =
     FLAG("ignore-lease", FLAG_BOOL, "false", "keep the key's current lease");
 
-static const char needs[] = "put command needs 1 argument and input from stdin or 2 arguments";
+static const char usage_error[] =
+    "put command needs 1 argument and input from stdin or 2 arguments";
 
 bool ctl_put_parse(const struct ctl_args *args, struct ctl_put_request *ret_put,
                    struct ctl_error *ret_error)
@@ -24,7 +25,7 @@ bool ctl_put_parse(const struct ctl_args *args, struct ctl_put_request *ret_put,
     const char *why = NULL;
     const char *lease = ctl_flag_text(args, &lease_flag);
     if (args->argument_count == 0)
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", needs);
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", usage_error);
     request.ignore_value = ctl_flag_bool(args, &ignore_value_flag);
     request.ignore_lease = ctl_flag_bool(args, &ignore_lease_flag);
     request.prev_kv = ctl_flag_bool(args, &prev_kv_flag);
@@ -55,7 +56,7 @@ static enum ctl_exit put_run(struct ctl *ctl)
         ok = ctl_read_all(ctl->in, &input, &size) && size > 0;
         put.request.value = (ProtobufCBinaryData){ .len = size, .data = input };
         if (!ok)
-            ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", needs);
+            ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", usage_error);
     }
     ok = ok && ctl_call(ctl, &client_kv_put, &put.request.base, &response, &error);
     free(input);
@@ -70,9 +71,9 @@ const struct ctl_command ctl_put_command = {
     .name = "put",
     .arguments = "<key> [<value>]",
     .summary = "Puts the given key into the store",
-    .details = "Without a value, the value is all of standard input, which may hold any bytes:\n"
+    .details = "If <value> is omitted, it is read from standard input and may be binary:\n"
                "    cat file | holdfastctl put key\n"
-               "A value that begins with '-' goes after '--':\n"
+               "Use '--' before a value that starts with '-':\n"
                "    holdfastctl put key -- -1",
     .run = put_run,
     .flags = CTL_COMMAND_FLAGS(&lease_flag, &prev_kv_flag, &ignore_value_flag, &ignore_lease_flag),

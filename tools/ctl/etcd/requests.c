@@ -12,8 +12,7 @@ bool ctl_consistency_parse(struct slice text, bool *ret_serializable, struct ctl
                     (const char *)text.data);
 }
 
-/* The first key after all keys that begin with `prefix`. When there is none it is "\0", which means
- * no end. */
+/* If no key sorts after the prefix, the result is "\0", which means an unbounded range. */
 struct slice ctl_prefix_end(struct slice prefix, uint8_t *ret_end)
 {
     size_t size = prefix.size;

@@ -1,8 +1,7 @@
-/* requests.h: builds requests from the arguments and flags of put, get and del. The lines of txn
- * use them, too. And how commands name a member.
+/* requests.h: builds requests from the arguments and flags of put, get and del, which txn also uses
+ * for its input lines, and resolves member arguments.
  *
- * Owner:  requests are views of the arguments, except for the end of a range, which the caller
- *         owns. */
+ * Owner:    requests point into the arguments, except for the range end, which the caller owns. */
 #ifndef TOOLS_CTL_ETCD_REQUESTS_H
 #define TOOLS_CTL_ETCD_REQUESTS_H
 
@@ -40,12 +39,12 @@ bool ctl_range_parse(const struct ctl_args *args, bool prefix, bool from_key,
                      ProtobufCBinaryData *ret_key, ProtobufCBinaryData *ret_range_end,
                      uint8_t **ret_owned, struct ctl_error *ret_error) MUST_USE;
 
-/* Reads a member's ID, or finds it by the member's name. */
+/* Parses a member ID, or looks it up by name. */
 bool ctl_member_read(const struct ctl *ctl, const char *text, uint64_t *ret_id,
                      struct ctl_error *ret_error) MUST_USE;
 
-/* Writes the end of the range of all keys that begin with `prefix`. ret_end has room for
- * prefix.size + 1 bytes. */
+/* Computes the range end that covers all keys with `prefix`. ret_end must hold prefix.size + 1
+ * bytes. */
 struct slice ctl_prefix_end(struct slice prefix, uint8_t *ret_end);
 
 #endif

@@ -11,9 +11,9 @@
 enum { PREFIX_BYTES_MAX = 2048 };
 
 static const struct flag prefix_flag =
-    FLAG("prefix", FLAG_BOOL, "false", "all keys that begin with KEY");
-static const struct flag from_key_flag =
-    FLAG("from-key", FLAG_BOOL, "false", "all keys from KEY on, in byte order");
+    FLAG("prefix", FLAG_BOOL, "false", "cover all keys with the prefix <key>");
+static const struct flag from_key_flag = FLAG(
+    "from-key", FLAG_BOOL, "false", "cover all keys greater than or equal to <key>, in byte order");
 
 static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
@@ -24,12 +24,12 @@ static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret
 
 static const struct ctl_call add = {
     .method = &client_auth_role_add,
-    .form = &ctl_form_said,
+    .form = &ctl_form_success,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "role add command requires role name as its argument",
+    .usage_error = "role add command requires role name as its argument",
     .fill = add_fill,
-    .says = "Role %1 created",
+    .success_text = "Role %1 created",
 };
 
 static bool delete_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
@@ -41,26 +41,26 @@ static bool delete_fill(const struct ctl *ctl, void *request, struct ctl_error *
 
 static const struct ctl_call deletion = {
     .method = &client_auth_role_delete,
-    .form = &ctl_form_said,
+    .form = &ctl_form_success,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "role delete command requires role name as its argument",
+    .usage_error = "role delete command requires role name as its argument",
     .fill = delete_fill,
-    .says = "Role %1 deleted",
+    .success_text = "Role %1 deleted",
 };
 
 /* ---- list ---- */
 
-static void list_simple(const struct ctl *ctl, const void *answer)
+static void list_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__AuthRoleListResponse *r = answer;
+    const Etcdserverpb__AuthRoleListResponse *r = result;
     for (size_t i = 0; i < r->n_roles; i++)
         fprintf(ctl->out, "%s\n", r->roles[i]);
 }
 
-static void list_fields(const struct ctl *ctl, const void *answer)
+static void list_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__AuthRoleListResponse *r = answer;
+    const Etcdserverpb__AuthRoleListResponse *r = result;
     ctl_field_header(ctl, r->header);
     fputs("\"Roles\" :", ctl->out);
     for (size_t i = 0; i < r->n_roles; i++) {
@@ -80,7 +80,7 @@ static const struct ctl_form list_form = { {
 static const struct ctl_call list = {
     .method = &client_auth_role_list,
     .form = &list_form,
-    .misuse = "role list command requires no arguments",
+    .usage_error = "role list command requires no arguments",
 };
 
 /* ---- get ---- */
@@ -125,7 +125,7 @@ static void print_permissions(const struct ctl *ctl, const Etcdserverpb__AuthRol
 void ctl_print_role(const struct ctl *ctl, const char *name,
                     const Etcdserverpb__AuthRoleGetResponse *r)
 {
-    /* Root may do everything, whatever permissions it was granted. */
+    /* The root role has full access without any grants. */
     const char *all = strcmp(name, "root") == 0 && r->n_perm == 0 ? "\t[, <open ended>\n" : "";
     fprintf(ctl->out, "Role %s\nKV Read:\n%s", name, all);
     print_permissions(ctl, r, AUTHPB__PERMISSION__TYPE__READ);
@@ -133,15 +133,15 @@ void ctl_print_role(const struct ctl *ctl, const char *name,
     print_permissions(ctl, r, AUTHPB__PERMISSION__TYPE__WRITE);
 }
 
-static void get_simple(const struct ctl *ctl, const void *answer)
+static void get_simple(const struct ctl *ctl, const void *result)
 {
-    ctl_print_role(ctl, ctl_argument(ctl, 0), answer);
+    ctl_print_role(ctl, ctl_argument(ctl, 0), result);
 }
 
-static void get_fields(const struct ctl *ctl, const void *answer)
+static void get_fields(const struct ctl *ctl, const void *result)
 {
     static const char *const names[] = { "READ", "WRITE", "READWRITE" };
-    const Etcdserverpb__AuthRoleGetResponse *r = answer;
+    const Etcdserverpb__AuthRoleGetResponse *r = result;
     ctl_field_header(ctl, r->header);
     for (size_t i = 0; i < r->n_perm; i++) {
         unsigned type = (unsigned)r->perm[i]->permtype;
@@ -170,14 +170,14 @@ static const struct ctl_call get = {
     .form = &get_form,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "role get command requires role name as its argument",
+    .usage_error = "role get command requires role name as its argument",
     .fill = get_fill,
 };
 
 /* ---- permissions ---- */
 
-/* Parses KEY [END], starting at argument `first`, with the flags --prefix and --from-key. The
- * range's end is valid for the whole run. */
+/* Parses KEY [END], starting at argument `first`, with the flags --prefix and --from-key. The range
+ * end may point into static memory. */
 static bool range_fill(const struct ctl *ctl, size_t first, ProtobufCBinaryData *ret_key,
                        ProtobufCBinaryData *ret_end, struct ctl_error *ret_error)
 {
@@ -224,13 +224,14 @@ static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *r
 
 static const struct ctl_call grant = {
     .method = &client_auth_role_grant_permission,
-    .form = &ctl_form_said,
+    .form = &ctl_form_success,
     .argument_min = 3,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
-    .misuse = "role grant command requires role name, permission type, and key [endkey] as its "
-              "argument",
+    .usage_error =
+        "role grant command requires role name, permission type, and key [endkey] as its "
+        "argument",
     .fill = grant_fill,
-    .says = "Role %1 updated",
+    .success_text = "Role %1 updated",
 };
 
 static bool revoke_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
@@ -240,9 +241,9 @@ static bool revoke_fill(const struct ctl *ctl, void *request, struct ctl_error *
     return range_fill(ctl, 1, &r->key, &r->range_end, ret_error);
 }
 
-static void revoke_simple(const struct ctl *ctl, const void *answer)
+static void revoke_simple(const struct ctl *ctl, const void *result)
 {
-    (void)answer;
+    (void)result;
     struct ctl_error error;
     ProtobufCBinaryData key = { 0 };
     ProtobufCBinaryData end = { 0 };
@@ -272,21 +273,22 @@ static const struct ctl_call revoke = {
     .form = &revoke_form,
     .argument_min = 2,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
-    .misuse = "role revoke-permission command requires role name and key [endkey] as its argument",
+    .usage_error =
+        "role revoke-permission command requires role name and key [endkey] as its argument",
     .fill = revoke_fill,
 };
 
 const struct ctl_command ctl_role_add_command = {
     .name = "role add",
     .arguments = "<role>",
-    .summary = "Adds a role without permissions",
+    .summary = "Adds an RBAC role with no permissions",
     .call = &add,
 };
 
 const struct ctl_command ctl_role_delete_command = {
     .name = "role delete",
     .arguments = "<role>",
-    .summary = "Deletes a role, and takes it from all users",
+    .summary = "Deletes a role and revokes it from all users",
     .call = &deletion,
 };
 
@@ -306,7 +308,7 @@ const struct ctl_command ctl_role_list_command = {
 const struct ctl_command ctl_role_grant_permission_command = {
     .name = "role grant-permission",
     .arguments = "<role> <read|write|readwrite> <key> [endkey]",
-    .summary = "Lets a role read or write a key or a range of keys",
+    .summary = "Grants a role read or write access to a key or range",
     .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag),
     .call = &grant,
 };
@@ -314,7 +316,7 @@ const struct ctl_command ctl_role_grant_permission_command = {
 const struct ctl_command ctl_role_revoke_permission_command = {
     .name = "role revoke-permission",
     .arguments = "<role> <key> [endkey]",
-    .summary = "Revokes a permission for the same key or range as in grant-permission",
+    .summary = "Revokes a role's permission; the key or range must match the grant",
     .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag),
     .call = &revoke,
 };

@@ -1,4 +1,4 @@
-/* role.h: prints a role; `user get --detail` uses it, too. */
+/* role.h: prints a role, for `role get` and `user get --detail`. */
 #ifndef TOOLS_CTL_ETCD_ROLE_H
 #define TOOLS_CTL_ETCD_ROLE_H
 

@@ -1,5 +1,5 @@
-/* snapshot save: saves the state of one member to a file. The file gets its final name once it is
- * complete and durable and its hash is right. */
+/* snapshot save: saves one member's state to a file. The file is renamed into place only after it
+ * is complete, verified and synced. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -17,12 +17,12 @@
 #include "maintenance.pb-c.h"
 
 static const struct flag etcd_flag =
-    FLAG("etcd", FLAG_BOOL, "true", "in etcd's format; there is no other");
+    FLAG("etcd", FLAG_BOOL, "true", "use etcd's format (the only one supported)");
 
 enum {
     VERSION_BYTES_MAX = 64,
-    SILENCE_MS = 30000,
-    RETURN_MS = 50000, /* a server keeps the file for one minute after the client is lost */
+    IDLE_TIMEOUT_MS = 30000,
+    RESUME_MS = 50000, /* a server keeps the file for one minute after a disconnect */
     RETRY_MS = 200,
     STEP_BYTES = 256 << 10,
 };
@@ -33,7 +33,7 @@ struct save {
     int fd;
     uint64_t bytes;
     uint64_t id;          /* of the file on the server; 0: the server cannot resume it */
-    uint64_t progress_ms; /* when data last came */
+    uint64_t progress_ms; /* when data last arrived */
     uint64_t deadline_ms; /* from --command-timeout, if given */
     char version[VERSION_BYTES_MAX];
     struct ctl_progress progress;
@@ -45,15 +45,15 @@ static bool save_fail(struct save *save, const char *what)
                     strerror(errno));
 }
 
-/* The file is often on a member's disk, whose journal would wait behind one sync of all of it. So
- * each step that is complete goes to the disk at once. */
-static void steps_start(int fd, uint64_t bytes_before, size_t added)
+/* Starts writeback of each completed STEP_BYTES. The file is often on a member's disk, where one
+ * large sync at the end would stall the journal. */
+static void writeback_start(int fd, uint64_t bytes_before, size_t added)
 {
     uint64_t from = bytes_before / STEP_BYTES * STEP_BYTES;
     uint64_t to = (bytes_before + added) / STEP_BYTES * STEP_BYTES;
     if (to > from)
         IGNORE(sync_file_range(fd, (off_t)from, (off_t)(to - from), SYNC_FILE_RANGE_WRITE),
-               "it does not wait, so the sync at the end reports errors");
+               "the final fsync reports errors");
 }
 
 static bool blob_write(struct save *save, ProtobufCBinaryData blob)
@@ -64,55 +64,57 @@ static bool blob_write(struct save *save, ProtobufCBinaryData blob)
             return save_fail(save, "write");
         at += part < 0 ? 0 : (size_t)part;
     }
-    steps_start(save->fd, save->bytes, blob.len);
+    writeback_start(save->fd, save->bytes, blob.len);
     save->bytes += blob.len;
     return true;
 }
 
-/* Writes one piece. A server that cannot resume the file starts another one. */
-static bool piece_take(struct save *save, const Etcdserverpb__SnapshotResponse *piece)
+/* Writes one chunk. Starts over if the server could not resume and is sending a new snapshot. */
+static bool chunk_write(struct save *save, const Etcdserverpb__SnapshotResponse *chunk)
 {
-    if (piece->snapshot_id != save->id) {
+    if (chunk->snapshot_id != save->id) {
         if (save->bytes > 0 && ftruncate(save->fd, 0) != 0)
             return save_fail(save, "write");
         save->bytes = 0;
-        save->id = piece->snapshot_id;
+        save->id = chunk->snapshot_id;
     }
-    if (save->id != 0 && piece->blob.len > 0 && piece->offset != save->bytes)
+    if (save->id != 0 && chunk->blob.len > 0 && chunk->offset != save->bytes)
         return ctl_fail(save->error, CTL_EXIT_INTERRUPTED,
-                        "the server sent a different part than requested");
-    if (piece->version[0] != '\0')
-        IGNORE(snprintf(save->version, sizeof save->version, "%s", piece->version) < 0,
-               "for people");
+                        "the server sent a different offset than requested");
+    if (chunk->version[0] != '\0')
+        IGNORE(snprintf(save->version, sizeof save->version, "%s", chunk->version) < 0,
+               "display only");
     save->progress_ms = client_now_ms();
-    if (!blob_write(save, piece->blob))
+    if (!blob_write(save, chunk->blob))
         return false;
-    if (piece->blob.len > 0)
+    if (chunk->blob.len > 0)
         ctl_progress_show(&save->progress, "saving", save->bytes,
-                          save->bytes + piece->remaining_bytes);
+                          save->bytes + chunk->remaining_bytes);
     return true;
 }
 
 enum received { RECEIVED_ALL, RECEIVED_PART, RECEIVED_FAILED };
 
-/* RECEIVED_PART: the connection was lost, and *ret_why gives the reason. */
+/* Receives chunks. Returns RECEIVED_PART, with the reason in *ret_why, if the connection is
+ * lost. */
 static enum received stream_receive(struct save *save, struct client_stream *stream,
                                     struct client_error *ret_why)
 {
     for (;;) {
         ProtobufCMessage *message = NULL;
-        uint64_t until_ms = client_now_ms() + SILENCE_MS;
+        uint64_t until_ms = client_now_ms() + IDLE_TIMEOUT_MS;
         until_ms = until_ms < save->deadline_ms ? until_ms : save->deadline_ms;
         enum client_stream_event event = client_stream_next(stream, until_ms, &message, ret_why);
         if (event == CLIENT_STREAM_ENDED)
             return ret_why->code == GRPC_OK ? RECEIVED_ALL : RECEIVED_PART;
         if (event == CLIENT_STREAM_QUIET) {
             ret_why->code = GRPC_UNAVAILABLE;
-            IGNORE(snprintf(ret_why->message, sizeof ret_why->message, "the server is silent") < 0,
-                   "it fits");
+            IGNORE(snprintf(ret_why->message, sizeof ret_why->message,
+                            "the server stopped sending data") < 0,
+                   "cannot truncate");
             return RECEIVED_PART;
         }
-        bool ok = piece_take(save, (const void *)message);
+        bool ok = chunk_write(save, (const void *)message);
         protobuf_c_message_free_unpacked(message, NULL);
         if (!ok)
             return RECEIVED_FAILED;
@@ -129,14 +131,14 @@ static enum received call_once(struct save *save, struct client *client,
     request.resume_offset = save->bytes;
     if (!client_stream_open(client, &client_maintenance_snapshot, &stream, ret_why))
         return RECEIVED_PART;
-    IGNORE(client_stream_send(stream, &request.base, true), "the stream's end has the error");
+    IGNORE(client_stream_send(stream, &request.base, true), "reported when the stream ends");
     enum received received = stream_receive(save, stream, ret_why);
     client_stream_close(stream);
     return received;
 }
 
-/* Fetches the file. After a lost connection it resumes, as long as the server may still have the
- * file. */
+/* Downloads the file, resuming after a lost connection for as long as the server may still have
+ * it. */
 static bool fetch(struct save *save, struct client *client)
 {
     for (;;) {
@@ -148,12 +150,12 @@ static bool fetch(struct save *save, struct client *client)
         if (now_ms >= save->deadline_ms)
             return ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "context deadline exceeded");
         bool is_lost = why.code == GRPC_UNAVAILABLE || why.code == GRPC_DEADLINE_EXCEEDED;
-        if (save->id == 0 || !is_lost || now_ms - save->progress_ms > RETURN_MS) {
+        if (save->id == 0 || !is_lost || now_ms - save->progress_ms > RESUME_MS) {
             ctl_error_of_call(&why, save->error);
             save->error->code = CTL_EXIT_INTERRUPTED;
             return false;
         }
-        IGNORE(poll(NULL, 0, RETRY_MS) < 0, "an interrupted pause is a shorter pause");
+        IGNORE(poll(NULL, 0, RETRY_MS) < 0, "a shorter pause is harmless");
     }
 }
 
@@ -197,7 +199,7 @@ static bool save_to(struct save *save, const char *part, const char *path)
                       path, strerror(errno));
     close(save->fd);
     if (!ok)
-        IGNORE(unlink(part) != 0, "the error that is reported came first");
+        IGNORE(unlink(part) != 0, "the earlier error is reported");
     return ok;
 }
 
@@ -238,18 +240,20 @@ static enum ctl_exit save_run(struct ctl *ctl)
 const struct ctl_command ctl_snapshot_save_command = {
     .name = "snapshot save",
     .arguments = "<file>",
-    .summary = "Stores a snapshot of the one member in --endpoints",
-    .details = "It has all that the member has applied, with or without a quorum. A lost\n"
-               "connection is taken up again.",
+    .summary = "Saves a snapshot of the single member in --endpoints",
+    .details =
+        "The snapshot contains everything that the member has applied, and needs no quorum.\n"
+        "The download resumes after a lost connection.",
     .run = save_run,
 };
 
 const struct ctl_command ctl_snapshot_export_command = {
     .name = "snapshot export",
     .arguments = "--etcd <file>",
-    .summary = "Stores a snapshot that etcd can be restored from",
-    .details = "The same as snapshot save, whose files have etcd's format. In etcd:\n"
-               "    etcdutl snapshot restore <file> --data-dir <directory>",
+    .summary = "Saves a snapshot that etcd can restore",
+    .details =
+        "Equivalent to `snapshot save`, which also writes etcd's format. To restore in etcd:\n"
+        "    etcdutl snapshot restore <file> --data-dir <directory>",
     .run = save_run,
     .flags = CTL_COMMAND_FLAGS(&etcd_flag),
 };

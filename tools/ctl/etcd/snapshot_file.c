@@ -14,11 +14,11 @@
 #include "tools/ctl/commands.h"
 
 static const struct flag rev_flag =
-    FLAG("rev", FLAG_INT, "0", "hash up to this revision; 0: the newest");
+    FLAG("rev", FLAG_INT, "0", "maximum revision to hash; 0 means the latest");
 
 #define COUNT(array) (sizeof(array) / sizeof(array)[0])
 
-/* ---- forms; etcdutl writes them whole, zeros too ---- */
+/* ---- forms; etcdutl prints all fields, including zeros ---- */
 
 static struct ctl_rows status_rows(const struct etcd_status *status)
 {
@@ -35,28 +35,28 @@ static struct ctl_rows status_rows(const struct etcd_status *status)
     return rows;
 }
 
-static void status_simple(const struct ctl *ctl, const void *answer)
+static void status_simple(const struct ctl *ctl, const void *result)
 {
-    ctl_rows_print_simple(ctl->out, status_rows(answer));
+    ctl_rows_print_simple(ctl->out, status_rows(result));
 }
 
-static void status_table(const struct ctl *ctl, const void *answer)
+static void status_table(const struct ctl *ctl, const void *result)
 {
-    ctl_rows_print_table(ctl->out, status_rows(answer));
+    ctl_rows_print_table(ctl->out, status_rows(result));
 }
 
-static void status_json(const struct ctl *ctl, const void *answer)
+static void status_json(const struct ctl *ctl, const void *result)
 {
-    const struct etcd_status *s = answer;
+    const struct etcd_status *s = result;
     fprintf(ctl->out,
             "{\"hash\":%" PRIu32 ",\"revision\":%" PRId64 ",\"totalKey\":%" PRIu64
             ",\"totalSize\":%" PRIu64 ",\"version\":\"%s\"}\n",
             s->hash, s->revision, s->key_count, s->size_bytes, s->version);
 }
 
-static void status_fields(const struct ctl *ctl, const void *answer)
+static void status_fields(const struct ctl *ctl, const void *result)
 {
-    const struct etcd_status *s = answer;
+    const struct etcd_status *s = result;
     ctl_field_u64(ctl, "Hash", s->hash);
     ctl_field_i64(ctl, "Revision", s->revision);
     ctl_field_u64(ctl, "Keys", s->key_count);
@@ -81,27 +81,27 @@ static struct ctl_rows hash_rows(const struct etcd_hash_kv *hash)
     return rows;
 }
 
-static void hash_simple(const struct ctl *ctl, const void *answer)
+static void hash_simple(const struct ctl *ctl, const void *result)
 {
-    ctl_rows_print_simple(ctl->out, hash_rows(answer));
+    ctl_rows_print_simple(ctl->out, hash_rows(result));
 }
 
-static void hash_table(const struct ctl *ctl, const void *answer)
+static void hash_table(const struct ctl *ctl, const void *result)
 {
-    ctl_rows_print_table(ctl->out, hash_rows(answer));
+    ctl_rows_print_table(ctl->out, hash_rows(result));
 }
 
-static void hash_json(const struct ctl *ctl, const void *answer)
+static void hash_json(const struct ctl *ctl, const void *result)
 {
-    const struct etcd_hash_kv *h = answer;
+    const struct etcd_hash_kv *h = result;
     fprintf(ctl->out,
             "{\"hash\":%" PRIu32 ",\"hashRevision\":%" PRId64 ",\"compactRevision\":%" PRId64 "}\n",
             h->hash, h->revision, h->compact_revision);
 }
 
-static void hash_fields(const struct ctl *ctl, const void *answer)
+static void hash_fields(const struct ctl *ctl, const void *result)
 {
-    const struct etcd_hash_kv *h = answer;
+    const struct etcd_hash_kv *h = result;
     ctl_field_u64(ctl, "Hash", h->hash);
     ctl_field_i64(ctl, "Hash revision", h->revision);
     ctl_field_i64(ctl, "Compact revision", h->compact_revision);
@@ -185,9 +185,9 @@ static enum ctl_exit hash_run(struct ctl *ctl)
 const struct ctl_command ctl_snapshot_status_command = {
     .name = "snapshot status",
     .arguments = "<file>",
-    .summary = "Prints revision, number of keys and size of a snapshot file",
-    .details = "The columns are hash, revision, total keys, total size, version: of a snapshot\n"
-               "of Holdfast or etcd, or of etcd's database.",
+    .summary = "Prints the revision, key count and size of a snapshot file",
+    .details = "The columns are: hash, revision, total keys, total size, version. <file> is a\n"
+               "Holdfast or etcd snapshot, or an etcd database.",
     .run = status_run,
 };
 
@@ -195,7 +195,7 @@ const struct ctl_command ctl_hashkv_command = {
     .name = "hashkv",
     .arguments = "<file>",
     .summary = "Prints the KV history hash of a given file",
-    .details = "The hash is etcd's: snapshots with the same history have the same.",
+    .details = "Uses etcd's hash, so snapshots with the same history have the same hash.",
     .run = hash_run,
     .flags = CTL_COMMAND_FLAGS(&rev_flag),
 };

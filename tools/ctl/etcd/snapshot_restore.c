@@ -10,15 +10,17 @@
 
 static const struct flag keep_revisions_flag =
     FLAG("keep-revisions", FLAG_BOOL, "false",
-         "go on with the file's revisions: watches of clients that saw later ones break");
+         "do not bump the revision; breaks the watches of clients that saw later revisions");
 static const struct flag skip_hash_check_flag =
-    FLAG("skip-hash-check", FLAG_BOOL, "false", "for a copy of a database, which has no hash");
+    FLAG("skip-hash-check", FLAG_BOOL, "false",
+         "skip the integrity check, for a copied database file without a hash");
 static const struct flag mark_compacted_flag =
-    FLAG("mark-compacted", FLAG_BOOL, "false", "accepted: always so");
+    FLAG("mark-compacted", FLAG_BOOL, "false",
+         "ignored (a bump always marks earlier revisions compacted)");
 static const struct flag wal_dir_flag =
-    FLAG("wal-dir", FLAG_TEXT, "", "accepted; the log is in --data-dir");
+    FLAG("wal-dir", FLAG_TEXT, "", "ignored (the log is in --data-dir)");
 static const struct flag initial_memory_map_size_flag =
-    FLAG("initial-memory-map-size", FLAG_INT, "0", "accepted; without meaning");
+    FLAG("initial-memory-map-size", FLAG_INT, "0", "ignored (for etcdutl compatibility)");
 
 enum { PATH_BYTES_MAX = 4096 };
 
@@ -30,18 +32,17 @@ static void on_progress(void *owner, enum restore_stage stage, uint64_t bytes, u
     ctl_progress_show(owner, stages[stage], bytes, total);
 }
 
-/* Watches break when revisions fall below those that clients have seen. So revisions are raised by
- * default, and the earlier ones count as compacted. --mark-compacted therefore changes nothing
- * here. */
+/* Watches break if the revision falls below one that clients have seen, so it is bumped by default
+ * and earlier revisions are marked compacted. --mark-compacted is therefore redundant. */
 static bool bump_choose(const struct ctl *ctl, uint64_t *ret_bump, struct ctl_error *ret_error)
 {
     int64_t bump = ctl_flag_int(&ctl->args, &new_member_bump_flag);
     bool keeps = ctl_flag_bool(&ctl->args, &keep_revisions_flag);
     if (bump < 0)
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--bump-revision is a number of revisions");
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--bump-revision must not be negative");
     if (keeps && ctl_flag_is_given(&ctl->args, &new_member_bump_flag) && bump > 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "--keep-revisions and --bump-revision contradict each other");
+                        "--keep-revisions and --bump-revision are mutually exclusive");
     *ret_bump = keeps ? 0 : (uint64_t)bump;
     return true;
 }
@@ -78,12 +79,12 @@ static enum ctl_exit snapshot_restore_run(struct ctl *ctl)
                                            ctl_flag_text(&ctl->args, &new_member_name_flag));
     bool ok = size > 0 && (size_t)size < sizeof data_dir;
     if (!ok)
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "the path of --data-dir is too long");
+        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "the --data-dir path is too long");
     if (ok && ctl->args.argument_count != 1)
         ok = ctl_fail(&error, CTL_EXIT_BAD_ARGS, "snapshot restore requires exactly one argument");
     struct loop *loop = NULL;
     if (ok && loop_open(&loop, &options, &detail) != LOOP_OK)
-        ok = ctl_fail(&error, CTL_EXIT_ERROR, "cannot make an event loop: %s", detail.message);
+        ok = ctl_fail(&error, CTL_EXIT_ERROR, "cannot create an event loop: %s", detail.message);
     struct restore_result result;
     ok = ok && restore(ctl, loop, &result, data_dir, &error);
     if (loop != NULL)
@@ -99,11 +100,11 @@ static enum ctl_exit snapshot_restore_run(struct ctl *ctl)
 const struct ctl_command ctl_snapshot_restore_command = {
     .name = "snapshot restore",
     .arguments = "<file> --data-dir <directory>",
-    .summary = "Restores a snapshot to the data directory of a new cluster's member",
+    .summary = "Restores a snapshot into the data directory of a new cluster's member",
     .details =
-        "Once for each member, with the same file and the same --initial-cluster; then start\n"
-        "them with these flags. <file> is a snapshot of Holdfast or etcd, or the data\n"
-        "directory of an etcd that was stopped.",
+        "Run it once per member with the same file and the same --initial-cluster, then start\n"
+        "the members with the same flags. <file> is a Holdfast or etcd snapshot, or the data\n"
+        "directory of a stopped etcd.",
     .run = snapshot_restore_run,
     .flags = CTL_COMMAND_FLAGS(
         &new_member_data_dir_flag, &new_member_name_flag, &new_member_cluster_flag,

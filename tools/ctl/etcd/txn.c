@@ -9,22 +9,22 @@
 #include "tools/ctl/etcd/txn_parse.h"
 
 static const struct flag interactive_flag =
-    FLAG("interactive", FLAG_BOOL, "false", "prompt for each part", .letter = 'i');
+    FLAG("interactive", FLAG_BOOL, "false", "prompt for each section", .letter = 'i');
 
 /* Reads the next line, without surrounding white space. An empty line ends a section. */
-static bool line_read(FILE *in, char **buffer, size_t *room, struct slice *ret_timeline,
+static bool line_read(FILE *in, char **buffer, size_t *capacity, struct slice *ret_line,
                       struct ctl_error *ret_error)
 {
-    ssize_t got = getline(buffer, room, in);
+    ssize_t got = getline(buffer, capacity, in);
     if (got <= 0 || (*buffer)[got - 1] != '\n')
         return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT,
-                        "EOF\n\nEach of the three parts ends with an empty line.");
+                        "EOF\n\nEach of the three sections must end with an empty line.");
     struct slice line = slice_of(*buffer, (size_t)got);
     while (line.size > 0 && isspace(line.data[line.size - 1]))
         line.size--;
     while (line.size > 0 && isspace(line.data[0]))
         line = slice_of(line.data + 1, line.size - 1);
-    *ret_timeline = line;
+    *ret_line = line;
     return true;
 }
 
@@ -36,13 +36,13 @@ static void prompt(const struct ctl *ctl, const char *text)
     fflush(ctl->out);
 }
 
-/* Reads one section. `ops` NULL: the section with the compares. */
+/* Reads one section: requests into `ops`, or the compares if `ops` is NULL. */
 static bool section_read(const struct ctl *ctl, struct ctl_txn *txn, struct ctl_txn_ops *ops,
-                         char **buffer, size_t *room, struct ctl_error *ret_error)
+                         char **buffer, size_t *capacity, struct ctl_error *ret_error)
 {
     for (;;) {
         struct slice line;
-        if (!line_read(ctl->in, buffer, room, &line, ret_error))
+        if (!line_read(ctl->in, buffer, capacity, &line, ret_error))
             return false;
         if (line.size == 0)
             return true;
@@ -55,16 +55,16 @@ static bool section_read(const struct ctl *ctl, struct ctl_txn *txn, struct ctl_
 static bool txn_read(const struct ctl *ctl, struct ctl_txn *txn, struct ctl_error *ret_error)
 {
     char *buffer = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     prompt(ctl, "compares:");
-    bool ok = section_read(ctl, txn, NULL, &buffer, &room, ret_error);
+    bool ok = section_read(ctl, txn, NULL, &buffer, &capacity, ret_error);
     if (ok) {
         prompt(ctl, "success requests (get, put, del):");
-        ok = section_read(ctl, txn, &txn->success, &buffer, &room, ret_error);
+        ok = section_read(ctl, txn, &txn->success, &buffer, &capacity, ret_error);
     }
     if (ok) {
         prompt(ctl, "failure requests (get, put, del):");
-        ok = section_read(ctl, txn, &txn->failure, &buffer, &room, ret_error);
+        ok = section_read(ctl, txn, &txn->failure, &buffer, &capacity, ret_error);
     }
     free(buffer);
     return ok;
@@ -100,17 +100,15 @@ static enum ctl_exit run_txn(struct ctl *ctl)
 const struct ctl_command ctl_txn_command = {
     .name = "txn",
     .summary = "Processes all the requests in one transaction",
-    .details = "Reads three parts from standard input, each ended by an empty line: compares,\n"
-               "requests for when all of them hold, and requests for when one does not:\n"
-               "    mod(\"key1\") > \"0\"\n"
-               "\n"
-               "    put key1 \"changed\"\n"
-               "\n"
-               "    put key1 \"created\"\n"
-               "    get key2\n"
-               "\n"
-               "A compare is of mod, create, version, value or lease, with =, !=, > or <.\n"
-               "A request is a get, put or del with that command's flags.",
+    .details =
+        "Reads three sections from standard input, each terminated by an empty line: the\n"
+        "compares, the requests to run if all of them hold, and the requests to run otherwise:\n"
+        "    mod(\"key1\") > \"0\"\n\n"
+        "    put key1 \"changed\"\n\n"
+        "    put key1 \"created\"\n"
+        "    get key2\n\n"
+        "A compare tests mod, create, version, value or lease with =, !=, > or <.\n"
+        "A request is a get, put or del with that command's flags.",
     .run = run_txn,
     .flags = CTL_COMMAND_FLAGS(&interactive_flag),
 };

@@ -12,7 +12,7 @@
 /* The arguments of printf's %.*s for a slice of a line. */
 #define LINE(line) (int)((line).size < 512 ? (line).size : 512), (const char *)(line).data
 
-static bool out_of_room(struct ctl_error *ret_error)
+static bool fail_too_large(struct ctl_error *ret_error)
 {
     return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "the transaction is too large");
 }
@@ -31,17 +31,17 @@ void ctl_txn_done(struct ctl_txn *txn)
     arena_done(&txn->arena);
 }
 
-/* Makes room for one more pointer. */
-static bool pointers_reserve(void **items, size_t count, size_t *room)
+/* Reserves space for one more pointer. */
+static bool pointers_reserve(void **items, size_t count, size_t *capacity)
 {
-    if (count < *room)
+    if (count < *capacity)
         return true;
-    size_t wanted = *room == 0 ? 16 : *room * 2;
+    size_t wanted = *capacity == 0 ? 16 : *capacity * 2;
     void *grown = realloc(*items, wanted * sizeof(void *));
     if (grown == NULL)
         return false;
     *items = grown;
-    *room = wanted;
+    *capacity = wanted;
     return true;
 }
 
@@ -67,8 +67,8 @@ static bool word_copy(struct arena *arena, struct slice bytes, struct slice *ret
     return true;
 }
 
-/* The size of the quoted string at the start of the text, both quotes included. 0: the closing
- * quote is missing. */
+/* Returns the size of the quoted string at the start of the text, including both quotes, or 0 if it
+ * is unterminated. */
 static size_t quoted_size(struct slice text)
 {
     uint8_t quote = text.data[0];
@@ -87,7 +87,7 @@ static bool word_unquote(struct arena *arena, struct slice literal, struct slice
     uint8_t *bytes = arena_alloc(arena, literal.size + 1);
     size_t size = 0;
     if (bytes == NULL)
-        return out_of_room(ret_error);
+        return fail_too_large(ret_error);
     if (text_unquote(literal, bytes, &size) == 0)
         return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "bad escape in %.*s", LINE(literal));
     bytes[size] = '\0';
@@ -95,9 +95,9 @@ static bool word_unquote(struct arena *arena, struct slice literal, struct slice
     return true;
 }
 
-/* Takes one word from the start of the text. *ret_used is the number of bytes used. */
-static bool word_take(struct arena *arena, struct slice text, struct slice *ret_word,
-                      size_t *ret_used, struct ctl_error *ret_error)
+/* Parses one word from the start of the text. *ret_used is the number of bytes consumed. */
+static bool word_parse(struct arena *arena, struct slice text, struct slice *ret_word,
+                       size_t *ret_used, struct ctl_error *ret_error)
 {
     uint8_t first = text.data[0];
     size_t size = 0;
@@ -105,16 +105,16 @@ static bool word_take(struct arena *arena, struct slice text, struct slice *ret_
         while (size < text.size && !isspace(text.data[size]))
             size++;
         *ret_used = size;
-        return word_copy(arena, slice_of(text.data, size), ret_word) || out_of_room(ret_error);
+        return word_copy(arena, slice_of(text.data, size), ret_word) || fail_too_large(ret_error);
     }
     size = quoted_size(text);
     *ret_used = size;
     if (size == 0)
-        return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "a quote is not closed: %.*s",
-                        LINE(text));
+        return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "unterminated quote: %.*s", LINE(text));
     if (first == '"')
         return word_unquote(arena, slice_of(text.data, size), ret_word, ret_error);
-    return word_copy(arena, slice_of(text.data + 1, size - 2), ret_word) || out_of_room(ret_error);
+    return word_copy(arena, slice_of(text.data + 1, size - 2), ret_word) ||
+           fail_too_large(ret_error);
 }
 
 bool ctl_txn_split(struct arena *arena, struct slice line, struct slice *ret_words,
@@ -125,7 +125,7 @@ bool ctl_txn_split(struct arena *arena, struct slice line, struct slice *ret_wor
         size_t used = 0;
         if (*ret_count == CTL_TXN_WORD_COUNT_MAX)
             return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "too many words: %.*s", LINE(line));
-        if (!word_take(arena, rest, &ret_words[*ret_count], &used, ret_error))
+        if (!word_parse(arena, rest, &ret_words[*ret_count], &used, ret_error))
             return false;
         *ret_count += 1;
         rest = slice_of(rest.data + used, rest.size - used);
@@ -194,7 +194,7 @@ struct compare_parts {
 };
 
 /* Decodes the string literal at the start of *text and moves *text past it. */
-static bool literal_take(struct arena *arena, struct slice *text, struct slice *ret_bytes)
+static bool literal_parse(struct arena *arena, struct slice *text, struct slice *ret_bytes)
 {
     uint8_t *bytes = arena_alloc(arena, text->size + 1);
     size_t size = 0;
@@ -215,7 +215,7 @@ static bool compare_split(struct arena *arena, struct slice line, struct compare
     ret_parts->target = slice_of(line.data, (size_t)(paren - line.data));
     struct slice rest = slice_of(paren + 1, line.size - ret_parts->target.size - 1);
     rest = skip_space(rest);
-    if (!literal_take(arena, &rest, &ret_parts->key) || rest.size == 0 || rest.data[0] != ')')
+    if (!literal_parse(arena, &rest, &ret_parts->key) || rest.size == 0 || rest.data[0] != ')')
         return false;
     rest = skip_space(slice_of(rest.data + 1, rest.size - 1));
     size_t size = 0;
@@ -223,7 +223,7 @@ static bool compare_split(struct arena *arena, struct slice line, struct compare
         size++;
     ret_parts->relation = slice_of(rest.data, size);
     rest = skip_space(slice_of(rest.data + size, rest.size - size));
-    return literal_take(arena, &rest, &ret_parts->value) && skip_space(rest).size == 0;
+    return literal_parse(arena, &rest, &ret_parts->value) && skip_space(rest).size == 0;
 }
 
 static bool compare_set_value(Etcdserverpb__Compare *compare, const struct compare_target *target,
@@ -240,7 +240,7 @@ static bool compare_set_value(Etcdserverpb__Compare *compare, const struct compa
     if (strlen((const char *)value.data) != value.size ||
         !number_parse_int((const char *)value.data, target->base, &number, &why))
         return false;
-    /* The union's numbers all have the same place, so this sets any of them. */
+    /* The union's integer members overlap, so this sets whichever one is selected. */
     compare->version = number;
     return true;
 }
@@ -258,8 +258,8 @@ bool ctl_txn_add_compare(struct ctl_txn *txn, struct slice line, struct ctl_erro
                         LINE(parts.target));
     Etcdserverpb__Compare *compare = arena_alloc(&txn->arena, sizeof *compare);
     void *pointers = txn->compares;
-    if (compare == NULL || !pointers_reserve(&pointers, txn->compare_count, &txn->compare_room))
-        return out_of_room(ret_error);
+    if (compare == NULL || !pointers_reserve(&pointers, txn->compare_count, &txn->compare_capacity))
+        return fail_too_large(ret_error);
     txn->compares = pointers;
     etcdserverpb__compare__init(compare);
     compare->key = ctl_pb_of_slice(parts.key);
@@ -298,7 +298,7 @@ static bool op_put(struct arena *arena, const struct ctl_args *args, Etcdserverp
 {
     struct ctl_put_request *put = arena_alloc(arena, sizeof *put);
     if (put == NULL)
-        return out_of_room(ret_error);
+        return fail_too_large(ret_error);
     if (!ctl_put_parse(args, put, ret_error))
         return false;
     if (put->wants_input)
@@ -313,12 +313,13 @@ static bool op_get(struct arena *arena, const struct ctl_args *args, Etcdserverp
 {
     struct ctl_get_request *get = arena_alloc(arena, sizeof *get);
     if (get == NULL)
-        return out_of_room(ret_error);
+        return fail_too_large(ret_error);
     if (!ctl_get_parse(args, get, ret_error))
         return false;
     op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
     op->request_range = &get->request;
-    return range_end_keep(arena, get->range_end, &get->request.range_end) || out_of_room(ret_error);
+    return range_end_keep(arena, get->range_end, &get->request.range_end) ||
+           fail_too_large(ret_error);
 }
 
 static bool op_del(struct arena *arena, const struct ctl_args *args, Etcdserverpb__RequestOp *op,
@@ -326,12 +327,13 @@ static bool op_del(struct arena *arena, const struct ctl_args *args, Etcdserverp
 {
     struct ctl_del_request *del = arena_alloc(arena, sizeof *del);
     if (del == NULL)
-        return out_of_room(ret_error);
+        return fail_too_large(ret_error);
     if (!ctl_del_parse(args, del, ret_error))
         return false;
     op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
     op->request_delete_range = &del->request;
-    return range_end_keep(arena, del->range_end, &del->request.range_end) || out_of_room(ret_error);
+    return range_end_keep(arena, del->range_end, &del->request.range_end) ||
+           fail_too_large(ret_error);
 }
 
 static bool op_parse(struct ctl_txn *txn, struct slice line, Etcdserverpb__RequestOp *op,
@@ -345,14 +347,14 @@ static bool op_parse(struct ctl_txn *txn, struct slice line, Etcdserverpb__Reque
         !ctl_parse(&args, ctl_commands, words, count, ret_error))
         return false;
     if (count < 2)
-        return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "a request has a verb and a key");
+        return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "a request needs a command and a key");
     if (args.command == &ctl_put_command)
         return op_put(&txn->arena, &args, op, ret_error);
     if (args.command == &ctl_get_command)
         return op_get(&txn->arena, &args, op, ret_error);
     if (args.command == &ctl_del_command)
         return op_del(&txn->arena, &args, op, ret_error);
-    return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "a request is get, put or del");
+    return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "a request must be get, put or del");
 }
 
 bool ctl_txn_add_op(struct ctl_txn *txn, struct ctl_txn_ops *ops, struct slice line,
@@ -361,8 +363,8 @@ bool ctl_txn_add_op(struct ctl_txn *txn, struct ctl_txn_ops *ops, struct slice l
     Etcdserverpb__RequestOp *op = arena_alloc(&txn->arena, sizeof *op);
     void *pointers = ops->items;
     struct ctl_error why;
-    if (op == NULL || !pointers_reserve(&pointers, ops->count, &ops->room))
-        return out_of_room(ret_error);
+    if (op == NULL || !pointers_reserve(&pointers, ops->count, &ops->capacity))
+        return fail_too_large(ret_error);
     ops->items = pointers;
     etcdserverpb__request_op__init(op);
     if (!op_parse(txn, line, op, &why))

@@ -16,14 +16,14 @@ enum { CTL_TXN_BYTES_MAX = 256 << 20, CTL_TXN_WORD_COUNT_MAX = 32 };
 struct ctl_txn_ops {
     Etcdserverpb__RequestOp **items;
     size_t count;
-    size_t room;
+    size_t capacity;
 };
 
 struct ctl_txn {
     struct arena arena;
     Etcdserverpb__Compare **compares;
     size_t compare_count;
-    size_t compare_room;
+    size_t compare_capacity;
     struct ctl_txn_ops success;
     struct ctl_txn_ops failure;
 };

@@ -10,15 +10,17 @@
 #include "auth.pb-c.h"
 
 static const struct flag interactive_flag =
-    FLAG("interactive", FLAG_BOOL, "true", "false: password from standard input");
+    FLAG("interactive", FLAG_BOOL, "true",
+         "prompt for the password; if false, read it from standard input");
 static const struct flag new_user_password_flag =
     FLAG("new-user-password", FLAG_TEXT, "", "the new user's password", .tag = CTL_TAG_PASSWORD);
 static const struct flag no_password_flag =
-    FLAG("no-password", FLAG_BOOL, "false", "the user logs in only by certificate");
+    FLAG("no-password", FLAG_BOOL, "false",
+         "create a user that authenticates only by client certificate (mTLS)");
 static const struct flag detail_flag =
     FLAG("detail", FLAG_BOOL, "false", "print the permissions of the user's roles");
 
-/* The name and password of the one user that a run adds or changes. */
+/* The name and password of the user being added or changed. */
 static char new_user[CTL_PASSWORD_BYTES_MAX];
 static char new_password[CTL_PASSWORD_BYTES_MAX];
 
@@ -32,7 +34,7 @@ static bool password_get(const struct ctl *ctl, const char *user, struct ctl_err
 
 /* ---- add ---- */
 
-/* Takes the name and password from "name", "name:password" and the flags. */
+/* Parses the name and password from "name" or "name:password", and the flags. */
 static bool new_user_parse(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &ctl->args;
@@ -73,9 +75,9 @@ static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret
     return true;
 }
 
-static void add_simple(const struct ctl *ctl, const void *answer)
+static void add_simple(const struct ctl *ctl, const void *result)
 {
-    (void)answer;
+    (void)result;
     fprintf(ctl->out, "User %s created\n", new_user);
 }
 
@@ -91,7 +93,7 @@ static const struct ctl_call add = {
     .form = &add_form,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "user add command requires user name as its argument",
+    .usage_error = "user add command requires user name as its argument",
     .fill = add_fill,
 };
 
@@ -107,12 +109,12 @@ static bool passwd_fill(const struct ctl *ctl, void *request, struct ctl_error *
 
 static const struct ctl_call passwd = {
     .method = &client_auth_user_change_password,
-    .form = &ctl_form_said,
+    .form = &ctl_form_success,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "user passwd command requires user name as its argument",
+    .usage_error = "user passwd command requires user name as its argument",
     .fill = passwd_fill,
-    .says = "Password updated",
+    .success_text = "Password updated",
 };
 
 static bool delete_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
@@ -124,12 +126,12 @@ static bool delete_fill(const struct ctl *ctl, void *request, struct ctl_error *
 
 static const struct ctl_call deletion = {
     .method = &client_auth_user_delete,
-    .form = &ctl_form_said,
+    .form = &ctl_form_success,
     .argument_min = 1,
     .argument_max = 1,
-    .misuse = "user delete command requires user name as its argument",
+    .usage_error = "user delete command requires user name as its argument",
     .fill = delete_fill,
-    .says = "User %1 deleted",
+    .success_text = "User %1 deleted",
 };
 
 static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
@@ -143,12 +145,12 @@ static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *r
 
 static const struct ctl_call grant = {
     .method = &client_auth_user_grant_role,
-    .form = &ctl_form_said,
+    .form = &ctl_form_success,
     .argument_min = 2,
     .argument_max = 2,
-    .misuse = "user grant command requires user name and role name as its argument",
+    .usage_error = "user grant command requires user name and role name as its argument",
     .fill = grant_fill,
-    .says = "Role %2 is granted to user %1",
+    .success_text = "Role %2 is granted to user %1",
 };
 
 static bool revoke_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
@@ -162,19 +164,19 @@ static bool revoke_fill(const struct ctl *ctl, void *request, struct ctl_error *
 
 static const struct ctl_call revoke = {
     .method = &client_auth_user_revoke_role,
-    .form = &ctl_form_said,
+    .form = &ctl_form_success,
     .argument_min = 2,
     .argument_max = 2,
-    .misuse = "user revoke-role requires user name and role name as its argument",
+    .usage_error = "user revoke-role requires user name and role name as its argument",
     .fill = revoke_fill,
-    .says = "Role %2 is revoked from user %1",
+    .success_text = "Role %2 is revoked from user %1",
 };
 
 /* ---- get, list ---- */
 
-static void get_simple(const struct ctl *ctl, const void *answer)
+static void get_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__AuthUserGetResponse *r = answer;
+    const Etcdserverpb__AuthUserGetResponse *r = result;
     fprintf(ctl->out, "User: %s\nRoles:", ctl_argument(ctl, 0));
     for (size_t i = 0; i < r->n_roles; i++)
         fprintf(ctl->out, " %s", r->roles[i]);
@@ -187,7 +189,7 @@ static const struct ctl_form get_form = { {
     [CTL_PROTOBUF] = ctl_show_protobuf,
 } };
 
-/* Prints the permissions of the user's roles, one role after the other. */
+/* Prints the permissions of each of the user's roles. */
 static enum ctl_exit show_details(struct ctl *ctl, const Etcdserverpb__AuthUserGetResponse *user)
 {
     fprintf(ctl->out, "User: %s\n", ctl_argument(ctl, 0));
@@ -227,9 +229,9 @@ static enum ctl_exit get_run(struct ctl *ctl)
     return code;
 }
 
-static void list_simple(const struct ctl *ctl, const void *answer)
+static void list_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__AuthUserListResponse *r = answer;
+    const Etcdserverpb__AuthUserListResponse *r = result;
     for (size_t i = 0; i < r->n_users; i++)
         fprintf(ctl->out, "%s\n", r->users[i]);
 }
@@ -243,7 +245,7 @@ static const struct ctl_form list_form = { {
 static const struct ctl_call list = {
     .method = &client_auth_user_list,
     .form = &list_form,
-    .misuse = "user list command requires no arguments",
+    .usage_error = "user list command requires no arguments",
 };
 
 const struct ctl_command ctl_user_add_command = {
@@ -286,13 +288,13 @@ const struct ctl_command ctl_user_passwd_command = {
 const struct ctl_command ctl_user_grant_role_command = {
     .name = "user grant-role",
     .arguments = "<name> <role>",
-    .summary = "Gives a role to a user",
+    .summary = "Grants a role to a user",
     .call = &grant,
 };
 
 const struct ctl_command ctl_user_revoke_role_command = {
     .name = "user revoke-role",
     .arguments = "<name> <role>",
-    .summary = "Takes a role from a user",
+    .summary = "Revokes a role from a user",
     .call = &revoke,
 };

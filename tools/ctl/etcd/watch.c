@@ -14,19 +14,18 @@
 #include "tools/ctl/etcd/requests.h"
 #include "tools/ctl/etcd/txn_parse.h"
 
-static const struct flag interactive_flag =
-    FLAG("interactive", FLAG_BOOL, "false", "read watches from standard input", .letter = 'i');
+static const struct flag interactive_flag = FLAG(
+    "interactive", FLAG_BOOL, "false", "read watch commands from standard input", .letter = 'i');
 static const struct flag prefix_flag =
-    FLAG("prefix", FLAG_BOOL, "false", "all keys that begin with KEY");
+    FLAG("prefix", FLAG_BOOL, "false", "watch all keys with the prefix [key]");
 static const struct flag rev_flag =
-    FLAG("rev", FLAG_INT, "0", "from this revision on; 0: from now on");
+    FLAG("rev", FLAG_INT, "0", "revision to start from; 0 means now");
 static const struct flag prev_kv_flag =
-    FLAG("prev-kv", FLAG_BOOL, "false", "print the key as it was before, too");
+    FLAG("prev-kv", FLAG_BOOL, "false", "also print the previous key-value pair");
 static const struct flag progress_notify_flag =
-    FLAG("progress-notify", FLAG_BOOL, "false", "print the current revision regularly");
+    FLAG("progress-notify", FLAG_BOOL, "false", "periodically print the current revision");
 
-/* Reads an environment variable. The variables may name the key and the range end to watch, but not
- * together with a key on the command line. */
+/* Returns the value of an environment variable, or "" if it is unset. */
 static const char *variable(const char *name)
 {
     const char *value = getenv(name);
@@ -40,9 +39,9 @@ static const char *event_name(const Mvccpb__Event *event)
     return event->type == MVCCPB__EVENT__EVENT_TYPE__PUT ? "PUT" : "DELETE";
 }
 
-static void watch_simple(const struct ctl *ctl, const void *answer)
+static void watch_simple(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__WatchResponse *r = answer;
+    const Etcdserverpb__WatchResponse *r = result;
     for (size_t i = 0; i < r->n_events; i++) {
         fprintf(ctl->out, "%s\n", event_name(r->events[i]));
         if (r->events[i]->prev_kv != NULL)
@@ -51,9 +50,9 @@ static void watch_simple(const struct ctl *ctl, const void *answer)
     }
 }
 
-static void watch_fields(const struct ctl *ctl, const void *answer)
+static void watch_fields(const struct ctl *ctl, const void *result)
 {
-    const Etcdserverpb__WatchResponse *r = answer;
+    const Etcdserverpb__WatchResponse *r = result;
     ctl_field_header(ctl, r->header);
     for (size_t i = 0; i < r->n_events; i++) {
         fprintf(ctl->out, "\"Type\" : %s\n", event_name(r->events[i]));
@@ -64,10 +63,10 @@ static void watch_fields(const struct ctl *ctl, const void *answer)
 }
 
 /* The field names are those of Go's client, not those of the message. */
-static void watch_json(const struct ctl *ctl, const void *answer)
+static void watch_json(const struct ctl *ctl, const void *result)
 {
     static const Etcdserverpb__ResponseHeader none = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    const Etcdserverpb__WatchResponse *r = answer;
+    const Etcdserverpb__WatchResponse *r = result;
     fputs("{\"Header\":", ctl->out);
     ctl_json_message(ctl, r->header == NULL ? &none.base : &r->header->base);
     fputs(r->n_events == 0 ? ",\"Events\":null" : ",\"Events\":[", ctl->out);
@@ -82,9 +81,9 @@ static void watch_json(const struct ctl *ctl, const void *answer)
             r->created ? "true" : "false");
 }
 
-static void watch_protobuf(const struct ctl *ctl, const void *answer)
+static void watch_protobuf(const struct ctl *ctl, const void *result)
 {
-    Etcdserverpb__WatchResponse shown = *(const Etcdserverpb__WatchResponse *)answer;
+    Etcdserverpb__WatchResponse shown = *(const Etcdserverpb__WatchResponse *)result;
     shown.watch_id = 0; /* watch_id and reason are for this program only */
     shown.cancel_reason = ctl_pb_of_text("");
     ctl_show_protobuf(ctl, &shown);
@@ -150,7 +149,7 @@ static bool plan_parse(const struct ctl_args *args, struct plan *ret_plan,
 
 /* ---- events ---- */
 
-/* Makes NAME="value", quoted as Go does. */
+/* Formats NAME="value", quoted as Go does. */
 static char *variable_make(const char *name, struct slice value)
 {
     char *text = NULL;
@@ -169,7 +168,7 @@ static bool program_run(const struct ctl *ctl, const struct plan *plan, int64_t 
     struct ctl_error error;
     char number[64];
     IGNORE(snprintf(number, sizeof number, "ETCD_WATCH_REVISION=%" PRId64, revision) < 0,
-           "it fits");
+           "cannot truncate");
     char *variables[] = {
         number,
         variable_make("ETCD_WATCH_EVENT_TYPE", slice_of_text(event_name(event))),
@@ -191,8 +190,7 @@ static bool program_run(const struct ctl *ctl, const struct plan *plan, int64_t 
     return false;
 }
 
-/* Prints a response and runs the program for its events. False: the program failed, which ends the
- * command. */
+/* Prints a response and runs the program for each event. Returns false if the program fails. */
 static bool response_show(const struct ctl *ctl, const struct plan *plan,
                           const Etcdserverpb__WatchResponse *r)
 {
@@ -247,7 +245,7 @@ struct session {
     struct buffer input; /* an incomplete line */
 };
 
-/* Runs a line `watch ...`. False: the command ends with the error. */
+/* Runs a `watch ...` line. Returns false on a fatal error. */
 static bool line_watch(struct session *s, const struct slice *words, size_t count, const char *line,
                        struct ctl_error *ret_error)
 {
@@ -282,20 +280,20 @@ static bool line_run(struct session *s, const char *line, struct ctl_error *ret_
     else if (slice_equal(words[0], slice_of_text("watch")))
         return line_watch(s, words, count, line, ret_error);
     else if (slice_equal(words[0], slice_of_text("progress")))
-        ctl_watcher_ask_progress(s->watcher);
+        ctl_watcher_request_progress(s->watcher);
     else
         fprintf(s->ctl->errors, "Invalid command %s (only support watch)\n", line);
     return true;
 }
 
-/* Reads what standard input has, and runs the complete lines. */
+/* Reads the available input and runs each complete line. */
 static bool input_run(struct session *s, struct ctl_error *ret_error)
 {
-    char piece[BUFSIZ];
-    ssize_t got = read(fileno(s->ctl->in), piece, sizeof piece);
+    char chunk[BUFSIZ];
+    ssize_t got = read(fileno(s->ctl->in), chunk, sizeof chunk);
     if (got <= 0)
         return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "error reading watch request line: EOF");
-    if (!buffer_add(&s->input, slice_of(piece, (size_t)got)))
+    if (!buffer_add(&s->input, slice_of(chunk, (size_t)got)))
         return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "the watch request line is too long");
     char *line = (char *)s->input.data;
     char *newline = NULL;
@@ -312,7 +310,7 @@ static bool interactive_show(struct session *s, const Etcdserverpb__WatchRespons
 {
     if (r->watch_id >= 1 && r->watch_id <= s->plan_count)
         return response_show(s->ctl, s->plans[r->watch_id], r);
-    for (int64_t i = 1; i <= s->plan_count; i++) { /* a progress response is for all watches */
+    for (int64_t i = 1; i <= s->plan_count; i++) { /* progress applies to all watches */
         if (!response_show(s->ctl, s->plans[i], r))
             return false;
     }
@@ -369,13 +367,13 @@ static enum ctl_exit watch_run(struct ctl *ctl)
 const struct ctl_command ctl_watch_command = {
     .name = "watch",
     .arguments = "[key] [range_end] [-- program argument...]",
-    .summary = "Prints the changes of a key or of a range of keys, as they come",
+    .summary = "Watches a key or range of keys and prints each event",
     .details =
-        "A program runs once for each change, which it finds in ETCD_WATCH_EVENT_TYPE,\n"
-        "ETCD_WATCH_KEY, ETCD_WATCH_VALUE and ETCD_WATCH_REVISION. With --interactive lines\n"
-        "such as `watch users/ --prefix` are read from standard input; `progress` asks how\n"
-        "far the watches are. ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END may name what is\n"
-        "watched.",
+        "If a program is given, it runs once per event with ETCD_WATCH_EVENT_TYPE,\n"
+        "ETCD_WATCH_KEY, ETCD_WATCH_VALUE and ETCD_WATCH_REVISION set. With --interactive,\n"
+        "commands such as `watch users/ --prefix` are read from standard input, and `progress`\n"
+        "requests a progress notification. The key and range end can also be set with\n"
+        "ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END.",
     .run = watch_run,
     .flags = CTL_COMMAND_FLAGS(&interactive_flag, &prefix_flag, &rev_flag, &prev_kv_flag,
                                &progress_notify_flag),

@@ -1,9 +1,9 @@
-/* The changes that the source made before `migrate` began to follow it.
+/* Catches up on the changes that the source made before `migrate` started.
  *
- * etcd sends a watch that is behind 1,000 revisions at a time. For each time it reads everything
- * that the watch lacks, and lets nobody write meanwhile. With a backlog of some 100,000 revisions,
- * that makes the source slow for minutes. So several watches begin here, each 1,000 revisions
- * behind the one before: one read serves all of them. */
+ * etcd sends a lagging watch 1,000 revisions at a time. For each batch it reads everything that the
+ * watch still lacks, and blocks writes while it does. With a backlog of around 100,000 revisions,
+ * that slows the source for minutes. This code therefore opens several watches, 1,000 revisions
+ * apart, so that one read serves them all. */
 #include <stdlib.h>
 
 #include "tools/ctl/cli/watcher.h"
@@ -12,13 +12,13 @@
 enum {
     SECTION = 1000, /* revisions */
     SECTIONS_MIN = 4,
-    SECTIONS_MAX = 16, /* etcd compares each change with each watch: more of them take it longer */
-    BYTES_MAX = 128 << 20, /* of a round's changes; past that it ends early */
+    SECTIONS_MAX = 16,     /* etcd matches every change against every watch, so more is slower */
+    BYTES_MAX = 128 << 20, /* a round ends early once it has buffered this much */
 };
 
-/* What one of the watches has sent. */
+/* The responses of one watch. */
 struct section {
-    int64_t last; /* the revision up to which it has to come */
+    int64_t last; /* last revision of the section */
     Etcdserverpb__WatchResponse **responses;
     size_t count;
     bool is_complete;
@@ -27,7 +27,7 @@ struct section {
 struct round {
     struct section sections[SECTIONS_MAX];
     size_t count;
-    size_t missing; /* sections */
+    size_t missing; /* incomplete sections */
     size_t bytes;
 };
 
@@ -39,9 +39,9 @@ static size_t bytes_of(const Etcdserverpb__WatchResponse *r)
     return bytes;
 }
 
-/* Keeps the response, or frees it. */
-static bool response_take(struct round *round, Etcdserverpb__WatchResponse *r,
-                          struct ctl_error *ret_error)
+/* Takes ownership of the response, and stores or frees it. */
+static bool response_store(struct round *round, Etcdserverpb__WatchResponse *r,
+                           struct ctl_error *ret_error)
 {
     bool is_ours = r->watch_id >= 1 && (size_t)r->watch_id <= round->count && r->n_events > 0;
     struct section *s = is_ours ? &round->sections[r->watch_id - 1] : NULL;
@@ -62,7 +62,8 @@ static bool response_take(struct round *round, Etcdserverpb__WatchResponse *r,
     return true;
 }
 
-/* The first section has to come forward, or the next round would be the same. */
+/* A round cannot end before its first section has made progress, or the next round would repeat
+ * it. */
 static bool round_is_full(const struct round *round)
 {
     return round->missing == 0 || (round->bytes >= BYTES_MAX && round->sections[0].count > 0);
@@ -75,30 +76,30 @@ static bool round_read(struct migration *m, struct round *round, struct ctl_watc
         struct client_error why;
         Etcdserverpb__WatchResponse *r = NULL;
         if (!ctl_watcher_next(watcher, m->timer, &r, &why)) {
-            if (migrate_waits(m, &why))
+            if (migrate_should_retry(m, &why))
                 continue;
             ctl_error_of_call(&why, ret_error);
             return false;
         }
         if (r != NULL && r->canceled) {
-            migrate_watch_refused(r, ret_error);
+            migrate_watch_canceled(r, ret_error);
             protobuf_c_message_free_unpacked(&r->base, NULL);
             return false;
         }
-        if ((r != NULL && !response_take(round, r, ret_error)) || !migrate_tick(m, ret_error))
+        if ((r != NULL && !response_store(round, r, ret_error)) || !migrate_tick(m, ret_error))
             return false;
     }
     return true;
 }
 
-/* Makes the changes up to the first that is missing. The watches are closed by then, so the source
- * does not go on reading for them. */
-static bool round_make(struct migration *m, const struct round *round, struct ctl_error *ret_error)
+/* Applies the changes up to the first gap. The watches are already closed, so the source has
+ * stopped reading for them. */
+static bool round_apply(struct migration *m, const struct round *round, struct ctl_error *ret_error)
 {
     for (size_t i = 0; i < round->count; i++) {
         const struct section *s = &round->sections[i];
         for (size_t k = 0; k < s->count; k++) {
-            if (!migrate_changes_take(m, s->responses[k], ret_error) || !migrate_tick(m, ret_error))
+            if (!migrate_changes_add(m, s->responses[k], ret_error) || !migrate_tick(m, ret_error))
                 return false;
         }
         if (!s->is_complete)
@@ -130,11 +131,11 @@ static bool round_run(struct migration *m, struct round *round,
     }
     ok = ok && round_read(m, round, watcher, ret_error);
     ctl_watcher_close(watcher);
-    return ok && round_make(m, round, ret_error);
+    return ok && round_apply(m, round, ret_error);
 }
 
-bool migrate_backlog_take(struct migration *m, const Etcdserverpb__WatchCreateRequest *all,
-                          struct ctl_error *ret_error)
+bool migrate_backlog_replay(struct migration *m, const Etcdserverpb__WatchCreateRequest *all,
+                            struct ctl_error *ret_error)
 {
     size_t sections = SECTIONS_MIN;
     while (m->source_revision - m->revision >= 2 * SECTION) {

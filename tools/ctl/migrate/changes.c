@@ -1,4 +1,4 @@
-/* The changes of the source, as changes of the target with the same revisions. */
+/* Replays the source's changes on the target, preserving their revisions. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -42,7 +42,7 @@ static bool send_replay(struct migration *m, size_t from, struct client_error *r
     return true;
 }
 
-/* For a target that is etcd, which does not check the revisions. */
+/* Sends plain transactions to an etcd target, which cannot check the revisions itself. */
 static bool send_transactions(struct migration *m, size_t from, struct client_error *ret_why)
 {
     struct migrate_changes *c = &m->changes;
@@ -55,8 +55,8 @@ static bool send_transactions(struct migration *m, size_t from, struct client_er
         if (revision != c->items[i]->revision) {
             *ret_why = (struct client_error){
                 .code = GRPC_FAILED_PRECONDITION,
-                .message = "the target differs from the source: somebody else writes to it, or a "
-                           "lease has ended there. Make it anew from a snapshot",
+                .message = "the target has diverged from the source: another client wrote to it, "
+                           "or a lease expired there; recreate it from a snapshot",
             };
             return false;
         }
@@ -64,17 +64,17 @@ static bool send_transactions(struct migration *m, size_t from, struct client_er
     return true;
 }
 
-/* A call may fail after some of its changes were made. The target's revision says where to go on,
- * but not whose changes it has: somebody else may have written there. So all keys are compared
- * anew. */
-static bool batch_review(struct migration *m, const struct client_error *why,
-                         struct ctl_error *ret_error)
+/* Recovers from a failed call, which may have applied some of its changes. The target's revision
+ * shows where to resume, but another client may have written those revisions, so the comparison of
+ * all keys starts over. */
+static bool batch_recover(struct migration *m, const struct client_error *why,
+                          struct ctl_error *ret_error)
 {
     int64_t before = m->revision;
     if (!migrate_revision_get(m, m->target, &m->revision, ret_error))
         return false;
     migrate_compare_restart(&m->compare);
-    if (m->revision > before || migrate_waits(m, why))
+    if (m->revision > before || migrate_should_retry(m, why))
         return true;
     ctl_error_of_call(why, ret_error);
     return false;
@@ -93,22 +93,22 @@ bool migrate_changes_send(struct migration *m, struct ctl_error *ret_error)
         }
         if (ok)
             m->revision = c->items[c->count - 1]->revision;
-        else if (!batch_review(m, &why, ret_error))
+        else if (!batch_recover(m, &why, ret_error))
             return false;
         while (from < c->count && c->items[from]->revision <= m->revision)
             from++;
         if (m->revision > c->items[c->count - 1]->revision)
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                            "somebody else writes to the target: it has revision %" PRId64
-                            " after the source's %" PRId64
-                            ". Make the target anew from a snapshot, and keep clients away from it",
+                            "another client is writing to the target: it is at revision %" PRId64
+                            ", ahead of the source's %" PRId64
+                            "; recreate the target from a snapshot, and keep clients away from it",
                             m->revision, c->items[c->count - 1]->revision);
     }
     batch_clear(c);
     return true;
 }
 
-/* ---- gathering ---- */
+/* ---- batching ---- */
 
 static bool copy(struct arena *arena, ProtobufCBinaryData from, ProtobufCBinaryData *ret_to)
 {
@@ -118,7 +118,8 @@ static bool copy(struct arena *arena, ProtobufCBinaryData from, ProtobufCBinaryD
     return ok;
 }
 
-/* A new operation at the end of the change. NULL: no memory. The change has room for it. */
+/* Appends an operation to the change, which must have capacity for it. Returns NULL if out of
+ * memory. */
 static Etcdserverpb__RequestOp *op_add(struct migrate_changes *c, Holdfastpb__Replay *change)
 {
     Etcdserverpb__RequestOp *op = arena_alloc(&c->arena, sizeof *op);
@@ -144,10 +145,10 @@ static bool put_add(struct migration *m, Holdfastpb__Replay *change, const Mvccp
     c->bytes += kv->key.len + kv->value.len;
     if (!copy(&c->arena, kv->key, &put->key) || !copy(&c->arena, kv->value, &put->value))
         return no_memory(ret_error);
-    return kv->lease == 0 || migrate_lease_need(m, kv->lease, ret_error);
+    return kv->lease == 0 || migrate_lease_ensure(m, kv->lease, ret_error);
 }
 
-/* Deletes the key, or the range from it to `last`, which is part of it. */
+/* Adds a delete of the key, or of the range from it to `last` inclusive. */
 static bool delete_add(struct migrate_changes *c, Holdfastpb__Replay *change,
                        ProtobufCBinaryData key, const ProtobufCBinaryData *last,
                        struct ctl_error *ret_error)
@@ -172,7 +173,7 @@ static bool delete_add(struct migrate_changes *c, Holdfastpb__Replay *change,
     return true;
 }
 
-/* How many keys the target has in the range of the last operation. */
+/* Checks whether the target has exactly `wanted` keys in the range of the last operation. */
 static bool deletes_match(struct migration *m, const Holdfastpb__Replay *change, size_t wanted,
                           bool *ret_match, struct ctl_error *ret_error)
 {
@@ -193,8 +194,8 @@ static bool deletes_match(struct migration *m, const Holdfastpb__Replay *change,
     return true;
 }
 
-/* Deletes these keys, which ascend: as one range where the target has no other key between them,
- * else the halves. Earlier changes have arrived there. */
+/* Adds deletes for these ascending keys: a single range if the target has no other keys between
+ * them, or else each half recursively. The target must have all earlier changes. */
 static bool deletes_add(struct migration *m, Holdfastpb__Replay *change,
                         Mvccpb__Event *const *events, size_t count, struct ctl_error *ret_error)
 {
@@ -212,7 +213,7 @@ static bool deletes_add(struct migration *m, Holdfastpb__Replay *change,
            deletes_add(m, change, events + count / 2, count - count / 2, ret_error);
 }
 
-/* How many of the events are deletes with ascending keys. */
+/* Counts the leading events that are deletes with ascending keys. */
 static size_t deletes_count(Mvccpb__Event *const *events, size_t count)
 {
     size_t i = 0;
@@ -223,7 +224,7 @@ static size_t deletes_count(Mvccpb__Event *const *events, size_t count)
     return i;
 }
 
-/* All events of one revision. */
+/* Adds all events of one revision as one change. */
 static bool change_add(struct migration *m, Mvccpb__Event *const *events, size_t count,
                        struct ctl_error *ret_error)
 {
@@ -251,8 +252,8 @@ static bool change_add(struct migration *m, Mvccpb__Event *const *events, size_t
     return true;
 }
 
-bool migrate_changes_take(struct migration *m, const Etcdserverpb__WatchResponse *r,
-                          struct ctl_error *ret_error)
+bool migrate_changes_add(struct migration *m, const Etcdserverpb__WatchResponse *r,
+                         struct ctl_error *ret_error)
 {
     struct migrate_changes *c = &m->changes;
     for (size_t i = 0, count = 0; i < r->n_events; i += count) {
@@ -262,10 +263,10 @@ bool migrate_changes_take(struct migration *m, const Etcdserverpb__WatchResponse
                 break;
         }
         if (revision <= (c->count > 0 ? c->items[c->count - 1]->revision : m->revision))
-            continue; /* it came twice, after a lost connection */
+            continue; /* a duplicate after a reconnect */
         m->source_revision = revision > m->source_revision ? revision : m->source_revision;
         bool is_full = c->count == sizeof c->items / sizeof c->items[0];
-        /* Ranges of deletes are compared with what the target has, so that must be complete. */
+        /* Delete ranges are checked against the target, so it must be up to date first. */
         if ((is_full || c->bytes > BATCH_BYTES_MAX || count > DELETES_SINGLE_MAX) &&
             !migrate_changes_send(m, ret_error))
             return false;

@@ -1,5 +1,5 @@
-/* Compares what both clusters answer, at the same revision, while changes go on. Each page is read
- * at the newest revision that the target has then: there, it knows how many keys follow. */
+/* Compares the keys of both clusters while replication continues. Each page is read from both at
+ * the target's latest revision, where the target can count the remaining keys cheaply. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +10,7 @@ enum { PAGE_KEYS = 500, PRINTED_MAX = 20 };
 
 static const struct slice lowest_key = { (const uint8_t *)"", 1 };
 
-/* `end`: the first key behind the page; the lowest key: there is no end. */
+/* Reads the next page, up to but excluding `end`. An `end` of lowest_key means no upper bound. */
 static bool page_read(struct migration *m, struct client *client, struct slice end,
                       Etcdserverpb__RangeResponse **ret_page, struct client_error *ret_why)
 {
@@ -43,32 +43,36 @@ static void print_difference(struct migration *m, ProtobufCBinaryData key, const
                 (int)key.len, (const char *)key.data, what);
 }
 
-/* Both pages are in key order. Keys behind the end of the shorter one are left to the next page. */
-static void pages_compare(struct migration *m, const Etcdserverpb__RangeResponse *there,
-                          const Etcdserverpb__RangeResponse *here, size_t *ret_there,
-                          size_t *ret_here)
+/* Merges two pages in key order. Keys after the end of the shorter page are left for the next
+ * one. */
+static void pages_compare(struct migration *m, const Etcdserverpb__RangeResponse *source_page,
+                          const Etcdserverpb__RangeResponse *target_page, size_t *ret_source,
+                          size_t *ret_target)
 {
     size_t i = 0;
     size_t k = 0;
-    while (i < there->n_kvs || k < here->n_kvs) {
-        if ((i == there->n_kvs && there->more) || (k == here->n_kvs && here->more))
+    while (i < source_page->n_kvs || k < target_page->n_kvs) {
+        if ((i == source_page->n_kvs && source_page->more) ||
+            (k == target_page->n_kvs && target_page->more))
             break;
-        int order = i == there->n_kvs  ? 1
-                    : k == here->n_kvs ? -1
-                                       : slice_compare(slice_of_pb(there->kvs[i]->key),
-                                                       slice_of_pb(here->kvs[k]->key));
+        int order = i == source_page->n_kvs ? 1
+                    : k == target_page->n_kvs
+                        ? -1
+                        : slice_compare(slice_of_pb(source_page->kvs[i]->key),
+                                        slice_of_pb(target_page->kvs[k]->key));
         if (order < 0)
-            print_difference(m, there->kvs[i]->key, "is missing in the target");
+            print_difference(m, source_page->kvs[i]->key, "is missing from the target");
         else if (order > 0)
-            print_difference(m, here->kvs[k]->key, "is only in the target");
-        else if (!is_same(there->kvs[i], here->kvs[k]))
-            print_difference(m, there->kvs[i]->key, "has another value, version or lease");
+            print_difference(m, target_page->kvs[k]->key, "is only in the target");
+        else if (!is_same(source_page->kvs[i], target_page->kvs[k]))
+            print_difference(m, source_page->kvs[i]->key,
+                             "has a different value, version or lease");
         i += order <= 0;
         k += order >= 0;
         m->compare.keys++;
     }
-    *ret_there = i;
-    *ret_here = k;
+    *ret_source = i;
+    *ret_target = k;
 }
 
 static void pass_end(struct migrate_compare *c)
@@ -78,17 +82,18 @@ static void pass_end(struct migrate_compare *c)
     c->revision = 0;
 }
 
-/* The next page begins behind the last key that was compared. */
-static bool pass_advance(struct migrate_compare *c, const Etcdserverpb__RangeResponse *there,
-                         size_t i, const Etcdserverpb__RangeResponse *here, size_t k)
+/* Moves the cursor past the last key that was compared. */
+static bool pass_advance(struct migrate_compare *c, const Etcdserverpb__RangeResponse *source_page,
+                         size_t i, const Etcdserverpb__RangeResponse *target_page, size_t k)
 {
-    const ProtobufCBinaryData *last = i > 0 ? &there->kvs[i - 1]->key : NULL;
-    if (k > 0 &&
-        (last == NULL || slice_compare(slice_of_pb(here->kvs[k - 1]->key), slice_of_pb(*last)) > 0))
-        last = &here->kvs[k - 1]->key;
+    const ProtobufCBinaryData *last = i > 0 ? &source_page->kvs[i - 1]->key : NULL;
+    if (k > 0 && (last == NULL ||
+                  slice_compare(slice_of_pb(target_page->kvs[k - 1]->key), slice_of_pb(*last)) > 0))
+        last = &target_page->kvs[k - 1]->key;
     free(c->next);
     c->next = NULL;
-    if (last == NULL || (i == there->n_kvs && k == here->n_kvs && !there->more && !here->more)) {
+    if (last == NULL || (i == source_page->n_kvs && k == target_page->n_kvs && !source_page->more &&
+                         !target_page->more)) {
         c->passes++;
         c->revision = 0;
         return true;
@@ -101,48 +106,48 @@ static bool pass_advance(struct migrate_compare *c, const Etcdserverpb__RangeRes
     return true;
 }
 
-/* etcd counts all keys up to the end of a range, also those behind the page. So Holdfast is asked
- * first, and etcd only up to the last key of that answer. */
-static bool pages_read(struct migration *m, Etcdserverpb__RangeResponse **ret_there,
-                       Etcdserverpb__RangeResponse **ret_here, struct client_error *ret_why)
+/* etcd counts all keys up to the end of a range, even those beyond the limit. Holdfast is therefore
+ * queried first, and etcd only up to the last key that Holdfast returned. */
+static bool pages_read(struct migration *m, Etcdserverpb__RangeResponse **ret_source,
+                       Etcdserverpb__RangeResponse **ret_target, struct client_error *ret_why)
 {
     bool is_to_etcd = m->changes.is_plain;
-    Etcdserverpb__RangeResponse **first = is_to_etcd ? ret_there : ret_here;
+    Etcdserverpb__RangeResponse **first = is_to_etcd ? ret_source : ret_target;
     if (!page_read(m, is_to_etcd ? m->source : m->target, lowest_key, first, ret_why))
         return false;
     struct slice end = lowest_key;
-    uint8_t *behind = NULL;
+    uint8_t *successor = NULL;
     if ((*first)->more && (*first)->n_kvs > 0) {
         ProtobufCBinaryData last = (*first)->kvs[(*first)->n_kvs - 1]->key;
-        behind = calloc(1, last.len + 1);
-        if (behind == NULL)
+        successor = calloc(1, last.len + 1);
+        if (successor == NULL)
             return false;
-        memcpy(behind, last.data, last.len);
-        end = slice_of(behind, last.len + 1);
+        memcpy(successor, last.data, last.len);
+        end = slice_of(successor, last.len + 1);
     }
     bool ok = page_read(m, is_to_etcd ? m->target : m->source, end,
-                        is_to_etcd ? ret_here : ret_there, ret_why);
-    free(behind);
+                        is_to_etcd ? ret_target : ret_source, ret_why);
+    free(successor);
     return ok;
 }
 
 static bool page_compare(struct migration *m, struct client_error *ret_why)
 {
     struct migrate_compare *c = &m->compare;
-    Etcdserverpb__RangeResponse *there = NULL;
-    Etcdserverpb__RangeResponse *here = NULL;
+    Etcdserverpb__RangeResponse *source_page = NULL;
+    Etcdserverpb__RangeResponse *target_page = NULL;
     size_t i = 0;
     size_t k = 0;
     c->revision = m->revision;
-    bool ok = pages_read(m, &there, &here, ret_why);
+    bool ok = pages_read(m, &source_page, &target_page, ret_why);
     if (ok) {
-        pages_compare(m, there, here, &i, &k);
-        ok = pass_advance(c, there, i, here, k);
+        pages_compare(m, source_page, target_page, &i, &k);
+        ok = pass_advance(c, source_page, i, target_page, k);
     }
-    if (there != NULL)
-        protobuf_c_message_free_unpacked(&there->base, NULL);
-    if (here != NULL)
-        protobuf_c_message_free_unpacked(&here->base, NULL);
+    if (source_page != NULL)
+        protobuf_c_message_free_unpacked(&source_page->base, NULL);
+    if (target_page != NULL)
+        protobuf_c_message_free_unpacked(&target_page->base, NULL);
     return ok;
 }
 
@@ -162,7 +167,7 @@ bool migrate_compare_step(struct migration *m, uint32_t budget_ms, struct ctl_er
             ctl_error_of_call(&why, ret_error);
             return false;
         }
-        break; /* the source has compacted the revision; the next step has a newer one */
+        break; /* the source has compacted the revision; the next step uses a newer one */
     }
     return true;
 }

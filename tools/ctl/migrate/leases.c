@@ -1,4 +1,4 @@
-/* The source's leases in the target. */
+/* Mirrors the source's leases on the target. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,8 +7,8 @@
 
 enum {
     REVIEW_MS = 5000,
-    TTL_S_OF_ENDED = 60, /* of a lease that has just ended in the source: its keys are next */
-    RENEWALS_AT_ONCE = 256,
+    EXPIRED_TTL_S = 60, /* for a lease that just expired in the source: its deletes follow */
+    RENEWAL_BATCH_MAX = 256,
 };
 
 static bool call_failed(const struct client_error *why, struct ctl_error *ret_error)
@@ -17,8 +17,8 @@ static bool call_failed(const struct client_error *why, struct ctl_error *ret_er
     return false;
 }
 
-/* The place of the lease, or where it belongs. */
-static size_t lease_place(const struct migrate_leases *l, int64_t id)
+/* Returns the lease's position in the sorted array, or its insertion point. */
+static size_t lease_position(const struct migrate_leases *l, int64_t id)
 {
     size_t low = 0;
     for (size_t high = l->count; low < high;) {
@@ -33,42 +33,42 @@ static size_t lease_place(const struct migrate_leases *l, int64_t id)
 
 static bool lease_is_known(const struct migrate_leases *l, int64_t id)
 {
-    size_t place = lease_place(l, id);
-    return place < l->count && l->items[place].id == id;
+    size_t position = lease_position(l, id);
+    return position < l->count && l->items[position].id == id;
 }
 
 static bool lease_insert(struct migrate_leases *l, int64_t id, struct ctl_error *ret_error)
 {
-    size_t place = lease_place(l, id);
-    if (l->count == l->room) {
-        size_t room = l->room * 2 + 64;
-        struct migrate_lease *items = realloc(l->items, room * sizeof *items);
+    size_t position = lease_position(l, id);
+    if (l->count == l->capacity) {
+        size_t capacity = l->capacity * 2 + 64;
+        struct migrate_lease *items = realloc(l->items, capacity * sizeof *items);
         if (items == NULL)
             return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
         l->items = items;
-        l->room = room;
+        l->capacity = capacity;
     }
-    memmove(&l->items[place + 1], &l->items[place], (l->count - place) * sizeof *l->items);
-    l->items[place] = (struct migrate_lease){ .id = id }; /* renewed at the next tick */
+    memmove(&l->items[position + 1], &l->items[position], (l->count - position) * sizeof *l->items);
+    l->items[position] = (struct migrate_lease){ .id = id }; /* renewed at the next tick */
     l->count++;
     return true;
 }
 
-bool migrate_lease_need(struct migration *m, int64_t id, struct ctl_error *ret_error)
+bool migrate_lease_ensure(struct migration *m, int64_t id, struct ctl_error *ret_error)
 {
     struct client_error why;
     ProtobufCMessage *response = NULL;
-    Etcdserverpb__LeaseTimeToLiveRequest ask = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+    Etcdserverpb__LeaseTimeToLiveRequest query = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     if (lease_is_known(&m->leases, id))
         return true;
-    ask.id = id;
-    if (!migrate_call(m, m->source, &client_lease_time_to_live, &ask.base, &response, &why))
+    query.id = id;
+    if (!migrate_call(m, m->source, &client_lease_time_to_live, &query.base, &response, &why))
         return call_failed(&why, ret_error);
     int64_t ttl_s = ((const Etcdserverpb__LeaseTimeToLiveResponse *)response)->grantedttl;
     protobuf_c_message_free_unpacked(response, NULL);
     grant.id = id;
-    grant.ttl = ttl_s > 0 ? ttl_s : TTL_S_OF_ENDED;
+    grant.ttl = ttl_s > 0 ? ttl_s : EXPIRED_TTL_S;
     if (migrate_call(m, m->target, &client_lease_grant, &grant.base, &response, &why))
         protobuf_c_message_free_unpacked(response, NULL);
     else if (strcmp(why.message, "etcdserver: lease already exists") != 0)
@@ -78,7 +78,7 @@ bool migrate_lease_need(struct migration *m, int64_t id, struct ctl_error *ret_e
 
 /* ---- renewing ---- */
 
-/* Sends up to RENEWALS_AT_ONCE requests and reads as many answers. */
+/* Sends up to RENEWAL_BATCH_MAX keep-alive requests and reads their responses. */
 static bool leases_renew(struct migration *m, struct migrate_lease **due, size_t count,
                          struct client_error *ret_why)
 {
@@ -91,7 +91,7 @@ static bool leases_renew(struct migration *m, struct migrate_lease **due, size_t
     for (size_t i = 0; i < count; i++) {
         Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
         request.id = due[i]->id;
-        client_stream_send(l->renewals, &request.base, false); /* the answers show a failure */
+        client_stream_send(l->renewals, &request.base, false); /* errors show up in the responses */
     }
     for (size_t i = 0; i < count; i++) {
         ProtobufCMessage *message = NULL;
@@ -102,9 +102,9 @@ static bool leases_renew(struct migration *m, struct migrate_lease **due, size_t
             return false;
         }
         const Etcdserverpb__LeaseKeepAliveResponse *r = (const void *)message;
-        size_t place = lease_place(l, r->id);
-        if (place < l->count && l->items[place].id == r->id)
-            l->items[place].renew_ms = now_ms + (uint64_t)(r->ttl > 0 ? r->ttl : 1) * 1000 / 3;
+        size_t position = lease_position(l, r->id);
+        if (position < l->count && l->items[position].id == r->id)
+            l->items[position].renew_ms = now_ms + (uint64_t)(r->ttl > 0 ? r->ttl : 1) * 1000 / 3;
         protobuf_c_message_free_unpacked(message, NULL);
     }
     return true;
@@ -112,7 +112,7 @@ static bool leases_renew(struct migration *m, struct migrate_lease **due, size_t
 
 void migrate_leases_renew(struct migration *m)
 {
-    struct migrate_lease *due[RENEWALS_AT_ONCE];
+    struct migrate_lease *due[RENEWAL_BATCH_MAX];
     struct client_error why;
     size_t count = 0;
     uint64_t now_ms = client_now_ms();
@@ -120,14 +120,14 @@ void migrate_leases_renew(struct migration *m)
     for (size_t i = 0; i < m->leases.count && ok; i++) {
         if (m->leases.items[i].renew_ms <= now_ms)
             due[count++] = &m->leases.items[i];
-        if (count > 0 && (count == RENEWALS_AT_ONCE || i + 1 == m->leases.count)) {
-            ok = leases_renew(m, due, count, &why); /* else the next tick tries again */
+        if (count > 0 && (count == RENEWAL_BATCH_MAX || i + 1 == m->leases.count)) {
+            ok = leases_renew(m, due, count, &why); /* on failure, the next tick retries */
             count = 0;
         }
     }
 }
 
-/* ---- what the source has ---- */
+/* ---- reconciling with the source ---- */
 
 static int compare_ids(const void *a, const void *b)
 {
@@ -136,7 +136,7 @@ static int compare_ids(const void *a, const void *b)
     return ((*one)->id > (*other)->id) - ((*one)->id < (*other)->id);
 }
 
-/* The caller frees the response. Its leases are in order. */
+/* Lists a cluster's leases, sorted by ID. The caller frees the response. */
 static bool leases_list(struct migration *m, struct client *client,
                         Etcdserverpb__LeaseLeasesResponse **ret_response,
                         struct ctl_error *ret_error)
@@ -159,21 +159,22 @@ static void lease_revoke(struct migration *m, int64_t id)
     ProtobufCMessage *response = NULL;
     Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     request.id = id;
-    /* If it fails, the lease ends by itself, as it is not renewed any more. */
+    /* If this fails, the lease still expires, since it is no longer renewed. */
     if (client_call(m->target, &client_lease_revoke, &request.base, &response, &why))
         protobuf_c_message_free_unpacked(response, NULL);
 }
 
-/* Revokes what has ended in the source. Its keys were deleted there by then, and here, too, when
- * the target has the list's revision: only then does the end change no key, and no revision. */
-static void leases_end(struct migration *m, const Etcdserverpb__LeaseLeasesResponse *there)
+/* Revokes the leases that the source no longer has. The target must have reached the list's
+ * revision: only then are their keys already deleted, so that revoking creates no revision. */
+static void leases_revoke_missing(struct migration *m,
+                                  const Etcdserverpb__LeaseLeasesResponse *source_list)
 {
     struct migrate_leases *l = &m->leases;
     size_t kept = 0;
     for (size_t i = 0, k = 0; i < l->count; i++) {
-        while (k < there->n_leases && there->leases[k]->id < l->items[i].id)
+        while (k < source_list->n_leases && source_list->leases[k]->id < l->items[i].id)
             k++;
-        if (k < there->n_leases && there->leases[k]->id == l->items[i].id)
+        if (k < source_list->n_leases && source_list->leases[k]->id == l->items[i].id)
             l->items[kept++] = l->items[i];
         else
             lease_revoke(m, l->items[i].id);
@@ -181,24 +182,24 @@ static void leases_end(struct migration *m, const Etcdserverpb__LeaseLeasesRespo
     l->count = kept;
 }
 
-static bool leases_review(struct migration *m, struct ctl_error *ret_error)
+static bool leases_reconcile(struct migration *m, struct ctl_error *ret_error)
 {
-    Etcdserverpb__LeaseLeasesResponse *there = NULL;
-    if (!leases_list(m, m->source, &there, ret_error))
+    Etcdserverpb__LeaseLeasesResponse *source_list = NULL;
+    if (!leases_list(m, m->source, &source_list, ret_error))
         return false;
     bool ok = true;
-    for (size_t i = 0; i < there->n_leases && ok; i++)
-        ok = migrate_lease_need(m, there->leases[i]->id, ret_error);
-    if (ok && m->revision >= there->header->revision)
-        leases_end(m, there);
-    protobuf_c_message_free_unpacked(&there->base, NULL);
+    for (size_t i = 0; i < source_list->n_leases && ok; i++)
+        ok = migrate_lease_ensure(m, source_list->leases[i]->id, ret_error);
+    if (ok && m->revision >= source_list->header->revision)
+        leases_revoke_missing(m, source_list);
+    protobuf_c_message_free_unpacked(&source_list->base, NULL);
     m->leases.review_ms = client_now_ms() + REVIEW_MS;
     return ok;
 }
 
 bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *ret_error)
 {
-    if ((is_last || client_now_ms() >= m->leases.review_ms) && !leases_review(m, ret_error))
+    if ((is_last || client_now_ms() >= m->leases.review_ms) && !leases_reconcile(m, ret_error))
         return false;
     migrate_leases_renew(m);
     return true;
@@ -206,13 +207,13 @@ bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *re
 
 bool migrate_leases_load(struct migration *m, struct ctl_error *ret_error)
 {
-    Etcdserverpb__LeaseLeasesResponse *here = NULL;
-    if (!leases_list(m, m->target, &here, ret_error))
+    Etcdserverpb__LeaseLeasesResponse *target_list = NULL;
+    if (!leases_list(m, m->target, &target_list, ret_error))
         return false;
     bool ok = true;
-    for (size_t i = 0; i < here->n_leases && ok; i++)
-        ok = lease_insert(&m->leases, here->leases[i]->id, ret_error);
-    protobuf_c_message_free_unpacked(&here->base, NULL);
+    for (size_t i = 0; i < target_list->n_leases && ok; i++)
+        ok = lease_insert(&m->leases, target_list->leases[i]->id, ret_error);
+    protobuf_c_message_free_unpacked(&target_list->base, NULL);
     migrate_leases_renew(m);
     return ok;
 }

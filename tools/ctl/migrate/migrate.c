@@ -1,4 +1,4 @@
-/* migrate: follows a live cluster of etcd or Holdfast, and takes over from it. */
+/* migrate: live migration from a running etcd or Holdfast cluster, with an optional cutover. */
 #include "tools/ctl/migrate/migrate.h"
 
 #include <errno.h>
@@ -16,18 +16,19 @@
 #include "tools/ctl/etcd/offline.h"
 #include "tools/ctl/migrate/source.h"
 
-static const struct flag take_over_flag = FLAG(
-    "take-over", FLAG_BOOL, "false", "stop writes there once all keys are here and equal, and end");
+static const struct flag take_over_flag =
+    FLAG("take-over", FLAG_BOOL, "false",
+         "cut over: once all keys match, stop writes on the source and exit");
 static const struct flag target_version_flag =
-    FLAG("target-version", FLAG_TEXT, "", "accepted; the program's own is used");
+    FLAG("target-version", FLAG_TEXT, "", "ignored (for etcdutl compatibility)");
 static const struct flag force_flag =
-    FLAG("force", FLAG_BOOL, "false", "accepted; without meaning");
+    FLAG("force", FLAG_BOOL, "false", "ignored (for etcdutl compatibility)");
 
 enum {
     TICK_S = 1,
-    COMPARE_MS = 200, /* of each tick */
-    EAGER_MS = 50, /* between two looks for changes, while a take-over waits for the comparison */
-    BEHIND_MAX = 10000, /* revisions; with more, there is no time to compare */
+    COMPARE_MS = 200,   /* per tick */
+    EAGER_MS = 50,      /* between polls for changes, while a cutover waits for the comparison */
+    BEHIND_MAX = 10000, /* revisions; comparison pauses while the lag is larger */
     CHANGES_BYTES_MAX = 512 << 20,
 };
 
@@ -35,11 +36,11 @@ static const uint8_t all_keys[1] = { 0 };
 
 /* ---- calls ---- */
 
-bool migrate_waits(struct migration *m, const struct client_error *why)
+bool migrate_should_retry(struct migration *m, const struct client_error *why)
 {
     if (why->code != GRPC_UNAVAILABLE && why->code != GRPC_DEADLINE_EXCEEDED)
         return false;
-    fprintf(m->ctl->errors, "%s; trying again\n", why->message);
+    fprintf(m->ctl->errors, "%s; retrying\n", why->message);
     migrate_leases_renew(m);
     return true;
 }
@@ -48,10 +49,10 @@ bool migrate_call(struct migration *m, struct client *of, const struct client_me
                   const ProtobufCMessage *request, ProtobufCMessage **ret_response,
                   struct client_error *ret_why)
 {
-    struct client_method again = *method;
-    again.reads_only = true; /* the client pauses, and tries all endpoints */
-    while (!client_call(of, &again, request, ret_response, ret_why)) {
-        if (!migrate_waits(m, ret_why))
+    struct client_method retryable = *method;
+    retryable.reads_only = true; /* lets the client back off and try all endpoints */
+    while (!client_call(of, &retryable, request, ret_response, ret_why)) {
+        if (!migrate_should_retry(m, ret_why))
             return false;
     }
     return true;
@@ -62,7 +63,7 @@ bool migrate_revision_get(struct migration *m, struct client *of, int64_t *ret_r
 {
     struct client_error why;
     while (!ctl_revision_get(of, ret_revision, &why)) {
-        if (migrate_waits(m, &why))
+        if (migrate_should_retry(m, &why))
             continue;
         ctl_error_of_call(&why, ret_error);
         return false;
@@ -70,10 +71,10 @@ bool migrate_revision_get(struct migration *m, struct client *of, int64_t *ret_r
     return true;
 }
 
-/* ---- the take-over ---- */
+/* ---- cutover ---- */
 
-/* Holdfast has an alarm for this purpose. etcd would crash with it, so it gets the one that refuses
- * puts. */
+/* Chooses the alarm that stops writes: MOVED for Holdfast, or NOSPACE for etcd, which would crash
+ * on MOVED. */
 static bool stop_choose(struct migration *m, struct ctl_error *ret_error)
 {
     struct client_error why;
@@ -82,7 +83,7 @@ static bool stop_choose(struct migration *m, struct ctl_error *ret_error)
     while (!ctl_state_read(m->source, &state, &why)) {
         if (why.code == GRPC_UNIMPLEMENTED)
             return true;
-        if (migrate_waits(m, &why))
+        if (migrate_should_retry(m, &why))
             continue;
         ctl_error_of_call(&why, ret_error);
         return false;
@@ -92,7 +93,7 @@ static bool stop_choose(struct migration *m, struct ctl_error *ret_error)
     return true;
 }
 
-/* *ret_revision: the last one there. */
+/* Stops writes on the source, and sets *ret_revision to its final revision. */
 static bool writes_stop(struct migration *m, int64_t *ret_revision, struct ctl_error *ret_error)
 {
     struct client_error why;
@@ -100,7 +101,7 @@ static bool writes_stop(struct migration *m, int64_t *ret_revision, struct ctl_e
         return false;
     ctl_writes_stop_announce(m->ctl);
     while (!ctl_writes_stop(m->source, m->stop, ret_revision, &why)) {
-        if (migrate_waits(m, &why))
+        if (migrate_should_retry(m, &why))
             continue;
         ctl_error_of_call(&why, ret_error);
         return false;
@@ -108,7 +109,7 @@ static bool writes_stop(struct migration *m, int64_t *ret_revision, struct ctl_e
     return true;
 }
 
-static void print_taken_over(const struct migration *m, uint64_t began_ms)
+static void print_cutover(const struct migration *m, uint64_t start_ms)
 {
     FILE *out = m->ctl->out;
     const struct slice *target = m->ctl->args.endpoints;
@@ -116,19 +117,19 @@ static void print_taken_over(const struct migration *m, uint64_t began_ms)
                              ? ctl_flag_text(&m->ctl->args, &ctl_from_flag)
                              : "";
     fprintf(out,
-            "Taken over at revision %" PRId64 ", %" PRIu64 " ms after the last write there.\n"
-            "Point all clients at the new cluster now, then stop the old one. It refuses %s.\n"
-            "To go back, with everything that was written here:\n"
+            "Cutover complete at revision %" PRId64 ", %" PRIu64 " ms after writes stopped.\n"
+            "Point all clients at the new cluster now, then stop the old one. It rejects %s.\n"
+            "To roll back, keeping everything written to the new cluster:\n"
             "    holdfastctl --endpoints %s alarm disarm\n"
             "    holdfastctl --endpoints %s migrate --from %.*s --take-over\n",
-            m->revision, client_now_ms() - began_ms,
+            m->revision, client_now_ms() - start_ms,
             m->stop == ETCDSERVERPB__ALARM_TYPE__MOVED
                 ? "writes"
-                : "puts; what is deleted there from now on stays in the new one",
+                : "puts; deletes there are no longer replicated",
             source, source, (int)target[0].size, (const char *)target[0].data);
 }
 
-/* ---- following ---- */
+/* ---- replication ---- */
 
 static void print_state(const struct migration *m)
 {
@@ -145,7 +146,7 @@ static void print_state(const struct migration *m)
     fflush(m->ctl->out);
 }
 
-static bool is_failover(const struct migration *m)
+static bool wants_cutover(const struct migration *m)
 {
     return ctl_flag_bool(&m->ctl->args, &take_over_flag);
 }
@@ -155,11 +156,11 @@ static bool compare(struct migration *m, uint32_t budget_ms, struct ctl_error *r
     if (m->source_revision - m->revision < BEHIND_MAX &&
         !migrate_compare_step(m, budget_ms, ret_error))
         return false;
-    if (m->compare.different == 0 || !is_failover(m))
+    if (m->compare.different == 0 || !wants_cutover(m))
         return true;
     print_state(m);
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "the clusters differ; make the target anew from a snapshot");
+                    "the clusters differ; recreate the target from a snapshot");
 }
 
 bool migrate_tick(struct migration *m, struct ctl_error *ret_error)
@@ -174,34 +175,35 @@ bool migrate_tick(struct migration *m, struct ctl_error *ret_error)
     return true;
 }
 
-/* An operator waits for the comparison, so it gets all the time that the changes leave. */
+/* Returns true while a cutover waits for the first comparison, which then gets all idle time. */
 static bool is_eager(const struct migration *m)
 {
-    return is_failover(m) && m->compare.passes == 0 &&
+    return wants_cutover(m) && m->compare.passes == 0 &&
            m->source_revision - m->revision < BEHIND_MAX;
 }
 
-/* When no change waits at the source. */
-static bool pause_use(struct migration *m, struct ctl_error *ret_error)
+/* Runs when no change is pending at the source. */
+static bool on_idle(struct migration *m, struct ctl_error *ret_error)
 {
     return migrate_changes_send(m, ret_error) && (!is_eager(m) || compare(m, EAGER_MS, ret_error));
 }
 
-bool migrate_watch_refused(const Etcdserverpb__WatchResponse *r, struct ctl_error *ret_error)
+bool migrate_watch_canceled(const Etcdserverpb__WatchResponse *r, struct ctl_error *ret_error)
 {
     if (r->compact_revision != 0)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "the source has compacted changes that the target lacks. Make the target "
-                        "anew from a snapshot of the source, with `snapshot restore "
-                        "--keep-revisions`");
-    return ctl_fail(ret_error, CTL_EXIT_ERROR, "the source ended the watch: %s", r->cancel_reason);
+        return ctl_fail(
+            ret_error, CTL_EXIT_ERROR,
+            "the source has compacted changes that the target lacks; recreate the target from a "
+            "snapshot of the source, with `snapshot restore --keep-revisions`");
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "the source canceled the watch: %s",
+                    r->cancel_reason);
 }
 
-/* Follows until it has taken over, or for ever. */
+/* Replicates until the cutover is complete, or indefinitely without --take-over. */
 static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_error *ret_error)
 {
-    uint64_t stopped_ms = 0;   /* when the source began to refuse writes */
-    int64_t last_revision = 0; /* of the source then */
+    uint64_t stopped_ms = 0;   /* when writes were stopped on the source */
+    int64_t last_revision = 0; /* the source's revision at that point */
     for (;;) {
         struct client_error why;
         Etcdserverpb__WatchResponse *r = NULL;
@@ -209,19 +211,19 @@ static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_
                            ? ctl_watcher_next_now(watcher, &r, &why)
                            : ctl_watcher_next(watcher, m->timer, &r, &why);
         if (!is_read) {
-            if (migrate_waits(m, &why))
-                continue; /* it then goes on where it was */
+            if (migrate_should_retry(m, &why))
+                continue; /* the watcher resumes where it left off */
             ctl_error_of_call(&why, ret_error);
             return false;
         }
-        bool ok = r == NULL     ? pause_use(m, ret_error)
-                  : r->canceled ? migrate_watch_refused(r, ret_error)
-                                : migrate_changes_take(m, r, ret_error);
+        bool ok = r == NULL     ? on_idle(m, ret_error)
+                  : r->canceled ? migrate_watch_canceled(r, ret_error)
+                                : migrate_changes_add(m, r, ret_error);
         if (r != NULL)
             protobuf_c_message_free_unpacked(&r->base, NULL);
         if (!ok || !migrate_tick(m, ret_error))
             return false;
-        if (is_failover(m) && stopped_ms == 0 && m->compare.passes > 0 &&
+        if (wants_cutover(m) && stopped_ms == 0 && m->compare.passes > 0 &&
             m->revision >= m->source_revision) {
             stopped_ms = client_now_ms();
             if (!writes_stop(m, &last_revision, ret_error))
@@ -230,7 +232,7 @@ static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_
         if (stopped_ms > 0 && m->revision >= last_revision && m->compare.passes > 0) {
             if (!migrate_leases_tick(m, true, ret_error))
                 return false;
-            print_taken_over(m, stopped_ms);
+            print_cutover(m, stopped_ms);
             return true;
         }
     }
@@ -241,18 +243,18 @@ static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_
 static bool migration_open(struct migration *m, struct ctl_error *ret_error)
 {
     struct ctl *ctl = m->ctl;
-    const struct ctl_args *there = &m->source_run.args;
+    const struct ctl_args *source_args = &m->source_run.args;
     return ctl_source_of(ctl, &m->source_run, ret_error) &&
-           ctl_client_open(&m->source_run, there->endpoints, there->endpoint_count, &m->source,
-                           ret_error) &&
+           ctl_client_open(&m->source_run, source_args->endpoints, source_args->endpoint_count,
+                           &m->source, ret_error) &&
            ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &m->target,
                            ret_error) &&
            migrate_revision_get(m, m->source, &m->source_revision, ret_error) &&
            migrate_revision_get(m, m->target, &m->revision, ret_error) &&
            (m->revision <= m->source_revision ||
             ctl_fail(ret_error, CTL_EXIT_ERROR,
-                     "the target has revision %" PRId64 ", the source only %" PRId64
-                     ". Make the target from a snapshot of the source, with `snapshot restore "
+                     "the target is at revision %" PRId64 ", ahead of the source's %" PRId64
+                     "; create the target from a snapshot of the source, with `snapshot restore "
                      "--keep-revisions`, and keep clients away from it",
                      m->revision, m->source_revision)) &&
            migrate_leases_load(m, ret_error);
@@ -267,8 +269,8 @@ static bool migration_run(struct migration *m, struct ctl_error *ret_error)
     m->timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
     bool ok = m->timer >= 0 && timerfd_settime(m->timer, 0, &each, NULL) == 0;
     if (!ok)
-        ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot make a timer: %s", strerror(errno));
-    ok = ok && migrate_backlog_take(m, &all, ret_error) &&
+        ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot create a timer: %s", strerror(errno));
+    ok = ok && migrate_backlog_replay(m, &all, ret_error) &&
          ctl_watcher_open(&m->source_run, &watcher, ret_error);
     all.start_revision = m->revision + 1;
     ok = ok && ctl_watcher_add(watcher, 1, &all) && follow(m, watcher, ret_error);
@@ -293,14 +295,14 @@ static enum ctl_exit migrate_from_source(struct ctl *ctl)
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
-/* With --from it is ours, without it etcdutl's. */
+/* With --from, this is live migration; without it, etcdutl's command of the same name. */
 static enum ctl_exit migrate_run(struct ctl *ctl)
 {
     struct ctl_error error;
     if (!ctl->alias && !ctl_flag_is_given(&ctl->args, &ctl_from_flag) &&
         !ctl_flag_is_given(&ctl->args, &ctl_offline_data_dir_flag)) {
         ctl_fail(&error, CTL_EXIT_BAD_ARGS,
-                 "migrate needs --from: the endpoints of the cluster to follow");
+                 "migrate needs --from: the endpoints of the source cluster");
         return ctl_report(ctl, &error);
     }
     return ctl_flag_is_given(&ctl->args, &ctl_from_flag) ? migrate_from_source(ctl)
@@ -309,12 +311,12 @@ static enum ctl_exit migrate_run(struct ctl *ctl)
 
 const struct ctl_command ctl_migrate_command = {
     .name = "migrate",
-    .summary = "Follows a live cluster with the same revisions, and takes over from it",
-    .details = "--endpoints is the new cluster, made from a snapshot of the old one with\n"
-               "`snapshot restore --keep-revisions`. Either may be etcd:\n"
+    .summary = "Migrates from a live cluster, preserving revisions",
+    .details = "--endpoints is the new cluster, created from a snapshot of the old one with\n"
+               "`snapshot restore --keep-revisions`. Either cluster may be etcd:\n"
                "    holdfastctl --endpoints new:2379 migrate --from old:2379 --take-over\n"
-               "It compares all keys again and again. With --data-dir instead of --from it is\n"
-               "etcdutl's command, which has nothing to do here.",
+               "Replicates changes and continuously compares all keys. With --data-dir instead of\n"
+               "--from, it is a no-op that stands in for etcdutl's migrate.",
     .run = migrate_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_from_flag, &take_over_flag, &ctl_from_user_flag,
                                &ctl_from_password_flag, &ctl_from_cacert_flag, &ctl_from_cert_flag,

@@ -1,13 +1,14 @@
-/* migrate.h: the parts of `migrate`, which follows another cluster with the same revisions.
+/* migrate.h: the internals of `migrate`, which replicates another cluster and preserves its
+ * revisions.
  *
- * The target has the source's keys up to some revision. Each later change of the source becomes the
- * next revision of the target, so both give the same revisions for all times: clients and their
- * watches can go on at the target where they were.
+ * The target starts with the source's keys up to some revision. Each later change in the source
+ * becomes the target's next revision, so the revisions of both clusters always match, and clients
+ * and their watches can resume on the target where they left off.
  *
  * Owner:    migrate.c opens and closes everything.
  * Thread:   one.
- * Errors:   false, and *ret_error says what to do. While a cluster does not answer, the calls below
- *           wait for it, as long as that takes. */
+ * Errors:   functions return false and set *ret_error. While a cluster is unreachable, they retry
+ *           indefinitely. */
 #ifndef TOOLS_CTL_MIGRATE_MIGRATE_H
 #define TOOLS_CTL_MIGRATE_MIGRATE_H
 
@@ -18,47 +19,47 @@
 #include "tools/ctl/cli/run.h"
 #include "watch.pb-c.h"
 
-/* Changes on their way to the target. */
+/* The batch of changes not yet sent to the target. */
 struct migrate_changes {
     struct arena arena;
     Holdfastpb__Replay *items[512];
     size_t count;
     size_t bytes;
-    bool is_plain; /* the target is etcd, which takes one transaction after the other */
+    bool is_plain; /* the target is etcd, so transactions are sent one by one */
 };
 
 struct migrate_lease {
     int64_t id;
-    uint64_t renew_ms; /* when it is renewed next */
+    uint64_t renew_ms; /* time of the next renewal */
 };
 
-/* The source's leases, which the target has, too. They are renewed there: otherwise they would end
- * at another moment than in the source, and delete their keys. */
+/* The source's leases, mirrored on the target. They are kept alive there, or they would expire at a
+ * different time than in the source and delete their keys. */
 struct migrate_leases {
-    struct migrate_lease *items; /* by id */
+    struct migrate_lease *items; /* sorted by ID */
     size_t count;
-    size_t room;
+    size_t capacity;
     struct client_stream *renewals; /* NULL: must be opened */
-    uint64_t review_ms;             /* when both lists are compared next */
+    uint64_t review_ms;             /* time of the next reconciliation */
 };
 
-/* Compares all keys of both, page by page. */
+/* State of the page-by-page comparison of both clusters. */
 struct migrate_compare {
-    int64_t revision; /* of the last page; 0: no pass has begun */
+    int64_t revision; /* of the last page; 0: no pass in progress */
     uint8_t *next;    /* first key of the next page; owned */
     size_t next_size;
     uint64_t keys;      /* compared in this pass */
-    uint64_t passes;    /* finished */
-    uint64_t different; /* keys, in all passes */
+    uint64_t passes;    /* completed */
+    uint64_t different; /* differing keys, over all passes */
 };
 
 struct migration {
     struct ctl *ctl;
-    struct ctl source_run; /* the same run, but its endpoints are the source's */
+    struct ctl source_run; /* a copy with the source's endpoints and credentials */
     struct client *source;
     struct client *target;
-    int64_t revision;             /* of the target: it has all changes up to here */
-    int64_t source_revision;      /* as it was heard last */
+    int64_t revision;             /* of the target, which has all changes up to it */
+    int64_t source_revision;      /* as last observed */
     int timer;                    /* readable once a second */
     Etcdserverpb__AlarmType stop; /* the alarm that stops writes to the source */
     struct migrate_changes changes;
@@ -66,51 +67,51 @@ struct migration {
     struct migrate_compare compare;
 };
 
-/* As client_call, but it calls again while the cluster does not answer; so the request may be made
+/* Like client_call, but retries while the cluster is unreachable, so the request may execute
  * twice. */
 bool migrate_call(struct migration *m, struct client *of, const struct client_method *method,
                   const ProtobufCMessage *request, ProtobufCMessage **ret_response,
                   struct client_error *ret_why) MUST_USE;
-/* Whether to call again after this error. If so, it is printed, and the leases are renewed. */
-bool migrate_waits(struct migration *m, const struct client_error *why) MUST_USE;
+/* Returns true if the error is transient, after printing it and renewing the leases. */
+bool migrate_should_retry(struct migration *m, const struct client_error *why) MUST_USE;
 bool migrate_revision_get(struct migration *m, struct client *of, int64_t *ret_revision,
                           struct ctl_error *ret_error) MUST_USE;
 
-/* What has to be done once a second, if that is now. */
+/* Runs the once-per-second work, if it is due. */
 bool migrate_tick(struct migration *m, struct ctl_error *ret_error) MUST_USE;
-/* Says why the source has ended a watch. Returns false. */
-bool migrate_watch_refused(const Etcdserverpb__WatchResponse *response,
-                           struct ctl_error *ret_error);
+/* Sets *ret_error to the reason why the source canceled a watch. Returns false. */
+bool migrate_watch_canceled(const Etcdserverpb__WatchResponse *response,
+                            struct ctl_error *ret_error);
 
-/* Makes changes until the target is less than a few thousand revisions behind. `all`: what the
- * watch of the source asks for. */
-bool migrate_backlog_take(struct migration *m, const Etcdserverpb__WatchCreateRequest *all,
-                          struct ctl_error *ret_error) MUST_USE;
+/* Replays the backlog until the target is within a few thousand revisions of the source. `all` is
+ * the template for the watches on the source. */
+bool migrate_backlog_replay(struct migration *m, const Etcdserverpb__WatchCreateRequest *all,
+                            struct ctl_error *ret_error) MUST_USE;
 
-/* Takes the changes that the response has, which has whole revisions. They gather until there are
- * many, or until migrate_changes_send: a live source sends each change by itself, and one request
+/* Adds the changes in a response, which holds whole revisions, to the batch. The batch is sent when
+ * it is full, or by migrate_changes_send: a live source delivers changes one by one, and a request
  * for each would be too slow. */
-bool migrate_changes_take(struct migration *m, const Etcdserverpb__WatchResponse *response,
-                          struct ctl_error *ret_error) MUST_USE;
+bool migrate_changes_add(struct migration *m, const Etcdserverpb__WatchResponse *response,
+                         struct ctl_error *ret_error) MUST_USE;
 
-/* Makes the changes in the target that were taken. */
+/* Sends the batch to the target. */
 bool migrate_changes_send(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 
-/* Gives the target this lease, if it does not have it yet. */
-bool migrate_lease_need(struct migration *m, int64_t id, struct ctl_error *ret_error) MUST_USE;
+/* Grants the lease on the target, unless it already exists there. */
+bool migrate_lease_ensure(struct migration *m, int64_t id, struct ctl_error *ret_error) MUST_USE;
 /* Renews the leases that are due. Every few seconds, or with is_last, it also grants new leases and
- * revokes those that have ended in the source. */
+ * revokes those that the source no longer has. */
 bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *ret_error) MUST_USE;
-/* Renews the leases that are due. What fails is tried again the next time. */
+/* Renews the leases that are due. Failures are retried on the next call. */
 void migrate_leases_renew(struct migration *m);
-/* Learns which leases the target has already. */
+/* Loads the leases that the target already has. */
 bool migrate_leases_load(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 void migrate_leases_done(struct migration *m);
 
-/* Compares until budget_ms have passed, or to the end of the pass. Prints the keys that differ. */
+/* Compares keys for budget_ms or until the end of the pass, printing those that differ. */
 bool migrate_compare_step(struct migration *m, uint32_t budget_ms, struct ctl_error *ret_error)
     MUST_USE;
-/* Forgets what was compared: the target may lack a change. */
+/* Restarts the comparison, because the target may have missed a change. */
 void migrate_compare_restart(struct migrate_compare *c);
 
 #endif

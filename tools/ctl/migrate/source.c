@@ -5,17 +5,18 @@
 #include "tools/ctl/cli/password.h"
 
 const struct flag ctl_from_flag =
-    FLAG("from", FLAG_TEXT, "", "endpoints of the cluster to follow, separated by commas");
+    FLAG("from", FLAG_TEXT, "", "comma-separated endpoints of the source cluster");
 const struct flag ctl_from_user_flag =
-    FLAG("from-user", FLAG_TEXT, "", "name[:password] to call that cluster as",
+    FLAG("from-user", FLAG_TEXT, "", "username[:password] for the source cluster",
          .tag = CTL_TAG_CREDENTIALS);
 const struct flag ctl_from_password_flag =
-    FLAG("from-password", FLAG_TEXT, "", "of --from-user", .tag = CTL_TAG_PASSWORD);
+    FLAG("from-password", FLAG_TEXT, "", "password for --from-user", .tag = CTL_TAG_PASSWORD);
 const struct flag ctl_from_cacert_flag =
-    FLAG("from-cacert", FLAG_TEXT, "", "as --cacert, of that cluster");
+    FLAG("from-cacert", FLAG_TEXT, "", "like --cacert, for the source cluster");
 const struct flag ctl_from_cert_flag =
-    FLAG("from-cert", FLAG_TEXT, "", "as --cert, of that cluster");
-const struct flag ctl_from_key_flag = FLAG("from-key", FLAG_TEXT, "", "as --key, of that cluster");
+    FLAG("from-cert", FLAG_TEXT, "", "like --cert, for the source cluster");
+const struct flag ctl_from_key_flag =
+    FLAG("from-key", FLAG_TEXT, "", "like --key, for the source cluster");
 
 static const uint8_t all_keys[1] = { 0 };
 
@@ -24,7 +25,7 @@ static bool endpoints_split(struct ctl_args *args, struct slice text, struct ctl
     args->endpoint_count = 0;
     for (struct slice endpoint; flag_list_next(&text, &endpoint);) {
         if (args->endpoint_count == CTL_ENDPOINT_COUNT_MAX)
-            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--from names too many endpoints");
+            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many endpoints in --from");
         args->endpoints[args->endpoint_count++] = endpoint;
     }
     return true;
@@ -59,11 +60,11 @@ bool ctl_revision_get(struct client *client, int64_t *ret_revision, struct clien
 void ctl_writes_stop_announce(const struct ctl *ctl)
 {
     struct slice from = ctl_flag_slice(&ctl->args, &ctl_from_flag);
-    fprintf(ctl->out,
-            "Writes to the old cluster stop now. If this command does not get to its end, they go "
-            "on after:\n"
-            "    holdfastctl --endpoints %.*s alarm disarm\n",
-            (int)from.size, (const char *)from.data);
+    fprintf(
+        ctl->out,
+        "Stopping writes on the old cluster. If this command is interrupted, re-enable them with:\n"
+        "    holdfastctl --endpoints %.*s alarm disarm\n",
+        (int)from.size, (const char *)from.data);
     fflush(ctl->out);
 }
 
@@ -71,11 +72,11 @@ bool ctl_writes_stop(struct client *client, Etcdserverpb__AlarmType type, int64_
                      struct client_error *ret_error)
 {
     ProtobufCMessage *response = NULL;
-    Etcdserverpb__StatusRequest ask = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
     Etcdserverpb__AlarmRequest alarm = ETCDSERVERPB__ALARM_REQUEST__INIT;
     struct client_method activate = client_maintenance_alarm;
-    activate.reads_only = true; /* repeating the call changes nothing */
-    if (!client_call(client, &client_maintenance_status, &ask.base, &response, ret_error))
+    activate.reads_only = true; /* idempotent */
+    if (!client_call(client, &client_maintenance_status, &status.base, &response, ret_error))
         return false;
     alarm.memberid = ((const Etcdserverpb__StatusResponse *)response)->header->member_id;
     alarm.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;

@@ -48,15 +48,15 @@ Test(correlation, little_says_nothing)
 }
 
 /* Adds a member that had so many troubles of one kind, in every tenth step. */
-static void member_add(enum correlation_sign kind, size_t troubles)
+static void member_add(enum correlation_signal kind, size_t troubles)
 {
     static Holdfastpb__Sample samples[CORRELATION_STEPS], *sample_list[CORRELATION_STEPS];
     static Holdfastpb__Reign reigns[CORRELATION_STEPS], *reign_list[CORRELATION_STEPS];
     Holdfastpb__MemberStatsResponse stats = { .samples = sample_list, .reigns = reign_list };
     for (size_t i = 0; i < CORRELATION_STEPS; i++) {
-        uint32_t us[CORRELATION_SIGNS];
+        uint32_t us[CORRELATION_SIGNALS];
         bool is_bad = i % 10 == 0 && i / 10 < troubles;
-        for (size_t k = 0; k < CORRELATION_SIGNS; k++)
+        for (size_t k = 0; k < CORRELATION_SIGNALS; k++)
             us[k] = is_bad && k == kind ? 400000 : 500 + (uint32_t)prng_below(&chance, 100);
         samples[i] = (Holdfastpb__Sample){ .unix_ms = i * 10000,
                                            .sync_p99_us = us[CORRELATION_DISK],
@@ -70,7 +70,7 @@ static void member_add(enum correlation_sign kind, size_t troubles)
     correlation_add(&t, &stats);
 }
 
-static bool shows(enum correlation_sign sign, enum correlation_sign kind, size_t of_two,
+static bool shows(enum correlation_signal sign, enum correlation_signal kind, size_t of_two,
                   size_t of_third)
 {
     t = (struct correlation){ .sign = sign };
@@ -82,8 +82,8 @@ static bool shows(enum correlation_sign sign, enum correlation_sign kind, size_t
 
 Test(correlation, each_sign_shows_its_own_trouble)
 {
-    for (enum correlation_sign sign = 0; sign < CORRELATION_SIGNS; sign++) {
-        for (enum correlation_sign kind = 0; kind < CORRELATION_SIGNS; kind++)
+    for (enum correlation_signal sign = 0; sign < CORRELATION_SIGNALS; sign++) {
+        for (enum correlation_signal kind = 0; kind < CORRELATION_SIGNALS; kind++)
             cr_assert_eq(shows(sign, kind, 5, 0), sign == kind, "%d, %d", sign, kind);
         cr_assert_not(shows(sign, sign, 5, 5), "all had it: %d", sign);
     }

@@ -134,12 +134,12 @@ Test(txn, bad_requests_are_quoted)
     static const struct {
         const char *line, *text;
     } rows[] = {
-        { "put", "invalid txn request: put\n\na request has a verb and a key" },
+        { "put", "invalid txn request: put\n\na request needs a command and a key" },
         { "put k", "invalid txn request: put k\n\nput needs a key and a value" },
         { "frob x", "invalid txn request: frob x\n\nunknown command \"frob\" for \"holdfastctl\"" },
         { "put x y --frob", "invalid txn request: put x y --frob\n\nunknown flag: --frob" },
-        { "member list", "invalid txn request: member list\n\na request is get, put or del" },
-        { "get 'open", "invalid txn request: get 'open\n\na quote is not closed: 'open" },
+        { "member list", "invalid txn request: member list\n\na request must be get, put or del" },
+        { "get 'open", "invalid txn request: get 'open\n\nunterminated quote: 'open" },
         { "get \"\\q\"", "invalid txn request: get \"\\q\"\n\nbad escape in \"\\q\"" },
     };
     struct ctl_txn txn;
