@@ -247,6 +247,7 @@ def test_the_operator_needs_no_user(secured):
     assert b"root" in users
 
 
+@pytest.mark.tsan
 def test_users_see_themselves(ann):
     assert list(ann.call(ann.auth.UserGet, pb.AuthUserGetRequest(name="ann")).roles) == ["ann"]
     assert len(ann.call(ann.auth.RoleGet, pb.AuthRoleGetRequest(role="ann")).perm) == 3

@@ -4,6 +4,8 @@ import os
 import secrets
 import shutil
 
+import pytest
+
 from harness.cluster import HOLDFASTCTL, Cluster, etcdctl, run, wait_until
 from harness.rpc import Client
 
@@ -135,6 +137,7 @@ def test_a_plain_directory_is_not_encrypted_in_place(tmp_path):
         assert "a key is a line of 64 hexadecimal digits" in refusal(node)
 
 
+@pytest.mark.tsan
 def test_a_member_far_behind_gets_an_encrypted_snapshot(tmp_path):
     key = key_file(tmp_path, secrets.token_hex(32))
     flags = ["--snapshot-count", "10", "--snapshot-catchup-entries", "10", "--encryption-key", key]

@@ -100,7 +100,6 @@ def test_users_cannot_occupy_all_read_threads(member):
     ("reader", ENDLESS_READ, DENIED),
     ("writer", ENDLESS_WRITE, ("UNAVAILABLE", "etcdserver: request timed out")),
 ], ids=["read", "write"])
-@pytest.mark.tsan
 def test_a_running_read_ends_with_its_permission(member, name, txn, error):
     call = member.start(member.add_user(name), txn)
     member.wait_for_jobs(1)

@@ -131,7 +131,6 @@ def test_a_process_that_a_flush_starts_anew_is_like_a_fresh_one():
         node.stop()
 
 
-@pytest.mark.tsan
 def test_a_member_that_was_away_for_long_gets_a_snapshot():
     """100 entries are kept, and 1,000 for who is away. Writes of the others go on meanwhile."""
     with Cluster(3, ["--snapshot-count", "100",

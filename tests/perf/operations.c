@@ -13,9 +13,15 @@
 
 void perf_round(const struct perf_operation *op);
 
+#if __has_attribute(noipa)
+#define NEVER_INLINE __attribute__((noipa))
+#else
+#define NEVER_INLINE __attribute__((noinline))
+#endif
+
 /* Stays a function of its own, whatever the optimiser does, and does not end in a jump to another
  * function. */
-__attribute__((noipa)) void perf_round(const struct perf_operation *op)
+NEVER_INLINE void perf_round(const struct perf_operation *op)
 {
     op->round();
     __asm__ volatile("");
