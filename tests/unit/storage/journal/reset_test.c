@@ -164,8 +164,8 @@ Test(journal_reset, what_is_found_is_durable)
     }
 }
 
-/* A directory of the first version is read, and goes on in the new format. */
-Test(journal_reset, goes_on_after_batches_of_format_1)
+/* Format 1 was never released. */
+Test(journal_reset, refuses_batches_of_format_1)
 {
     struct lab *lab = lab_with(3);
     lab_close(lab);
@@ -184,11 +184,6 @@ Test(journal_reset, goes_on_after_batches_of_format_1)
         put_le64(batch, prev_sum);
         fake_disk_poke(disk, lab_segment_path(1), at, slice_of(batch, BATCH));
     }
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
-    lab_append(lab, 2, 100);
-    drop(lab, 1);
-    lab_switch(lab);
-    lab_close(lab);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
+    cr_assert_eq(lab_open(lab), JOURNAL_E_VERSION, "%s", lab->recovery.error.message);
     lab_free(lab);
 }
