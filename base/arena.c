@@ -19,7 +19,7 @@ void arena_init(struct arena *a, size_t bytes_max)
 }
 
 /* Geometric growth keeps the number of chunks logarithmic in the size of the request. A metered
- * arena grows in smaller steps, because its owner pays for the unused space, too. */
+ * arena grows in smaller steps, because its owner is also charged for unused space. */
 static size_t next_chunk_bytes(const struct arena *a)
 {
     if (!a->chunks)
@@ -33,11 +33,11 @@ static size_t next_chunk_bytes(const struct arena *a)
 static bool arena_grow(struct arena *a, size_t size)
 {
     size_t want = next_chunk_bytes(a);
-    size_t room = a->bytes_max - a->total_bytes;
-    if (size > room)
+    size_t available = a->bytes_max - a->total_bytes;
+    if (size > available)
         return false;
-    if (want > room)
-        want = room;
+    if (want > available)
+        want = available;
     if (want < size)
         want = size;
     if (a->meter && !a->meter->admits(a->meter, a->total_bytes + want))

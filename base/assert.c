@@ -14,7 +14,8 @@ bool assert_is_failing(void)
 _Noreturn void assert_fail(const char *expr, const char *file, int line, const char *func)
 {
     atomic_store(&is_failing, true);
-    fprintf(stderr, "holdfast: broken invariant: %s (%s:%d, %s); stopping, please report this\n",
-            expr, file, line, func);
+    fprintf(stderr,
+            "holdfast: assertion failed: %s (%s:%d, %s); aborting, please report this bug\n", expr,
+            file, line, func);
     abort();
 }

@@ -1,15 +1,14 @@
-/* assert.h: invariants, checked in every build, and annotations that the compiler checks.
+/* assert.h: assertions that are enabled in every build, and annotations for the compiler.
  *
- * ASSERT states what only a bug in this program can break. Bytes from a client, a peer or a
- * disk never reach one (I9): those get an error code. It stays on in release builds, because a
- * stopped node is safe and a wrong one is not.
- */
+ * ASSERT is for conditions that only a bug in this program can violate. Input from a client, a peer
+ * or a disk must never trigger one (I9); bad input yields an error code. Assertions stay enabled in
+ * release builds, because a stopped node is safe and an incorrect one is not. */
 #ifndef BASE_ASSERT_H
 #define BASE_ASSERT_H
 
 #include <stdbool.h>
 
-/* Prints the failed claim to stderr and aborts. Any thread. */
+/* Prints the failed assertion to stderr and aborts. Thread-safe. */
 _Noreturn void assert_fail(const char *expr, const char *file, int line, const char *func);
 
 /* Whether the process is aborting because of a failed ASSERT. Async-signal-safe. */
@@ -23,8 +22,8 @@ bool assert_is_failing(void);
 /* After a prototype: the compiler checks the arguments against the format. Positions start at 1. */
 #define PRINTF_FORMAT(format_at, first_at) __attribute__((format(printf, format_at, first_at)))
 
-/* Discards a MUST_USE result on purpose. The reason is for the reader; gcc accepts no cast to void
- * here. */
+/* Deliberately discards a MUST_USE result, for which gcc does not accept a cast to void. The reason
+ * is documentation only. */
 #define IGNORE(call, reason)                                                      \
     do {                                                                          \
         _Static_assert(sizeof(reason) > 1, "say why the result does not matter"); \

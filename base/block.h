@@ -1,9 +1,10 @@
-/* block.h: reference-counted bytes that several owners share.
+/* block.h: a reference-counted byte array.
  *
- * Log entries live in blocks from the moment they are proposed or received until they are durable,
- * sent and applied: the log window, the journal and the peers each hold a reference.
- * Thread: references are taken and dropped on the loop's thread only; a job may read the bytes
- *         while the loop holds a reference for it. */
+ * Log entries live in blocks from the time they are proposed or received until they have been
+ * persisted, sent and applied. The log window, the journal and the peer links each hold a
+ * reference.
+ * Thread:   references are taken and dropped only on the event loop. A job may read the bytes while
+ *           the loop holds a reference on its behalf. */
 #ifndef BASE_BLOCK_H
 #define BASE_BLOCK_H
 
@@ -16,12 +17,12 @@ struct block {
     uint8_t data[];
 };
 
-/* With one reference, which belongs to the caller. NULL when out of memory. */
+/* Returns a block with one reference, owned by the caller, or NULL if out of memory. */
 struct block *block_new(size_t capacity_bytes);
 
 struct block *block_ref(struct block *b);
 
-/* Frees the block with its last reference. NULL is fine. */
+/* Drops a reference, and frees the block if it was the last. Accepts NULL. */
 void block_unref(struct block *b);
 
 #endif

@@ -19,7 +19,7 @@
 #include "base/assert.h"
 #include "base/slice.h"
 
-/* The cap of a growable buffer whose input is bounded elsewhere. Say where, next to its use. */
+/* The cap for a growable buffer whose input is bounded elsewhere. Document where at each use. */
 #define BUFFER_UNCAPPED (SIZE_MAX / 2)
 
 enum buffer_kind { BUFFER_FIXED, BUFFER_TEXT, BUFFER_GROWABLE };
@@ -61,10 +61,10 @@ static inline size_t buffer_space(const struct buffer *b)
     return b->has_overflowed ? 0 : b->size_max - b->size;
 }
 
-/* Makes sure that `more` bytes can be appended without allocating, or else overflows. */
+/* Ensures that `more` bytes can be appended without allocating, or else overflows. */
 bool buffer_reserve(struct buffer *b, size_t more);
 
-/* Appends `size` uninitialized bytes and returns them for the caller to fill. NULL: overflow. */
+/* Appends `size` uninitialized bytes for the caller to fill. Returns them, or NULL on overflow. */
 MUST_USE static inline uint8_t *buffer_extend(struct buffer *b, size_t size)
 {
     bool fits = !b->has_overflowed && b->data && size <= b->capacity - b->size;
@@ -89,7 +89,7 @@ static inline bool buffer_add_byte(struct buffer *b, uint8_t byte)
 bool buffer_add(struct buffer *b, struct slice bytes);
 bool buffer_add_text(struct buffer *b, const char *text);
 
-/* Two lowercase hexadecimal digits for each byte. */
+/* Appends two lowercase hexadecimal digits per byte. */
 bool buffer_add_hex(struct buffer *b, struct slice bytes);
 
 /* In a fixed buffer these need one byte more than they append, for vsnprintf's NUL. */
@@ -104,7 +104,7 @@ void buffer_fill(struct buffer *b, struct slice *bytes);
 /* Rolls back to an earlier size. This is the only way to recover from an overflow. */
 void buffer_truncate(struct buffer *b, size_t size);
 
-/* Removes the first `size` bytes, which must be there, and moves the rest to the front. */
+/* Removes the first `size` bytes, which must exist, and moves the rest to the front. */
 void buffer_consume(struct buffer *b, size_t size);
 
 #endif

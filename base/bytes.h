@@ -1,7 +1,6 @@
-/* bytes.h: fixed-width integers at any address, in a stated byte order (I12).
+/* bytes.h: unaligned access to fixed-width integers with an explicit byte order (I12).
  *
- * Little-endian in our own formats; big-endian where bytes must sort like numbers.
- */
+ * Our own formats are little-endian, except where the bytes must sort in numeric order. */
 #ifndef BASE_BYTES_H
 #define BASE_BYTES_H
 

@@ -1,7 +1,6 @@
-/* checksum.h: XXH3-64, the one checksum of every format.
+/* checksum.h: XXH3-64, the checksum used by all our formats.
  *
- * `seed` chains: a record's checksum seeds the next one's. Any thread.
- */
+ * To chain records, pass each record's checksum as the next one's `seed`. Thread: any. */
 #ifndef BASE_CHECKSUM_H
 #define BASE_CHECKSUM_H
 

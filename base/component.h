@@ -1,11 +1,11 @@
-/* component.h: the life cycle of the long-lived objects of a process, once they are open.
+/* component.h: the life cycle of a process's long-lived objects after they have been opened.
  *
  * The owner keeps a table of components. At shutdown it stops them all, then closes them one at a
  * time, so each can rely on those that are closed after it. Entries that were never opened are
  * skipped, which lets the same steps clean up after a failed start.
  *
- * Owner:  whoever holds the table. A component's object lives until its `free` has run.
- * Thread: the loop's. Nothing here blocks or fails. */
+ * Owner:    the holder of the table. A component's object lives until its `free` has run.
+ * Thread:   the event loop. Nothing here blocks or fails. */
 #ifndef BASE_COMPONENT_H
 #define BASE_COMPONENT_H
 
@@ -14,11 +14,11 @@
 
 /* Any of the functions may be NULL. */
 struct component_ops {
-    /* Runs at the end of each turn of the loop, also after `stop`. */
+    /* Runs at the end of each turn of the loop, even after `stop`. */
     void (*turn_end)(void *self);
     /* Shutdown has begun: start no new work, and stop using the components that close earlier. */
     void (*stop)(void *self);
-    /* Runs once, when the earlier components are closed: begin the last work. */
+    /* Runs once, after the earlier components have closed, to start any final work. */
     void (*drain)(void *self);
     /* Whether nothing is in flight any more. Polled once per turn after `drain`; never wakes the
      * loop itself, so the result may change only in a callback or in `turn_end`. */

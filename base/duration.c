@@ -8,7 +8,7 @@
 
 enum { NUMBER_BYTES_MAX = 40 };
 
-static const double MS_MAX = INT64_MAX / 1000000; /* Go counts nanoseconds */
+static const double MS_MAX = INT64_MAX / 1000000; /* Go's limit: int64 nanoseconds */
 
 static double unit_ms_read(const char **text)
 {

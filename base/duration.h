@@ -1,4 +1,4 @@
-/* duration.h: times as people write them: 5s, 1m30s, 1.5h.
+/* duration.h: human-readable durations such as 5s, 1m30s and 1.5h.
  * Thread: any. */
 #ifndef BASE_DURATION_H
 #define BASE_DURATION_H
@@ -6,8 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Reads what Go's ParseDuration does, rounded up to a millisecond. False: *ret_why is a static text
- * that says what is wrong. */
+/* Parses the syntax of Go's ParseDuration, rounding up to a millisecond. On failure, returns false
+ * and sets *ret_why to a static error message. */
 bool duration_parse(const char *text, uint64_t *ret_ms, const char **ret_why);
 
 enum { DURATION_TEXT_BYTES = 32 };

@@ -1,14 +1,15 @@
 /* error.h: the message that explains a failure to an operator.
  *
- * A function that can fail takes `struct error *error` as its last parameter. Its return value says
- * whether and how it failed. The message is only meaningful after a failure, and is never parsed.
+ * A function that can fail takes `struct error *error` as its last parameter. Its return value
+ * indicates whether and how it failed. The message is only meaningful after a failure, and is never
+ * parsed.
  *
- * Owner:  the caller, in place. Nothing is allocated, and the struct may be copied by assignment.
- *         A zeroed struct holds no message. `error` is never NULL.
- * Thread: one at a time.
- * Bounds: a message that does not fit is cut at a UTF-8 character boundary and ends in "...". At
- *         1 KiB, the struct is too large to embed in anything that exists per connection or
- * request. Errors: none. errno is preserved. */
+ * Owner:    the caller, in place. Nothing is allocated, and the struct may be copied by assignment.
+ *           A zeroed struct holds no message. `error` is never NULL.
+ * Thread:   one at a time.
+ * Bounds:   a message that does not fit is truncated at a UTF-8 character boundary and ends in
+ *           "...". At 1 KiB, the struct is too large to embed in a connection or request.
+ * Errors:   none. errno is preserved. */
 #ifndef BASE_ERROR_H
 #define BASE_ERROR_H
 
@@ -21,7 +22,7 @@ struct error {
     char message[1024]; /* NUL-terminated */
 };
 
-/* The functions that format return false, so that `return error_set(...)` reports a failure. Their
+/* The formatting functions return false, so that `return error_set(...)` reports a failure. Their
  * arguments may point into error->message. */
 
 /* Replaces the message. */

@@ -13,7 +13,7 @@ static struct slice skip(struct slice text, size_t size)
     return slice_of(text.data + size, text.size - size);
 }
 
-/* The part of `text` before the first separator, or all of it. */
+/* Returns the part of `text` before the first separator, or all of it if there is none. */
 static struct slice before(struct slice text, char separator)
 {
     const uint8_t *found = memchr(text.data, separator, text.size);
@@ -275,8 +275,7 @@ static bool parse_and_store(const struct flag *flag, struct slice text, void *op
         return true;
     }
     if (flag->type == FLAG_UINT)
-        error_set(error, "a number from %" PRIu64 " to %" PRIu64 " is wanted", flag->min,
-                  flag->max);
+        error_set(error, "expected a number from %" PRIu64 " to %" PRIu64, flag->min, flag->max);
     else
         error_set(error, "%s", why);
     return error_wrap(error, "--%s \"%s\"", flag->name, (const char *)text.data);
@@ -305,8 +304,8 @@ static bool apply_token(const struct flag_set *set, const struct flag_token *tok
     case FLAG_TOKEN_UNKNOWN_LETTER:
         break;
     }
-    return nearest ? error_set(error, "unknown flag %s; is --%s meant?", word, nearest->name)
-                   : error_set(error, "unknown flag %s; --help lists them", word);
+    return nearest ? error_set(error, "unknown flag %s; did you mean --%s?", word, nearest->name)
+                   : error_set(error, "unknown flag %s; see --help", word);
 }
 
 bool flags_parse(const struct flag_set *set, int argc, char *const *argv, void *options,

@@ -60,14 +60,14 @@ struct flag_set {
 const struct flag *flags_find(const struct flag_set *set, struct slice name);
 const struct flag *flags_find_variable(const struct flag_set *set, struct slice variable);
 
-/* The flag that a misspelled name most likely means; NULL if all are over `edits_max` away. */
+/* Returns the closest match for a misspelled name, or NULL if none is within `edits_max` edits. */
 const struct flag *flags_nearest(const struct flag_set *set, struct slice name, unsigned edits_max);
 
-/* The number of insertions, deletions, substitutions and transpositions between two names. Only
- * their first FLAG_NAME_BYTES_MAX bytes are compared. */
+/* Returns the edit distance between two names, counting insertions, deletions, substitutions and
+ * transpositions. Only the first FLAG_NAME_BYTES_MAX bytes are compared. */
 unsigned flag_name_distance(struct slice a, struct slice b);
 
-/* The flag's environment variable, without the program's prefix: DIAL_TIMEOUT. */
+/* Derives the flag's environment variable, without the program's prefix: DIAL_TIMEOUT. */
 void flag_variable(const struct flag *flag, char ret_name[FLAG_NAME_BYTES_MAX + 1]);
 
 /* ---- values ---- */
@@ -90,7 +90,7 @@ enum flag_status flag_value_parse(const struct flag *flag, struct slice text,
 /* Writes the value to its field in `options`: a const char *, bool, int64_t or uint64_t. */
 void flag_store(const struct flag *flag, const struct flag_value *value, void *options);
 
-/* Removes the first item from a comma-separated list. False: the list is empty. */
+/* Removes the first item from a comma-separated list. Returns false if the list is empty. */
 bool flag_list_next(struct slice *list, struct slice *ret_item) MUST_USE;
 
 /* ---- syntax ---- */
@@ -132,7 +132,7 @@ struct flag_token {
     bool is_inline;     /* the value was part of `word` */
 };
 
-/* False: all words have been read. Scanning may continue after any kind of token. */
+/* Returns false once all words have been read. Scanning may continue after any kind of token. */
 bool flag_scan(struct flag_scanner *scanner, struct flag_token *ret_token) MUST_USE;
 
 /* ---- a whole command line ---- */

@@ -21,11 +21,11 @@ struct hash_seed {
     uint64_t k1;
 };
 
-/* A new secret seed. In the simulator it follows from the seed of the run. */
+/* Returns a new secret seed. In the simulator, it is derived from the seed of the run. */
 struct hash_seed hash_seed_random(struct io *io);
 
-/* A public seed, for tests and for tools that read only trusted input. `make lint` rejects it
- * anywhere else. */
+/* Returns a public seed, for tests and for tools that read only trusted input. `make lint` rejects
+ * it anywhere else. */
 struct hash_seed hash_seed_fixed(uint64_t number);
 
 static inline bool hash_seed_is_set(struct hash_seed seed)

@@ -1,8 +1,8 @@
-/* histogram.h: how long something took, in buckets that double, as Prometheus counts it.
+/* histogram.h: a latency histogram with exponential buckets, for export to Prometheus.
  *
- * The bounds are 62.5 µs, 125 µs, ... 1 ms, ... 8.192 s: among them are all that etcd has for its
- * disk and its requests. Owner: the caller. Thread: one.
- */
+ * The upper bounds double from 62.5 µs to 8.192 s. They include all the bounds of etcd's disk and
+ * request histograms.
+ * Owner: the caller. Thread: one at a time. */
 #ifndef BASE_HISTOGRAM_H
 #define BASE_HISTOGRAM_H
 
@@ -14,7 +14,7 @@ enum {
 };
 
 struct histogram {
-    uint64_t counts[HISTOGRAM_BOUNDS + 1]; /* up to that bound and past the one before; past all */
+    uint64_t counts[HISTOGRAM_BOUNDS + 1]; /* per bucket, not cumulative; the last is +Inf */
     uint64_t sum_us;
 };
 
@@ -22,17 +22,17 @@ static inline void histogram_add(struct histogram *h, uint64_t us)
 {
     unsigned i = 0;
     if (us >= 63) {
-        /* The power of two that covers so many first bounds: 16 of them are a millisecond. */
-        uint64_t firsts = (us * 16 + 999) / 1000;
-        i = firsts <= 1 ? 0 : 64 - (unsigned)__builtin_clzll(firsts - 1);
+        /* Convert to units of the first bound (16 per millisecond), then take ceil(log2). */
+        uint64_t units = (us * 16 + 999) / 1000;
+        i = units <= 1 ? 0 : 64 - (unsigned)__builtin_clzll(units - 1);
     }
     h->counts[i < HISTOGRAM_BOUNDS ? i : HISTOGRAM_BOUNDS]++;
     h->sum_us += us;
 }
 
-/* The time that a share (0.5: the median) of what was counted since `before` did not exceed,
- * between the bounds by proportion. 0: nothing was counted. */
+/* Estimates a quantile (0.5 is the median) of the samples added since `before`, interpolating
+ * linearly within a bucket. Returns 0 if there are no samples. */
 uint64_t histogram_quantile_us(const struct histogram *now, const struct histogram *before,
-                               double share);
+                               double quantile);
 
 #endif

@@ -1,19 +1,20 @@
-/* io.h: everything a node does to the outside world, behind one table of functions.
+/* io.h: a node's only interface to the outside world, as one table of functions.
  *
- * rpc/loop/loop.h implements it for real machines. The simulator implements it with virtual time.
- * Code in storage/, rpc/ and server/ reaches clocks, sockets, files and threads only through this
- * table. LMDB, which runs inside jobs, is the exception.
+ * rpc/loop/loop.h implements it for real machines, and the simulator implements it with virtual
+ * time. Code in storage/, rpc/ and server/ accesses clocks, sockets, files and threads only through
+ * this table. The exception is LMDB, which runs inside jobs.
  *
- * Thread:      all calls and all callbacks are on the loop's thread, except io_job.run.
- * Completions: each operation that began (the call returned 0) completes exactly once, from the
- *              loop and never inside the call that began it. io_cancel only hastens that.
- * Lifetime:    owner and buffers of an operation must stay valid until it has completed. An object
- *              that closes cancels its operations, waits for their completions, and frees itself
- *              then. A callback may begin, cancel and close anything.
- * Bounds:      operations in flight, timers and jobs are capped; past a cap the call that would
- *              begin one returns -EAGAIN and begins nothing.
- * Errors:      0 or a positive result, or -errno. The call itself returns -errno when nothing can
- *              begin: no descriptor for connect, an address of another family. */
+ * Thread:      all calls and callbacks run on the event loop, except io_job.run.
+ * Completions: every operation that was started (the call returned 0) completes exactly once, from
+ *              the loop and never inside the call that started it. io_cancel only speeds that up.
+ * Lifetime:    an operation's owner and buffers must stay valid until it completes. To close, an
+ *              object cancels its operations, waits for their completions, and then frees itself.
+ *              A callback may start, cancel or close anything.
+ * Bounds:      operations in flight and timers are capped. At the cap, a call that would start an
+ *              operation returns -EAGAIN and has no effect.
+ * Errors:      results are 0 or positive on success, otherwise -errno. The call itself returns
+ *              -errno if the operation cannot start, for example because connect has no
+ *              descriptor available or the address family is not supported. */
 #ifndef BASE_IO_H
 #define BASE_IO_H
 
@@ -26,8 +27,8 @@
 
 struct io;
 
-/* Identifies one operation in flight. A reference to a completed operation matches nothing, even
- * when its slot is in use again. */
+/* Identifies one operation in flight. A reference to a completed operation matches nothing, even if
+ * its slot has been reused. */
 struct io_ref {
     uint32_t slot;
     uint32_t generation; /* 0: no operation */
@@ -38,54 +39,55 @@ struct io_addr {
     socklen_t sa_size;
 };
 
-/* Who is at the other end of an accepted stream. */
+/* The remote end of an accepted stream. */
 struct io_remote {
     struct io_addr addr; /* sa_size 0: unknown */
-    bool is_own_address; /* of this machine: it is the one that was called, too */
-    bool has_uid;        /* a process on this machine, on a unix socket */
-    uint32_t uid;        /* of its user */
+    bool is_own_address; /* equals the connection's local address */
+    bool has_uid;        /* a local process, over a Unix socket */
+    uint32_t uid;        /* of that process */
 };
 
 /* result >= 0, or -errno (-ECANCELED after io_cancel). */
 typedef void io_done_fn(void *owner, int32_t result);
 
-/* fd >= 0: a new connection, now the owner's. fd < 0: -errno, and accepting has ended. */
+/* fd >= 0 is a new connection, which now belongs to the owner. A negative fd is -errno, and means
+ * that accepting has stopped. */
 typedef void io_accept_fn(void *owner, int fd);
 
-/* bytes.size > 0: received bytes, valid during the call only. Otherwise this is the last call:
- * result 0 means end of stream, a negative one is -errno. */
+/* If bytes.size > 0, delivers received bytes, which are valid only during the call. Otherwise this
+ * is the last call, and result is 0 at the end of the stream or -errno. */
 typedef void io_recv_fn(void *owner, struct slice bytes, int32_t result);
 
-/* Jobs of different lanes do not wait for each other: a flush never waits behind long reads. */
+/* Jobs in different lanes do not wait for each other, so a flush never queues behind long reads. */
 enum io_lane {
     IO_LANE_BACKGROUND,
-    IO_LANE_READ,      /* takes long */
-    IO_LANE_CHUNK,     /* one of many pieces of a long read: some milliseconds */
-    IO_LANE_COLD,      /* short, but waits for the disk: many at a time */
-    IO_LANE_HANDSHAKE, /* handshakes: short, but they need a core */
-    IO_LANE_REMOTE,    /* wait for a service elsewhere, perhaps for minutes */
-    IO_LANE_PASSWORD,  /* each takes a core for tens of milliseconds */
+    IO_LANE_READ,      /* long-running reads */
+    IO_LANE_CHUNK,     /* one chunk of a long read: a few milliseconds */
+    IO_LANE_COLD,      /* short but disk-bound; many run concurrently */
+    IO_LANE_HANDSHAKE, /* short but CPU-bound */
+    IO_LANE_REMOTE,    /* waits for a remote service, possibly for minutes */
+    IO_LANE_PASSWORD,  /* tens of milliseconds of CPU time each */
     IO_LANE_COUNT
 };
 
-/* Work that blocks or takes long. `run` runs on another thread and touches only what the job owns,
- * or what is made for it; then `done` runs on the loop. The owner embeds the job and keeps it until
- * done. */
+/* Blocking or long-running work. `run` runs on a worker thread and may access only data that the
+ * job owns or that is safe to share; `done` then runs on the loop. The owner embeds the job and
+ * keeps it alive until `done` is called. */
 struct io_job {
     void (*run)(struct io_job *job);
     void (*done)(struct io_job *job);
     enum io_lane lane;
-    bool is_first; /* passes those that wait in its lane and are not */
+    bool is_first; /* queue ahead of the lane's ordinary jobs */
     struct list link;
 };
 
 enum io_open_flags {
-    IO_OPEN_CREATE = 1, /* create the file when it is missing */
-    IO_OPEN_DIRECT = 2, /* bypass the page cache where the file system can; buffers, offsets and
-                         * sizes must be multiples of IO_ALIGN_BYTES */
-    IO_OPEN_OWN = 4, /* the file is this descriptor's alone until it is closed. A killed process may
-                      * have writes under way after all its descriptors are gone: the call returns
-                      * when the last of them has ended (I6) */
+    IO_OPEN_CREATE = 1, /* create the file if it does not exist */
+    IO_OPEN_DIRECT = 2, /* bypass the page cache if supported; requires IO_ALIGN_BYTES alignment */
+    /* Exclusive access until the descriptor is closed. A killed process may still have writes in
+     * flight after all its descriptors are gone, so the call waits until the last of them has
+     * completed (I6). */
+    IO_OPEN_OWN = 4,
 };
 
 enum io_write_flags {
@@ -106,32 +108,31 @@ struct io_queued {
 };
 
 struct io_ops {
-    /* Time. now_ms never goes back and is constant within a callback. wall_ms is Unix time and may
-     * jump: use it only for people and logs. */
+    /* Time. now_ms is monotonic, and constant within a callback. wall_ms is Unix time and may jump,
+     * so use it only for display and logging. */
     uint64_t (*now_ms)(struct io *io);
-    uint64_t (*now_us)(struct io *io); /* read anew at each call, for measuring */
+    uint64_t (*now_us)(struct io *io); /* not cached; for measurements */
     uint64_t (*cpu_us)(struct io *io); /* the calling thread's CPU time; costs a system call */
     uint64_t (*wall_ms)(struct io *io);
-    uint64_t (*page_waits)(struct io *io); /* how often the calling thread has waited for a disk
-                                            * because a page that it touched was not in memory */
-    uint64_t (*random)(struct io *io); /* from the system, or from the seed of a simulated run */
+    uint64_t (*page_waits)(struct io *io); /* the calling thread's major page faults */
+    uint64_t (*random)(struct io *io);     /* from the system, or the simulator's seed */
 
     bool (*timer_set)(struct io *io, struct timer *t, uint64_t deadline_ms);
     void (*timer_cancel)(struct io *io, struct timer *t);
     void (*wake_at)(struct io *io, uint64_t deadline_ms);
 
-    /* Streams. ret_ref may be NULL wherever it appears.
-     *   listen: on a port or a unix socket.
-     *   It returns the fd at once; ret_bound (or NULL) says which port 0 became. Descriptors
-     *   are close-on-exec and TCP_NODELAY. Use them only through this table: they may be in
-     *   blocking mode, or not be descriptors of the system at all.
-     *   accept: continues after passing errors (no descriptors left, a client that gave up).
-     *   connect: completes with the new fd, which then belongs to the owner.
-     *   recv: continues until it is cancelled, the stream ends or an error occurs. Bytes that were
-     *   taken off the stream before a cancel took effect are still delivered, then -ECANCELED.
-     *   send: completes with the size when all bytes are out, or with an error. At most one at a
-     *   time per fd, and at most INT32_MAX bytes, as in file_write.
-     *   close: no operation may be in flight on fd. shutdown ends both directions at once. */
+    /* Streams. ret_ref may always be NULL. Descriptors are close-on-exec and TCP_NODELAY. Use them
+     * only through this table: they may be in blocking mode, or not be real descriptors at all.
+     * - listen binds a port or a Unix socket and returns the fd immediately. ret_bound, unless
+     *   NULL, receives the bound address, which resolves port 0.
+     * - accept continues after transient errors (out of descriptors, an aborted connection).
+     * - connect completes with the new fd, which then belongs to the owner.
+     * - recv continues until it is cancelled, the stream ends or an error occurs. Bytes that were
+     *   read before a cancellation took effect are still delivered, followed by -ECANCELED.
+     * - send completes with the size once all bytes are sent, or with an error. It allows one
+     *   operation per fd at a time and, like file_write, at most INT32_MAX bytes.
+     * - shutdown closes both directions immediately.
+     * - close requires that no operation is in flight on fd. */
     int (*listen)(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound);
     int (*accept)(struct io *io, int fd, io_accept_fn *fn, void *owner, struct io_ref *ret_ref);
     int (*connect)(struct io *io, const struct io_addr *addr, io_done_fn *fn, void *owner,
@@ -143,10 +144,10 @@ struct io_ops {
     void (*close)(struct io *io, int fd);
     void (*remote)(struct io *io, int fd, struct io_remote *ret_remote);
 
-    /* The kernel's buffers of a TCP stream. All three are NULL where there is no kernel.
-     *   autotune: lets the buffers grow in these directions (bits, 1 << enum io_direction), and
-     *   fixes the others at IO_SOCKET_BUFFER_BYTES. An accepted stream begins with none.
-     *   discard: if anything is queued now, the close will reset the stream and free it. */
+    /* Kernel buffers of a TCP stream. All three are NULL in implementations without a kernel.
+     * - autotune lets the buffers grow in the given directions (a mask of 1 << enum io_direction)
+     *   and fixes the others at IO_SOCKET_BUFFER_BYTES. An accepted stream starts with both fixed.
+     * - discard checks for queued data; if there is any, close will reset the stream and free it. */
     void (*autotune)(struct io *io, int fd, unsigned directions);
     struct io_queued (*queued)(struct io *io, int fd);
     void (*discard)(struct io *io, int fd);
@@ -157,9 +158,9 @@ struct io_ops {
                       struct io_ref *ret_ref);
     int (*file_sync)(struct io *io, int fd, io_done_fn *fn, void *owner, struct io_ref *ret_ref);
 
-    /* Blocking calls: only before the loop runs, or inside a job. dir_fd and names work as in
-     * openat; a data directory is opened with AT_FDCWD and a path. file_read returns the number of
-     * bytes, which is smaller than asked only at the end of the file. */
+    /* Blocking calls, allowed only before the loop runs or inside a job. dir_fd and names work as
+     * in openat; a data directory is opened with AT_FDCWD and a path. file_read returns the number
+     * of bytes read, which is less than requested only at the end of the file. */
     int (*file_open)(struct io *io, int dir_fd, const char *name, enum io_open_flags flags);
     void (*file_close)(struct io *io, int fd);
     int64_t (*file_size)(struct io *io, int fd);
@@ -168,15 +169,15 @@ struct io_ops {
     int (*file_sync_now)(struct io *io, int fd);
     int (*file_rename)(struct io *io, int dir_fd, const char *from, const char *to);
     int (*file_remove)(struct io *io, int dir_fd, const char *name); /* or an empty directory */
-    /* Locks the file, which is created when missing, for this process until its fd is closed or the
-     * process ends. -EWOULDBLOCK: another process has it. */
+    /* Locks the file, creating it if necessary, until the returned fd is closed or the process
+     * exits. Returns -EWOULDBLOCK if another process holds the lock. */
     int (*file_lock)(struct io *io, int dir_fd, const char *name);
     int (*dir_open)(struct io *io, int dir_fd, const char *name, enum io_open_flags flags);
     int (*dir_sync)(struct io *io, int dir_fd);
 
     /* Jobs start in order, a few at a time. There is no cap: each owner embeds its own job. */
     void (*offload)(struct io *io, struct io_job *job);
-    /* Only inside a job: its thread rests for this long. Simulated time does not pass. */
+    /* Sleeps the calling thread; only allowed inside a job. Simulated time does not advance. */
     void (*pause)(struct io *io, uint32_t us);
 
     /* The operation still completes, with -ECANCELED or with its result if that came first. */
@@ -186,12 +187,12 @@ struct io_ops {
     void (*prioritize)(struct io *io, struct io_ref ref);
 };
 
-/* The first member of each implementation. */
+/* The first member of each implementation's struct. */
 struct io {
     const struct io_ops *ops;
 };
 
-/* For implementations in which no page is ever missing. */
+/* For implementations without page faults. */
 static inline uint64_t io_no_page_waits(struct io *io)
 {
     (void)io;

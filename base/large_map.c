@@ -31,7 +31,7 @@ void large_map_done(struct large_map *m)
     m->count = 0;
 }
 
-/* Uses the upper half of the hash, because a map places the key by the lower one. */
+/* Uses the upper half of the hash, because the map itself indexes by the lower half. */
 static struct map *shard_of(const struct large_map *m, uint64_t key)
 {
     return &m->shards[(hash_u64(m->first.seed, key) >> 32) % LARGE_MAP_SHARDS];

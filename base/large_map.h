@@ -1,8 +1,8 @@
 /* large_map.h: a map (map.h) that can grow to millions of entries without a long pause (I10).
  *
- * A map moves all its entries at once when it is resized. So only the first LARGE_MAP_FIRST_MAX
- * entries share one map here, and the others are spread over LARGE_MAP_SHARDS more.
- * Owner:    the caller, of the values too.
+ * Resizing a map rehashes all its entries at once. To bound that pause, only the first
+ * LARGE_MAP_FIRST_MAX entries share one map, and the rest are spread over LARGE_MAP_SHARDS shards.
+ * Owner:    the caller, who also owns the values.
  * Thread:   one at a time. */
 #ifndef BASE_LARGE_MAP_H
 #define BASE_LARGE_MAP_H
@@ -23,7 +23,7 @@ void large_map_done(struct large_map *m);
 
 void *large_map_get(const struct large_map *m, uint64_t key); /* NULL: absent */
 
-/* The key must be absent, and the value not NULL. False: no memory. */
+/* The key must be absent and the value non-NULL. Returns false if out of memory. */
 bool large_map_put(struct large_map *m, uint64_t key, void *value) MUST_USE;
 
 void *large_map_remove(struct large_map *m, uint64_t key); /* returns the value; NULL: absent */

@@ -1,6 +1,6 @@
-/* list.h: a doubly linked list whose links are members of the elements; it allocates nothing.
+/* list.h: an intrusive doubly linked list. It never allocates.
  *
- * A head and an unlinked node point at themselves. An element is on one list at a time.
+ * An empty head and an unlinked node point to themselves. A node is on one list at a time.
  * Thread: the owner's. */
 #ifndef BASE_LIST_H
 #define BASE_LIST_H
@@ -13,7 +13,7 @@ struct list {
     struct list *prev;
 };
 
-/* The element whose member `member` is `node`. */
+/* Returns the element that contains `node` as its field `member`. */
 #define LIST_ENTRY(node, type, member) ((type *)(void *)((char *)(node)-offsetof(type, member)))
 
 static inline void list_init(struct list *l)
@@ -40,7 +40,7 @@ static inline void list_push_front(struct list *head, struct list *node)
     list_push_back(head->next, node);
 }
 
-/* Also fine on a node that is on no list. */
+/* Safe to call on an unlinked node. */
 static inline void list_remove(struct list *node)
 {
     node->prev->next = node->next;
@@ -48,7 +48,7 @@ static inline void list_remove(struct list *node)
     list_init(node);
 }
 
-/* All of `from`, in its order, to the empty list `to`. */
+/* Moves all elements of `from`, in order, to the empty list `to`. */
 static inline void list_move_all(struct list *to, struct list *from)
 {
     if (list_is_empty(from))
@@ -59,7 +59,7 @@ static inline void list_move_all(struct list *to, struct list *from)
     list_init(from);
 }
 
-/* NULL when empty. */
+/* Returns NULL if the list is empty. */
 static inline struct list *list_pop_front(struct list *head)
 {
     struct list *node = head->next;
@@ -69,7 +69,7 @@ static inline struct list *list_pop_front(struct list *head)
     return node;
 }
 
-/* All elements of `from` go behind those of `head`; `from` is empty then. */
+/* Appends all elements of `from` to `head`, leaving `from` empty. */
 static inline void list_splice_back(struct list *head, struct list *from)
 {
     if (list_is_empty(from))

@@ -13,11 +13,11 @@ static struct log_options log_setting = { .level_min = LOG_INFO, .fd = STDERR_FI
 
 struct line {
     struct buffer text;
-    bool cut; /* nothing more is added to this line */
+    bool is_truncated; /* nothing more may be added */
 };
 
-/* Reserved at the end of the line: what closes a cut string, and what closes the line. */
-enum { CUT_BYTES = 4, TAIL_BYTES = 2 };
+/* Space reserved at the end of the line, to close a truncated string and the line itself. */
+enum { ELLIPSIS_BYTES = 4, TAIL_BYTES = 2 };
 
 void log_setup(const struct log_options *options)
 {
@@ -32,8 +32,8 @@ bool log_is_on(enum log_level level)
 /* Adds all of the text or none of it. */
 static void line_add(struct line *l, const char *text, size_t size)
 {
-    l->cut |= buffer_space(&l->text) < size + CUT_BYTES + TAIL_BYTES;
-    if (!l->cut)
+    l->is_truncated |= buffer_space(&l->text) < size + ELLIPSIS_BYTES + TAIL_BYTES;
+    if (!l->is_truncated)
         buffer_add(&l->text, slice_of(text, size));
 }
 
@@ -42,8 +42,8 @@ static void line_add_text(struct line *l, const char *text)
     line_add(l, text, strlen(text));
 }
 
-/* Adds one character of a JSON string, escaped where necessary: a log never contains control
- * characters or broken UTF-8 from the text it quotes. Returns how many bytes of text it used. */
+/* Adds one character of a JSON string, escaped if necessary, so that quoted text can never put
+ * control characters or invalid UTF-8 into the log. Returns the number of bytes consumed. */
 static size_t line_add_character(struct line *l, struct slice text)
 {
     uint8_t c = text.data[0];
@@ -71,13 +71,13 @@ static size_t line_add_character(struct line *l, struct slice text)
 static void line_add_quoted(struct line *l, struct slice text)
 {
     line_add_text(l, "\"");
-    if (l->cut)
+    if (l->is_truncated)
         return;
-    for (size_t i = 0; i < text.size && !l->cut;)
+    for (size_t i = 0; i < text.size && !l->is_truncated;)
         i += line_add_character(l, slice_of(text.data + i, text.size - i));
-    if (!l->cut)
+    if (!l->is_truncated)
         line_add_text(l, "\"");
-    if (l->cut)
+    if (l->is_truncated)
         buffer_add_text(&l->text, "...\"");
 }
 
@@ -137,7 +137,7 @@ static const char *level_name(enum log_level level)
     return names[level];
 }
 
-/* The source file as a path from the project's root: "server/node/node.c:12". */
+/* Adds the source location, relative to the project root: "server/node/node.c:12". */
 static void line_add_caller(struct line *l, const char *file, int line)
 {
     char number[16];
@@ -153,17 +153,17 @@ static void line_add_field(struct line *l, const struct log_field *f, bool first
         line_add_text(l, ",");
     line_add_quoted(l, slice_of_text(f->name));
     line_add_text(l, ":");
-    bool has_name = !l->cut;
+    bool has_name = !l->is_truncated;
     line_add_value(l, f);
-    /* A text value may be cut. A name or a number may not. */
-    bool is_whole = has_name && (!l->cut || l->text.data[l->text.size - 1] == '"');
+    /* A text value may be truncated, but a name or a number may not. */
+    bool is_whole = has_name && (!l->is_truncated || l->text.data[l->text.size - 1] == '"');
     if (!is_whole)
         buffer_truncate(&l->text, before);
 }
 
 static void line_add_fields(struct line *l, const struct log_field *fields, bool json)
 {
-    for (const struct log_field *f = fields; f->type != LOG_FIELD_END && !l->cut; f++)
+    for (const struct log_field *f = fields; f->type != LOG_FIELD_END && !l->is_truncated; f++)
         line_add_field(l, f, !json && f == fields);
 }
 
@@ -210,5 +210,5 @@ void log_event(enum log_level level, const char *file, int line, const char *msg
     bool has_brace = json || fields->type != LOG_FIELD_END;
     buffer_add_text(&l.text, has_brace ? "}\n" : "\n");
     ssize_t written = write(log_setting.fd, l.text.data, l.text.size);
-    IGNORE(written < 0, "there is nowhere to report a log that cannot be written");
+    IGNORE(written < 0, "there is nowhere to report a failure to log");
 }

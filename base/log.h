@@ -1,10 +1,10 @@
-/* log.h: the node's log: one event per line, as JSON objects or for the console.
+/* log.h: structured logging, with one event per line in JSON or console format.
  *
- * Libraries below server/ return errors and stay silent; server/ and the edges of rpc/ log. Field
- * names and layout follow etcd's (zap): level, ts, caller, msg, then the fields.
- * Thread:  any; a line is one write(2).
- * Bounds:  a line has at most LOG_LINE_BYTES_MAX bytes. Text that does not fit ends with "...",
- *          later fields are left out, and the rest is still one JSON object. */
+ * Only server/ and the edges of rpc/ log; the libraries below them just return errors. Field names
+ * and layout follow etcd's (zap): level, ts, caller, msg, then the fields.
+ * Thread:   any; each line is a single write(2).
+ * Bounds:   a line has at most LOG_LINE_BYTES_MAX bytes. Text that does not fit ends with "..." and
+ *           later fields are omitted, but the line is still a valid JSON object. */
 #ifndef BASE_LOG_H
 #define BASE_LOG_H
 
@@ -19,7 +19,7 @@ enum log_field_type {
     LOG_FIELD_END,
     LOG_FIELD_TEXT,
     LOG_FIELD_NUMBER,
-    LOG_FIELD_SECONDS, /* from a number of microseconds */
+    LOG_FIELD_SECONDS, /* given in microseconds */
     LOG_FIELD_ID,
 };
 
@@ -30,8 +30,8 @@ struct log_field {
     uint64_t number;
 };
 
-/* Call at start, before other threads exist. Says what to log, how, and to which descriptor
- * (borrowed). wall_ms gives the time, so that simulated runs print simulated time. */
+/* Passed to log_setup at startup, before other threads exist. The descriptor is borrowed. wall_ms
+ * supplies the timestamps, so that simulated runs print simulated time. */
 struct log_options {
     enum log_level level_min;
     enum log_format format;
@@ -68,7 +68,7 @@ static inline struct log_field log_seconds(const char *name, uint64_t us)
     return (struct log_field){ name, LOG_FIELD_SECONDS, { 0 }, us };
 }
 
-/* For ids of members and clusters: hexadecimal, as etcd prints them. */
+/* Logs a member or cluster ID in hexadecimal, as etcd does. */
 static inline struct log_field log_id(const char *name, uint64_t id)
 {
     return (struct log_field){ name, LOG_FIELD_ID, { 0 }, id };

@@ -1,7 +1,7 @@
-/* log_limit.h: limits log lines that one client or peer can trigger at will.
+/* log_limit.h: rate-limits log messages that a client or peer can trigger at will.
  *
- * A new text is logged at once, the same text again after a minute. At most LOG_LIMIT_PER_MINUTE
- * lines per minute are logged in all, so alternating faults cannot fill the log either. A zeroed
+ * A new message is logged immediately, and a repeated one at most once a minute. The total is
+ * capped at LOG_LIMIT_PER_MINUTE, so alternating errors cannot flood the log either. A zeroed
  * struct is ready for use.
  * Thread: one at a time. */
 #ifndef BASE_LOG_LIMIT_H
@@ -13,12 +13,12 @@ enum { LOG_LIMIT_MS = 60000, LOG_LIMIT_PER_MINUTE = 16 };
 
 struct log_limit {
     uint64_t text_sum; /* checksum of the last text that was logged */
-    uint64_t told_ms;
+    uint64_t logged_ms;
     uint64_t minute_ms; /* when the current minute began */
     uint32_t count;     /* lines logged in that minute; 0: none ever */
 };
 
-/* Whether to log this text now; if so, it counts as logged. now_ms never falls. */
+/* Returns whether to log this text now, and if so, records it as logged. now_ms is monotonic. */
 bool log_limit_passes(struct log_limit *limit, struct slice text, uint64_t now_ms);
 
 #endif

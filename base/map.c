@@ -18,7 +18,7 @@ uint64_t map_key_of(const struct map *m, struct slice name)
     return hash_bytes(m->seed, name);
 }
 
-/* The slot that holds key, or the empty one where it would go. */
+/* Returns the slot that holds key, or the empty slot where it would go. */
 static size_t map_find(const struct map *m, uint64_t key)
 {
     size_t mask = m->slot_count - 1;
@@ -79,7 +79,7 @@ void *map_remove(struct map *m, uint64_t key)
     if (!removed)
         return NULL;
     m->count--;
-    /* Close the gap: entries that were stored beyond it because of it move back (Knuth, 6.4 R). */
+    /* Backward-shift deletion: move displaced entries into the hole (Knuth, 6.4 Algorithm R). */
     for (size_t i = (hole + 1) & mask; m->slots[i].value; i = (i + 1) & mask) {
         size_t home = (size_t)hash_u64(m->seed, m->slots[i].key) & mask;
         if (((i - home) & mask) >= ((i - hole) & mask)) {

@@ -1,11 +1,11 @@
-/* map.h: a hash map from 64-bit ids to pointers, open addressing, linear probing.
+/* map.h: a hash map from 64-bit IDs to pointers, using open addressing with linear probing.
  *
- * Keys are hashed under a secret seed (base/hash.h), so clients may choose them.
+ * Keys are hashed with a secret seed (base/hash.h), so it is safe to let clients choose them.
  *
- * Owner:  the caller of map_init; the values stay the caller's.
- * Thread: the owner's. Bounds: count_max, fixed at map_init; past it map_put says false (I8).
- *         The table shrinks as it empties: beyond 256 bytes, it takes at most 128 for each entry.
- */
+ * Owner:    the caller of map_init, who also keeps ownership of the values.
+ * Thread:   the owner's.
+ * Bounds:   count_max, fixed at map_init; beyond it, map_put returns false (I8). The table shrinks
+ *           as it empties: above 256 bytes, it uses at most 128 bytes per entry. */
 #ifndef BASE_MAP_H
 #define BASE_MAP_H
 
@@ -30,22 +30,22 @@ struct map {
 
 void map_init(struct map *m, struct hash_seed seed, size_t count_max);
 
-/* The key under which to store a name. Two names share a key only by chance, but they can, so
- * compare the name after map_get. */
+/* Returns the key under which to store a name. Collisions are unlikely but possible, so compare the
+ * name after map_get. */
 uint64_t map_key_of(const struct map *m, struct slice name);
 
-/* NULL when absent. */
+/* Returns NULL if the key is absent. */
 void *map_get(const struct map *m, uint64_t key);
 
-/* Adds or replaces; value is not NULL. False at count_max or without memory. */
+/* Adds or replaces a non-NULL value. Returns false at count_max or if out of memory. */
 bool map_put(struct map *m, uint64_t key, void *value);
 
-/* Returns the value that was there, or NULL. */
+/* Returns the removed value, or NULL. */
 void *map_remove(struct map *m, uint64_t key);
 
-/* Visits all values: start with *position = 0; NULL ends the walk. The map must not change
- * meanwhile. The order depends on the seed, so it must reach neither the replicated state nor a
- * client. */
+/* Iterates over all values, starting with *position = 0, and returns NULL at the end. The map must
+ * not change during the iteration. The order depends on the seed, so it must not affect the
+ * replicated state or be visible to a client. */
 void *map_next(const struct map *m, size_t *position);
 
 void map_done(struct map *m);

@@ -7,7 +7,7 @@
 
 #include "base/assert.h"
 
-/* Go does not accept white space, or 0x in base 16, as strtoll does. */
+/* Unlike strtoll, Go accepts neither white space nor a 0x prefix in base 16. */
 static bool digits_are_plain(const char *digits, int base)
 {
     bool has_prefix = base == 16 && digits[0] == '0' && (digits[1] == 'x' || digits[1] == 'X');
@@ -64,7 +64,7 @@ void number_format_size(char ret_text[NUMBER_SIZE_TEXT_BYTES], uint64_t bytes)
     /* Two digits. The value is first rounded half up to one decimal, and then rounded again by the
      * format. */
     double rounded = (double)(uint64_t)(size * 10 + 0.5) / 10;
-    const char *shape = unit > 0 && rounded < 10 ? "%.1f %s" : "%.0f %s";
-    int made = snprintf(ret_text, NUMBER_SIZE_TEXT_BYTES, shape, rounded, units[unit]);
-    ASSERT(made > 0 && made < NUMBER_SIZE_TEXT_BYTES);
+    const char *format = unit > 0 && rounded < 10 ? "%.1f %s" : "%.0f %s";
+    int length = snprintf(ret_text, NUMBER_SIZE_TEXT_BYTES, format, rounded, units[unit]);
+    ASSERT(length > 0 && length < NUMBER_SIZE_TEXT_BYTES);
 }

@@ -1,8 +1,8 @@
-/* number.h: integers and sizes as text, in the formats of Go and etcdctl.
+/* number.h: parses integers and formats sizes like Go and etcdctl.
  *
- * Thread: any.
- * Errors: false, and a static string with Go's wording in *ret_why. *ret_value is then unchanged.
- */
+ * Thread:   any.
+ * Errors:   the parsers return false, set *ret_why to a static string with Go's wording, and leave
+ *           *ret_value unchanged. */
 #ifndef BASE_NUMBER_H
 #define BASE_NUMBER_H
 

@@ -2,7 +2,7 @@
 
 #include "base/assert.h"
 
-/* SplitMix64, as the generator's authors advise for filling its state. */
+/* SplitMix64, which the generator's authors recommend for initializing its state. */
 static uint64_t split_mix(uint64_t *x)
 {
     uint64_t z = (*x += 0x9e3779b97f4a7c15u);
@@ -41,7 +41,7 @@ uint64_t prng_next(struct prng *p)
 uint64_t prng_below(struct prng *p, uint64_t bound)
 {
     ASSERT(bound > 0);
-    /* Rejecting the short last interval keeps it uniform. */
+    /* Reject the incomplete last interval to avoid modulo bias. */
     uint64_t limit = UINT64_MAX - UINT64_MAX % bound;
     uint64_t x = prng_next(p);
     while (x >= limit)

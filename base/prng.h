@@ -1,6 +1,6 @@
-/* prng.h: seeded random numbers, xoshiro256** (Blackman and Vigna, 2018).
+/* prng.h: a seeded pseudorandom number generator, xoshiro256** (Blackman and Vigna, 2018).
  *
- * The node's only source of randomness: the same seed gives the same run. Not for secrets.
+ * The same seed always reproduces the same run. Not suitable for secrets.
  * Thread: the owner's. */
 #ifndef BASE_PRNG_H
 #define BASE_PRNG_H

@@ -1,8 +1,8 @@
-/* reclaim.h: frees memory, in a job if there is so much that unmapping it would stall the loop
- * (I10). That takes about 20 ms for 100 MiB.
+/* reclaim.h: frees memory, using a job if unmapping it would stall the event loop (I10). Unmapping
+ * 100 MiB takes about 20 ms.
  *
- * Owner:    the memory is taken over.
- * Thread:   the loop's. */
+ * Owner:    these functions take ownership of the memory.
+ * Thread:   the event loop. */
 #ifndef BASE_RECLAIM_H
 #define BASE_RECLAIM_H
 

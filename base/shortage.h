@@ -1,8 +1,8 @@
-/* shortage.h: waits while descriptors or memory are lacking to open or make a file.
+/* shortage.h: retries opening or creating a file while descriptors or memory are exhausted.
  *
- * Nothing on the disk is in doubt after such an error. Never use this for a write or a sync (I6).
- * Thread: any; blocks, so only before the loop runs, or in a job.
- * Bounds: SHORTAGE_WAIT_MS for one file; then the error counts. */
+ * Such an error leaves the state on disk intact. Never use this for a write or an fsync (I6).
+ * Thread:   any. It blocks, so call it only before the loop runs or in a job.
+ * Bounds:   waits up to SHORTAGE_WAIT_MS per file, then reports the error. */
 #ifndef BASE_SHORTAGE_H
 #define BASE_SHORTAGE_H
 
@@ -11,15 +11,16 @@
 
 enum { SHORTAGE_WAIT_MS = 10000 };
 
-/* Of one file; begins as { 0 }. */
+/* The retry state for one file. Initialize it to zero. */
 struct shortage {
     uint32_t waited_ms;
 };
 
-/* `code` is an errno. True: it has paused; try again. False leaves errno as it is. */
+/* If the errno value `code` is worth retrying, sleeps and returns true. Otherwise returns false and
+ * preserves errno. */
 bool shortage_wait(struct shortage *s, int code);
 
-/* openat with O_CLOEXEC, which waits. Returns the descriptor or -errno. */
+/* Calls openat with O_CLOEXEC, retrying as above. Returns the descriptor or -errno. */
 int shortage_open(int dir_fd, const char *name, int flags, unsigned mode);
 
 #endif

@@ -1,7 +1,7 @@
 /* slice.h: a borrowed view of bytes, which may contain NULs.
  *
- * Lifetime: that of the bytes' owner; a function that keeps a slice says so.
- * An empty slice may have data == NULL. */
+ * An empty slice may have data == NULL.
+ * Lifetime: that of the underlying bytes. A function that retains a slice documents it. */
 #ifndef BASE_SLICE_H
 #define BASE_SLICE_H
 
@@ -25,8 +25,7 @@ static inline struct slice slice_of_text(const char *text)
     return (struct slice){ .data = (const uint8_t *)text, .size = strlen(text) };
 }
 
-/* Compares bytes first; if one is a prefix of the other, the shorter comes first. This is the order
- * of etcd's keys. */
+/* Compares lexicographically, with a prefix sorting first. This is etcd's key order. */
 static inline int slice_compare(struct slice a, struct slice b)
 {
     size_t common = a.size < b.size ? a.size : b.size;

@@ -76,7 +76,7 @@ bool timer_heap_set(struct timer_heap *h, struct timer *t, uint64_t deadline_ms)
         return false;
     if (is_new)
         place(h, t, ++h->count);
-    /* Never earlier than a timer of this run that is due and still waits for its turn. */
+    /* During a run, never sort ahead of a timer that is due but has not fired yet. */
     t->deadline_ms = deadline_ms > h->running_ms ? deadline_ms : h->running_ms;
     t->order = h->order_next++;
     sift_up(h, t->heap_i);
@@ -113,8 +113,8 @@ uint64_t timer_heap_next_ms(const struct timer_heap *h)
 
 void timer_heap_run(struct timer_heap *h, uint64_t now_ms)
 {
-    /* Timers set from here on get a later order number. The run ends at the first of those, so
-     * every timer that was due has run, and a timer that sets itself to now does not loop
+    /* Timers set from now on get a higher sequence number, and the run stops at the first of them.
+     * Every timer that was due has fired by then, and one that rearms itself for now_ms cannot loop
      * forever. */
     uint64_t order_end = h->order_next;
     ASSERT(h->running_ms == 0);

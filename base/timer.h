@@ -1,7 +1,8 @@
 /* timer.h: timers in a binary heap, for implementations of struct io.
  *
- * Owner:  timers are members of their owners' objects, which cancel them before they are freed.
- * Thread: the loop's. Bounds: the heap holds at most count_max timers. */
+ * Owner:    a timer is embedded in its owner, which must cancel it before being freed.
+ * Thread:   the event loop.
+ * Bounds:   the heap holds at most count_max timers. */
 #ifndef BASE_TIMER_H
 #define BASE_TIMER_H
 
@@ -26,7 +27,7 @@ struct timer_heap {
     size_t capacity;
     size_t count_max;
     uint64_t order_next;
-    uint64_t running_ms; /* now_ms of the running timer_heap_run, otherwise 0 */
+    uint64_t running_ms; /* now_ms during timer_heap_run, otherwise 0 */
     uint64_t wake_ms;    /* see timer_heap_wake_at; UINT64_MAX: none */
 };
 
@@ -36,18 +37,18 @@ void timer_heap_done(struct timer_heap *h);
 /* Initialises the struct; the timer is not set. */
 void timer_init(struct timer *t, timer_fn *fn, void *owner);
 
-/* Sets or moves the timer, after those with the same deadline. False when the heap has count_max
- * timers or memory is exhausted. */
+/* Sets or reschedules the timer, which fires after others with the same deadline. Returns false if
+ * the heap already has count_max timers or memory is exhausted. */
 bool timer_heap_set(struct timer_heap *h, struct timer *t, uint64_t deadline_ms);
 
-/* A timer that is not set is fine. */
+/* Does nothing if the timer is not set. */
 void timer_heap_cancel(struct timer_heap *h, struct timer *t);
 
 /* Makes the heap due at deadline_ms, without a callback. Only the earliest such deadline is kept,
  * until a run reaches it. It does not count against count_max. */
 void timer_heap_wake_at(struct timer_heap *h, uint64_t deadline_ms);
 
-/* The earliest deadline of a timer or wake-up; UINT64_MAX when there is none. */
+/* Returns the earliest deadline of any timer or wake-up, or UINT64_MAX if there is none. */
 uint64_t timer_heap_next_ms(const struct timer_heap *h);
 
 /* Runs all timers due at now_ms. Timers that they set for now or earlier wait for the next call. */

@@ -4,8 +4,8 @@
 
 #include "base/slice.h"
 
-/* The size of the character at the front of text, which must not be empty; 0: it is not valid.
- * Overlong forms, surrogates and anything past U+10FFFF are not valid. */
+/* Returns the size of the first character of text, which must not be empty, or 0 if it is invalid.
+ * Overlong forms, surrogates and anything above U+10FFFF are invalid. */
 static inline size_t utf8_size(struct slice text)
 {
     uint8_t first = text.data[0];
@@ -37,7 +37,7 @@ static inline size_t utf8_decode(struct slice text, uint32_t *ret_point)
     return size;
 }
 
-/* Writes up to four bytes and returns their number; 0: a surrogate, or past U+10FFFF. */
+/* Writes up to four bytes and returns the count, or 0 for a surrogate or a value above U+10FFFF. */
 static inline size_t utf8_encode(uint32_t point, uint8_t *ret_bytes)
 {
     if (point > 0x10ffff || (point >= 0xd800 && point <= 0xdfff))

@@ -1,8 +1,8 @@
-/* varint.h: unsigned numbers in as few bytes as they need (LEB128: 7 bits per byte, the low ones
- * first; the top bit says that another byte follows).
+/* varint.h: variable-length unsigned integers (LEB128: 7 bits per byte, least significant first,
+ * with the top bit as the continuation flag).
  *
- * Each number has exactly one encoding: a longer one is refused. Protobuf's messages may use longer
- * ones and have their own reader.
+ * Each number has exactly one encoding; overlong ones are rejected. Protobuf allows overlong
+ * encodings and therefore has its own reader.
  * Bounds: VARINT_BYTES_MAX per number. Thread: any. */
 #ifndef BASE_VARINT_H
 #define BASE_VARINT_H
@@ -12,8 +12,8 @@
 
 enum { VARINT_BYTES_MAX = 10 };
 
-/* How many bytes varint_put writes: one for each 7 used bits, and one for 0. Up to 64 bits, x * 9 /
- * 64 rounds like x / 7 and needs no division. */
+/* Returns the number of bytes that varint_put writes: one per 7 significant bits, and at least one.
+ * For up to 64 bits, multiplying by 9/64 is a cheap substitute for dividing by 7. */
 static inline size_t varint_size(uint64_t number)
 {
     unsigned bits = 64 - (unsigned)__builtin_clzll(number | 1);
@@ -31,9 +31,8 @@ static inline uint8_t *varint_put(uint8_t *to, uint64_t number)
     return to;
 }
 
-/* Returns the address after the number that begins at `at`. NULL when the number does not end
- * before `end`, is longer than necessary or has more than 64 bits; *ret_number is then
- * unchanged. */
+/* Decodes the number at `at` and returns the address after it. Returns NULL, leaving *ret_number
+ * unchanged, if the number runs past `end`, is overlong or exceeds 64 bits. */
 static inline const uint8_t *varint_get(const uint8_t *at, const uint8_t *end, uint64_t *ret_number)
 {
     if (at < end && *at < 0x80) { /* most numbers are small */

@@ -1,8 +1,7 @@
-/* config.h: decodes the membership of a RAFT_ENTRY_CONFIG for the core, which decodes nothing
- * itself.
+/* config.h: decodes a RAFT_ENTRY_CONFIG for the Raft core, which treats all entries as opaque.
  *
- * Thread: any; no state. Bounds: RAFT_MEMBERS_MAX members; CONFIG_SCRATCH_BYTES_MAX of memory while
- *         it decodes. */
+ * Thread:   any; stateless.
+ * Bounds:   RAFT_MEMBERS_MAX members, and CONFIG_SCRATCH_BYTES_MAX of memory while decoding. */
 #ifndef PROTO_CONFIG_H
 #define PROTO_CONFIG_H
 
@@ -11,12 +10,12 @@
 
 enum { CONFIG_SCRATCH_BYTES_MAX = 1 << 19 };
 
-/* Decodes an entry's payload, an encoded holdfastpb.Membership. False, with *ret_config
- * unchanged, when it is malformed, has too many members, ids that do not ascend, unknown roles,
- * or no voter. */
+/* Decodes an entry's payload, a holdfastpb.Membership. Returns false, leaving *ret_config
+ * unchanged, if it is malformed or has too many members, unsorted IDs, unknown roles or no
+ * voter. */
 bool config_of_payload(struct slice payload, struct raft_config *ret_config) MUST_USE;
 
-/* The same for a whole entry (proto/entry.h). */
+/* Like config_of_payload, but takes a whole entry (proto/entry.h). */
 bool config_of_entry(struct slice bytes, struct raft_config *ret_config) MUST_USE;
 
 #endif

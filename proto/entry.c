@@ -11,7 +11,7 @@ enum {
     AT_FORMAT = 8,
     AT_TYPE = 9,
     AT_HEADER_BYTES = 10,
-    FRONT_BYTES = 12,
+    PREFIX_BYTES = 12,
 };
 
 enum {
@@ -23,8 +23,9 @@ enum {
     VARINT31_BYTES_MAX = 5, /* payload_bytes */
     NUMBERS_END_MAX = AT_NUMBERS + VARINT31_BYTES_MAX + NUMBERS * VARINT_BYTES_MAX,
 };
-_Static_assert(AT_NUMBERS + NUMBERS == ENTRY_HEADER_BYTES_MIN, "the shortest");
-_Static_assert(NUMBERS_END_MAX + ENTRY_USER_BYTES_MAX == ENTRY_HEADER_BYTES_MAX, "the longest");
+_Static_assert(AT_NUMBERS + NUMBERS == ENTRY_HEADER_BYTES_MIN, "minimum header size");
+_Static_assert(NUMBERS_END_MAX + ENTRY_USER_BYTES_MAX == ENTRY_HEADER_BYTES_MAX,
+               "maximum header size");
 
 const char *entry_strerror(enum entry_err err)
 {
@@ -100,14 +101,14 @@ static bool header_bytes_fit(uint8_t format, size_t header_bytes)
 {
     if (format == ENTRY_FORMAT)
         return header_bytes >= ENTRY_HEADER_BYTES_MIN && header_bytes <= ENTRY_HEADER_BYTES_MAX;
-    return header_bytes >= FRONT_BYTES;
+    return header_bytes >= PREFIX_BYTES;
 }
 
-/* Checks the part that all formats share. On success the header is complete and its checksum is
- * right. */
-static enum entry_err front_check(struct slice in)
+/* Checks the prefix that all formats share. On success, the header is complete and its checksum is
+ * valid. */
+static enum entry_err prefix_check(struct slice in)
 {
-    if (in.size < FRONT_BYTES)
+    if (in.size < PREFIX_BYTES)
         return ENTRY_E_TRUNCATED;
     uint8_t format = in.data[AT_FORMAT];
     size_t header_bytes = get_le16(in.data + AT_HEADER_BYTES);
@@ -118,20 +119,21 @@ static enum entry_err front_check(struct slice in)
     struct slice summed = slice_of(in.data + AT_FORMAT, header_bytes - AT_FORMAT);
     if (checksum(summed, 0) != get_le64(in.data + AT_HEADER_SUM))
         return ENTRY_E_CHECKSUM;
-    /* Checked after the checksum, so that an unknown value means a newer version, not damage. */
+    /* Checked after the checksum, so that an unknown value means a newer version, not
+     * corruption. */
     if (format != ENTRY_FORMAT)
         return ENTRY_E_VERSION;
     return type_is_known(type_of(in.data)) ? ENTRY_OK : ENTRY_E_TYPE;
 }
 
-/* The contents of a header, before it is known whether the payload is there. */
-struct reading {
+/* A parsed header, whose payload has not been checked yet. */
+struct parsed_header {
     struct entry_header header;
     uint64_t payload_bytes;
     uint64_t payload_sum;
 };
 
-static bool header_read(const uint8_t *in, const uint8_t *end, struct reading *r)
+static bool header_read(const uint8_t *in, const uint8_t *end, struct parsed_header *r)
 {
     struct entry_header *h = &r->header;
     const uint8_t *at = varint_get(in + AT_NUMBERS, end, &r->payload_bytes);
@@ -160,12 +162,12 @@ static bool header_read(const uint8_t *in, const uint8_t *end, struct reading *r
 enum entry_err entry_decode(struct slice in, struct entry_header *ret_header,
                             struct slice *ret_payload, size_t *ret_size)
 {
-    enum entry_err err = front_check(in);
+    enum entry_err err = prefix_check(in);
     if (err != ENTRY_OK)
         return err;
     size_t header_bytes = get_le16(in.data + AT_HEADER_BYTES);
     const uint8_t *end = in.data + header_bytes;
-    struct reading r;
+    struct parsed_header r;
     if (!header_read(in.data, end, &r))
         return ENTRY_E_BOUNDS;
     if (r.payload_bytes > ENTRY_PAYLOAD_BYTES_MAX)

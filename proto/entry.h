@@ -1,25 +1,23 @@
-/* entry.h: the envelope around every log entry. One encoding: the same bytes stand in the journal,
- * in append messages and in the log store.
+/* entry.h: the envelope around every log entry. The journal, append messages and the log store all
+ * use the same encoding.
  *
  *   offset size
  *        0    8  checksum of the header from byte 8 to header_bytes
  *        8    1  format version, 2
  *        9    1  type, enum raft_entry_type; plus 0x80 if the header has a password epoch
- *       10    2  header_bytes: all before the payload
+ *       10    2  header_bytes: the offset of the payload
  *       12    8  checksum of the payload
- *       20    8  request id: who waits for the result; 0: nobody. A large random number, which a
- *                varint would make longer
- *       28    -  as varints (base/varint.h), each in its one form: payload_bytes; index; term; the
- *                leader's wall clock in Unix ms, for point-in-time recovery, never read by apply;
- *                the auth revision that the request was checked at; the password epoch, unless it
- *                is 0
+ *       20    8  request ID, which identifies the waiting request; 0: none. It is a large random
+ *                number, so a varint would be longer
+ *       28    -  canonical varints (base/varint.h): payload_bytes; index; term; the leader's wall
+ *                clock in Unix ms, for point-in-time recovery, never read by apply; the auth
+ *                revision at which the request was authorized; the password epoch, if nonzero
  *        -    -  user name (at most ENTRY_USER_BYTES_MAX bytes), then the payload
- *   A put that nobody logged in for has 42 bytes before its payload.
  *
- * Little-endian. The first 12 bytes are for all formats to come: so a newer one is told from
- * damage. The header can be kept and verified without the payload (witnesses, repair).
- * Thread: any; no state.
- */
+ * A typical unauthenticated put has a 42-byte header. Integers are little-endian. The first 12
+ * bytes are the same in all future formats, so that a newer format can be distinguished from
+ * corruption. The header can be stored and verified without the payload (witnesses, repair).
+ * Thread: any; stateless. */
 #ifndef PROTO_ENTRY_H
 #define PROTO_ENTRY_H
 
@@ -46,13 +44,13 @@ struct entry_header {
     uint32_t payload_bytes;
 };
 
-#define ENTRY_ERRORS(X)                                                                 \
-    X(ENTRY_OK, "ok")                                                                   \
-    X(ENTRY_E_TRUNCATED, "log entry ends too early")                                    \
-    X(ENTRY_E_VERSION, "log entry of an unknown format version; is this node too old?") \
-    X(ENTRY_E_TYPE, "log entry of an unknown type; is this node too old?")              \
-    X(ENTRY_E_CHECKSUM, "log entry fails its checksum")                                 \
-    X(ENTRY_E_BOUNDS, "log entry with a length out of bounds")
+#define ENTRY_ERRORS(X)                                                                   \
+    X(ENTRY_OK, "ok")                                                                     \
+    X(ENTRY_E_TRUNCATED, "log entry is truncated")                                        \
+    X(ENTRY_E_VERSION, "unknown log entry format version; this node may need an upgrade") \
+    X(ENTRY_E_TYPE, "unknown log entry type; this node may need an upgrade")              \
+    X(ENTRY_E_CHECKSUM, "log entry checksum mismatch")                                    \
+    X(ENTRY_E_BOUNDS, "log entry has an invalid length")
 
 #define ENTRY_ENUM_ENTRY(name, text) name,
 enum entry_err { ENTRY_ERRORS(ENTRY_ENUM_ENTRY) };
@@ -60,23 +58,23 @@ enum entry_err { ENTRY_ERRORS(ENTRY_ENUM_ENTRY) };
 
 const char *entry_strerror(enum entry_err err);
 
-/* Size of the whole entry that entry_seal makes: header, user, payload. Set all numbers of the
- * header before. */
+/* Returns the size of the entry that entry_seal produces: header, user name and payload. All fields
+ * of the header must already be set. */
 size_t entry_size_bytes(const struct entry_header *header);
 
-/* Where the payload goes in a buffer of entry_size_bytes. Set all numbers of the header before. */
+/* Returns the offset of the payload in the entry. All fields of the header must already be set. */
 size_t entry_payload_offset(const struct entry_header *header);
 
-/* Writes the header and its checksums in front of a payload that already stands at
- * entry_payload_offset. ASSERTs the bounds above: the caller has checked its input. */
+/* Writes the header and its checksums in front of the payload, which must already be at
+ * entry_payload_offset. Asserts the bounds above, so the caller must validate its input. */
 void entry_seal(uint8_t *buffer, const struct entry_header *header);
 
-/* The payload of an entry that was decoded before; nothing is checked again. */
+/* Returns the payload of a previously decoded entry, without verifying it again. */
 struct slice entry_payload(struct slice entry);
 
-/* Decodes and verifies the first entry in `in`, which may hold more. On success *ret_size is the
- * entry's length and *ret_payload views its payload. A number that is longer than necessary, or
- * that does not end within the header, is ENTRY_E_BOUNDS. */
+/* Decodes and verifies the first entry in `in`, which may hold more. On success, *ret_size is the
+ * entry's length and *ret_payload points to its payload. A varint that is overlong or runs past the
+ * header yields ENTRY_E_BOUNDS. */
 enum entry_err entry_decode(struct slice in, struct entry_header *ret_header,
                             struct slice *ret_payload, size_t *ret_size) MUST_USE;
 

@@ -1,5 +1,5 @@
-/* etcd_error.h: the errors that clients see, with etcd's codes and texts. Clients match on the text
- * (etcd: api/v3rpc/rpctypes/error.go). */
+/* etcd_error.h: the errors that clients see, with etcd's codes and messages. Clients match on the
+ * message text (etcd: api/v3rpc/rpctypes/error.go), and so do members (etcd_error_of_text). */
 #ifndef PROTO_ETCD_ERROR_H
 #define PROTO_ETCD_ERROR_H
 
@@ -61,7 +61,7 @@
       "etcdserver: invalid downgrade target version")                                             \
     X(ETCD_E_UNKNOWN_ACTION, GRPC_UNKNOWN, "etcdserver: unknown method")                          \
     X(ETCD_E_STANDBY, GRPC_UNAVAILABLE,                                                           \
-      "holdfast: this is a standby: it answers only serializable reads and watches")              \
+      "holdfast: this is a standby: it serves only serializable reads and watches")               \
     X(ETCD_E_AUTH_UNKNOWN, GRPC_UNAVAILABLE,                                                      \
       "holdfast: this member has not loaded the cluster's authentication state yet")              \
     X(ETCD_E_NO_AUTH, GRPC_FAILED_PRECONDITION,                                                   \
@@ -69,15 +69,15 @@
       "its data and the backup may have been rolled back: enable authentication on the cluster, " \
       "restart with --standby-allow-no-auth, or use the control socket")                          \
     X(ETCD_E_MOVED, GRPC_UNAVAILABLE,                                                             \
-      "holdfast: another cluster has taken over from this one, which refuses writes")             \
+      "holdfast: this cluster has been superseded by another and refuses writes")                 \
     X(ETCD_E_FORK, GRPC_FAILED_PRECONDITION,                                                      \
-      "holdfast: this is a fork, which shows a past moment: it answers only reads and watches")   \
+      "holdfast: this is a fork at a past point in time: it serves only reads and watches")       \
     X(ETCD_E_OLD_MEMBERS, GRPC_FAILED_PRECONDITION,                                               \
       "holdfast: a member is down or of an older version: see `holdfastctl upgrade`")             \
     X(ETCD_E_NOT_NEXT_REVISION, GRPC_FAILED_PRECONDITION,                                         \
       "holdfast: the replayed change does not have the next revision")                            \
     X(ETCD_E_TXN_DELETES, GRPC_INVALID_ARGUMENT,                                                  \
-      "holdfast: too many keys to delete in a transaction: use DeleteRange outside of it")        \
+      "holdfast: too many keys to delete in a transaction: use a separate DeleteRange")           \
     X(ETCD_E_TXN_COMPARES, GRPC_INVALID_ARGUMENT,                                                 \
       "holdfast: too many keys to compare in a transaction that writes")                          \
     X(ETCD_E_TXN_OVERLAP, GRPC_INVALID_ARGUMENT,                                                  \
@@ -117,7 +117,7 @@
       "etcdserver: too many failed logins; try again in a minute")                                \
     X(ETCD_E_BAD_MESSAGE, GRPC_INTERNAL, "grpc: error unmarshalling request")                     \
     X(ETCD_E_RESPONSE_TOO_LARGE, GRPC_RESOURCE_EXHAUSTED,                                         \
-      "etcdserver: response is too large; ask for it in pages with a limit")                      \
+      "etcdserver: response is too large; use a limit to paginate")                               \
     X(ETCD_E_UNKNOWN_SERVICE, GRPC_NOT_FOUND, "unknown service")
 
 #define ETCD_ENUM_ENTRY(name, code, text) name,
@@ -126,7 +126,8 @@ enum etcd_error { ETCD_ERRORS(ETCD_ENUM_ENTRY) };
 
 const char *etcd_error_text(enum etcd_error error);
 enum grpc_status etcd_error_status(enum etcd_error error);
-/* From a member that may be newer: ETCD_E_UNHEALTHY for a text that is not known here. */
+/* Looks up an error by its text. Returns ETCD_E_UNHEALTHY if the text is unknown, as it may be if
+ * it comes from a newer member. */
 enum etcd_error etcd_error_of_text(struct slice text);
 
 #endif

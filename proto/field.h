@@ -1,9 +1,9 @@
-/* field.h: fields of messages that are packed by hand, because protobuf-c, which packs by
- * descriptors, is slow for long ranges and for many events.
+/* field.h: helpers for packing messages by hand. protobuf-c's descriptor-driven packing is too slow
+ * for large ranges and high event rates.
  *
- * A field with its default value has no bytes, as in proto3. Field numbers are below 16, so a tag
- * is one byte. Thread: any.
- */
+ * As in proto3, a field with its default value is omitted. Field numbers must be below 16, so that
+ * a tag is one byte.
+ * Thread: any. */
 #ifndef PROTO_FIELD_H
 #define PROTO_FIELD_H
 
@@ -13,7 +13,7 @@
 #include "rpc.pb-c.h"
 
 /* Field numbers of rpc.proto and kv.proto. */
-enum { FIELD_HEADER = 1 }; /* of every response */
+enum { FIELD_HEADER = 1 }; /* in every response */
 enum { HEADER_CLUSTER_ID = 1, HEADER_MEMBER_ID = 2, HEADER_REVISION = 3, HEADER_RAFT_TERM = 4 };
 enum { KV_KEY = 1, KV_CREATE = 2, KV_MOD = 3, KV_VERSION = 4, KV_VALUE = 5, KV_LEASE = 6 };
 
@@ -29,7 +29,7 @@ static inline size_t field_bytes_size(size_t size)
     return size == 0 ? 0 : TAG_BYTES + varint_size(size) + size;
 }
 
-/* Size of a submessage with its tag and length; an empty one is present, too. */
+/* Returns the size of a submessage with its tag and length. An empty one is not omitted. */
 static inline size_t field_message_size(size_t size)
 {
     return TAG_BYTES + varint_size(size) + size;
@@ -43,7 +43,7 @@ static inline uint8_t *field_number_put(uint8_t *to, int field, uint64_t number)
     return varint_put(to, number);
 }
 
-/* Writes the tag and the length of a field with this many bytes. */
+/* Writes the tag and length of a length-delimited field. */
 static inline uint8_t *field_length_put(uint8_t *to, int field, size_t size)
 {
     *to++ = (uint8_t)(field << 3 | WIRE_BYTES);

@@ -1,4 +1,4 @@
-/* grpc_status.h: the status codes of gRPC. The numbers are the protocol's. */
+/* grpc_status.h: gRPC status codes, with the values that the protocol assigns. */
 #ifndef PROTO_GRPC_STATUS_H
 #define PROTO_GRPC_STATUS_H
 
@@ -23,7 +23,7 @@ enum grpc_status {
 };
 enum { GRPC_STATUS_COUNT = GRPC_UNAUTHENTICATED + 1 };
 
-/* As grpc-go spells it: "InvalidArgument". "Unknown" for other numbers. */
+/* Returns grpc-go's name for the code, such as "InvalidArgument", or "Unknown" if it has none. */
 const char *grpc_status_name(enum grpc_status status);
 
 #endif

@@ -14,7 +14,7 @@ static bool has_submessages(const ProtobufCMessageDescriptor *descriptor)
     return false;
 }
 
-/* Moves *at past the varint. False when it does not end before `end` or within bytes_max bytes. */
+/* Advances *at past a varint. Returns false if it runs past `end` or exceeds bytes_max bytes. */
 static bool varint_take(const uint8_t **at, const uint8_t *end, unsigned bytes_max,
                         uint64_t *ret_number)
 {
@@ -30,8 +30,8 @@ static bool varint_take(const uint8_t **at, const uint8_t *end, unsigned bytes_m
     return false;
 }
 
-/* Reads one field: its number, and where its bytes begin and end. It accepts no more than
- * protobuf-c does, so a message that passes has the nesting seen here. */
+/* Reads one field's number and contents. It accepts nothing that protobuf-c rejects, so a message
+ * that passes has exactly the nesting seen here. */
 static bool field_take(const uint8_t **at, const uint8_t *end, uint32_t *ret_number,
                        struct slice *ret_bytes)
 {
@@ -104,7 +104,7 @@ bool pb_depth_is_within(const ProtobufCMessageDescriptor *descriptor, struct sli
 
 /* ---- decoding ---- */
 
-/* protobuf-c returns NULL for any failure, so the allocator has to remember its own. */
+/* protobuf-c returns NULL for any failure, so the allocator records whether it was the cause. */
 struct decoding {
     struct arena *arena;
     bool is_exhausted;
@@ -145,7 +145,7 @@ ProtobufCMessage *pb_arena_unpack(struct arena *a, const ProtobufCMessageDescrip
     return pb_arena_decode(a, descriptor, bytes, PB_DEPTH_MAX, &message) == PB_OK ? message : NULL;
 }
 
-/* The messages in a field. One that is absent may be NULL. */
+/* Returns the submessages in a field. An absent one may be NULL. */
 static ProtobufCMessage *const *submessages_of(const ProtobufCMessage *message,
                                                const ProtobufCFieldDescriptor *field,
                                                size_t *ret_count)

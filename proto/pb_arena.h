@@ -1,10 +1,10 @@
-/* pb_arena.h: protobuf-c unpacks into an arena: single messages are not freed, and there is a cap.
+/* pb_arena.h: unpacks protobuf-c messages into an arena, which caps their memory and frees them all
+ * at once.
  *
- * Owner:    the arena's; an unpacked message lives until arena_reset or arena_done, and nobody
- *           calls the message's free_unpacked.
- * Bounds:   the arena's bytes_max: input that would unpack to more is refused (I9). Nested messages
- *           have a maximum depth, because protobuf-c calls itself for each level and needs about a
- *           KiB of stack.
+ * Owner:    the arena. An unpacked message lives until arena_reset or arena_done; never call its
+ *           free_unpacked.
+ * Bounds:   input that would unpack to more than the arena's bytes_max is rejected (I9). Nesting
+ *           depth is limited, because protobuf-c recurses and uses about 1 KiB of stack per level.
  * Thread:   the arena's. */
 #ifndef PROTO_PB_ARENA_H
 #define PROTO_PB_ARENA_H
@@ -15,42 +15,41 @@
 #include "base/assert.h"
 
 enum {
-    PB_DEPTH_MAX = 300, /* of messages from clients and members */
-    /* The maximum depth of messages in the log, which wrap a client's message in a command. A
-     * client's message has already passed the limit above. An entry that does not unpack would stop
-     * every member. */
+    PB_DEPTH_MAX = 300, /* for messages from clients and members */
+    /* The maximum depth of messages in the log, which wrap a client's message in a command. The
+     * margin ensures that anything accepted from a client can be unpacked again, because an entry
+     * that fails to unpack would stop every member. */
     PB_LOG_DEPTH_MAX = PB_DEPTH_MAX + 8,
 };
 
-/* Whether no message in `bytes` is nested deeper than depth_max; the outermost is at 1. May also be
- * false for input that would not unpack anyway. Costs next to nothing for types without
- * submessages. */
+/* Returns whether no message in `bytes` is nested deeper than depth_max, counting the outermost as
+ * 1. May also return false for malformed input. Almost free for types without submessages. */
 bool pb_depth_is_within(const ProtobufCMessageDescriptor *descriptor, struct slice bytes,
                         uint32_t depth_max);
 
 enum pb_err {
     PB_OK,
     PB_E_MALFORMED, /* or nested too deeply */
-    PB_E_NOMEM,     /* the arena or the heap is exhausted; says nothing about the bytes */
+    PB_E_NOMEM,     /* the arena or the heap is exhausted; the input may be valid */
 };
 
-/* depth_max: up to PB_LOG_DEPTH_MAX. The caller casts *ret_message, which is NULL after an error,
- * to the message's type. */
+/* Unpacks a message. depth_max is at most PB_LOG_DEPTH_MAX. The caller casts *ret_message, which is
+ * NULL after an error, to the message's type. */
 enum pb_err pb_arena_decode(struct arena *a, const ProtobufCMessageDescriptor *descriptor,
                             struct slice bytes, uint32_t depth_max, ProtobufCMessage **ret_message)
     MUST_USE;
 
-/* pb_arena_decode with PB_DEPTH_MAX, for input that is simply refused whatever the error. NULL is
- * no evidence of corruption, so do not use this for stored rows or log entries. */
+/* Like pb_arena_decode with PB_DEPTH_MAX, for input that is rejected whatever the error. NULL does
+ * not imply corruption, so do not use this for stored rows or log entries. */
 ProtobufCMessage *pb_arena_unpack(struct arena *a, const ProtobufCMessageDescriptor *descriptor,
                                   struct slice bytes);
 
-/* Whether an unpacked message can be packed and then unpacked again. No field has the number 0, and
- * protobuf-c refuses one; but if its tag has more bytes than it needs, protobuf-c keeps it as an
- * unknown field, and packs it in the short form. */
+/* Returns whether an unpacked message survives being packed and unpacked again. protobuf-c rejects
+ * the invalid field number 0, unless its tag is overlong. In that case it keeps it as an unknown
+ * field, and later packs it in the short form that it rejects. */
 bool pb_can_be_repacked(const ProtobufCMessage *message);
 
-/* Packs into the arena. False when it is full, and then *ret_bytes is untouched. */
+/* Packs into the arena. Returns false, leaving *ret_bytes unchanged, if the arena is full. */
 bool pb_arena_pack(struct arena *a, const ProtobufCMessage *message, struct slice *ret_bytes);
 
 #endif

@@ -16,7 +16,7 @@ static bool can_nest(const ProtobufCMessageDescriptor *type)
            type == &holdfastpb__replay__descriptor || type == &holdfastpb__command__descriptor;
 }
 
-/* Each of the following functions writes just before `end`, and returns where it has begun. */
+/* Each of the following functions writes just before `end` and returns the start of its output. */
 
 static uint8_t *message_prepend(uint8_t *end, const ProtobufCMessage *message);
 

@@ -1,18 +1,18 @@
-/* pb_pack.h: packs a message in time that is linear in its size, however deeply it is nested.
+/* pb_pack.h: packs a message in linear time, however deeply it is nested.
  *
- * protobuf-c packs a submessage before it knows its length, and then moves it to make room for
- * that. So it copies every byte once for each level, and a client chooses the depth of a
- * transaction. Messages that contain transactions are packed back to front here, which needs no
- * moves. The result is the same as protobuf-c's.
+ * protobuf-c packs a submessage before it knows its length, then moves it to make space for the
+ * length prefix. It therefore copies every byte once per level, and clients control the depth of a
+ * transaction. Here, messages that contain transactions are packed back to front, which needs no
+ * moves. The output is identical to protobuf-c's.
  *
- * Owner:    the caller; nothing is kept.
+ * Owner:    the caller; nothing is retained.
  * Thread:   any. */
 #ifndef PROTO_PB_PACK_H
 #define PROTO_PB_PACK_H
 
 #include <protobuf-c/protobuf-c.h>
 
-/* `size` is the message's packed size, and `to` has room for it. */
+/* `size` is the message's packed size, and `to` must be at least that large. */
 void pb_pack(const ProtobufCMessage *message, size_t size, uint8_t *to);
 
 #endif

@@ -6,9 +6,9 @@ enum { RESPONSE_KVS = 2, RESPONSE_MORE = 3, RESPONSE_COUNT = 4 };
 
 enum { KVS_AHEAD = 4, FETCH_BYTES_MAX = 512, CACHE_LINE_BYTES = 64 };
 
-/* Values are scattered over the store. In a long response the first ones have left the near caches
- * again. */
-static void value_fetch(const Mvccpb__KeyValue *kv)
+/* Values are scattered across the store. By the time a large response is packed, the first ones
+ * have been evicted from the CPU caches. */
+static void value_prefetch(const Mvccpb__KeyValue *kv)
 {
     size_t size = kv->value.len < FETCH_BYTES_MAX ? kv->value.len : FETCH_BYTES_MAX;
     for (size_t at = 0; at < size; at += CACHE_LINE_BYTES)
@@ -30,7 +30,7 @@ size_t range_response_pack(const Etcdserverpb__RangeResponse *r, uint8_t *to)
         to = field_header_put(to, r->header);
     for (size_t i = 0; i < r->n_kvs; i++) {
         if (i + KVS_AHEAD < r->n_kvs)
-            value_fetch(r->kvs[i + KVS_AHEAD]);
+            value_prefetch(r->kvs[i + KVS_AHEAD]);
         to = field_kv_put(to, RESPONSE_KVS, r->kvs[i]);
     }
     to = field_number_put(to, RESPONSE_MORE, r->more != 0);

@@ -1,10 +1,11 @@
-/* range_response.h: packs a RangeResponse, which may hold many thousand records.
+/* range_response.h: packs a RangeResponse, which may hold many thousands of records.
  *
- * protobuf-c packs by descriptors, with a call per field. Here the fields are known. The bytes are
- * the same: fields in the order of their numbers, without those that have their default value.
+ * protobuf-c walks the descriptors and makes a call per field, whereas this code knows the fields.
+ * The output is identical: fields in numeric order, with default values omitted. Unknown fields are
+ * not packed, but the server never sets any.
  *
- * Owner:  the caller; nothing is kept. Unknown fields are not packed; the server sets none. Thread:
- *         any. */
+ * Owner:    the caller; nothing is retained.
+ * Thread:   any. */
 #ifndef PROTO_RANGE_RESPONSE_H
 #define PROTO_RANGE_RESPONSE_H
 
@@ -12,7 +13,7 @@
 
 size_t range_response_size(const Etcdserverpb__RangeResponse *r);
 
-/* `to` has room for range_response_size bytes. Returns that size. */
+/* `to` must hold range_response_size bytes. Returns that size. */
 size_t range_response_pack(const Etcdserverpb__RangeResponse *r, uint8_t *to);
 
 #endif

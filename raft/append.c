@@ -1,7 +1,8 @@
-/* A follower takes entries (Raft §5.3) and acknowledges them once they are durable (I1). */
+/* The follower's side of AppendEntries (Raft §5.3). Entries are acknowledged only once they are
+ * durable (I1). */
 #include "raft/raft_internal.h"
 
-/* ---- impossible messages ---- */
+/* ---- validation ---- */
 
 static bool is_well_formed(const struct raft_msg *msg)
 {
@@ -28,9 +29,9 @@ static bool is_well_formed(const struct raft_msg *msg)
     return true;
 }
 
-/* Whether our log holds this position. Everything before our log's start is committed, so every
- * leader has the same. */
-static bool is_ours(const struct raft *r, struct raft_pos pos)
+/* Returns whether our log contains this position. Everything before the start of our log is
+ * committed, so it matches every leader's log. */
+static bool log_contains(const struct raft *r, struct raft_pos pos)
 {
     uint64_t term;
     if (pos.index < r->log.start.index)
@@ -38,17 +39,18 @@ static bool is_ours(const struct raft *r, struct raft_pos pos)
     return raft_log_term(&r->log, pos.index, &term) && term == pos.term;
 }
 
-static uint32_t count_ours(const struct raft *r, const struct raft_msg_append *a)
+static uint32_t count_matching(const struct raft *r, const struct raft_msg_append *a)
 {
     uint32_t count = 0;
-    while (count < a->entry_count && is_ours(r, a->entries[count].pos))
+    while (count < a->entry_count && log_contains(r, a->entries[count].pos))
         count++;
     return count;
 }
 
-/* A leader of any term holds everything that is committed, and the configuration before the newest
- * one is committed (membership.c). One leader never contradicts itself. */
-static bool contradicts_settled(const struct raft *r, const struct raft_msg *msg)
+/* Returns whether the append conflicts with entries that cannot change. Every leader has all
+ * committed entries, which include the previous configuration (membership.c), and a leader never
+ * overwrites its own entries. */
+static bool conflicts_with_settled(const struct raft *r, const struct raft_msg *msg)
 {
     const struct raft_msg_append *a = &msg->append;
     uint64_t settled = r->log.commit;
@@ -56,10 +58,10 @@ static bool contradicts_settled(const struct raft *r, const struct raft_msg *msg
         settled = r->config_before.index;
     if (msg->term == r->term && r->verified > settled)
         settled = r->verified;
-    if (!is_ours(r, a->prev))
+    if (!log_contains(r, a->prev))
         return a->prev.index <= settled;
-    uint32_t ours = count_ours(r, a);
-    return ours < a->entry_count && a->entries[ours].pos.index <= settled;
+    uint32_t matching = count_matching(r, a);
+    return matching < a->entry_count && a->entries[matching].pos.index <= settled;
 }
 
 enum raft_err raft_append_check(const struct raft *r, const struct raft_msg *msg)
@@ -68,14 +70,15 @@ enum raft_err raft_append_check(const struct raft *r, const struct raft_msg *msg
         return RAFT_E_MESSAGE;
     if (msg->term < r->term)
         return RAFT_OK;
-    bool is_second = msg->term == r->term && r->term_leader != 0 && r->term_leader != msg->from;
-    return is_second || contradicts_settled(r, msg) ? RAFT_E_MESSAGE : RAFT_OK;
+    bool is_second_leader =
+        msg->term == r->term && r->term_leader != 0 && r->term_leader != msg->from;
+    return is_second_leader || conflicts_with_settled(r, msg) ? RAFT_E_MESSAGE : RAFT_OK;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-/* Acceptances are cumulative, so a newer one replaces earlier ones. The leader is told whenever the
- * durable part grows. */
+/* Sends the pending acknowledgement whenever the durable prefix has grown. Acknowledgements are
+ * cumulative, so a newer one supersedes earlier ones. */
 void raft_append_answer_due(struct raft *r)
 {
     if (!r->owes_answer || r->hard_seq > r->seq_durable)
@@ -95,7 +98,7 @@ void raft_append_answer_due(struct raft *r)
     r->owes_answer = match < r->owed_match;
 }
 
-static void owe_answer(struct raft *r, uint64_t match)
+static void queue_ack(struct raft *r, uint64_t match)
 {
     if (!r->owes_answer || match > r->owed_match)
         r->owed_match = match;
@@ -103,14 +106,14 @@ static void owe_answer(struct raft *r, uint64_t match)
     raft_append_answer_due(r);
 }
 
-/* Repeats the last acceptance because another field of the answer has changed. */
+/* Repeats the last acknowledgement, because another field of the response has changed. */
 void raft_append_answer_again(struct raft *r)
 {
     ASSERT(r->term_leader != 0); /* the leader has sent something in this term */
-    owe_answer(r, r->answered);
+    queue_ack(r, r->answered);
 }
 
-/* A leader that was told "no room" waits. Tell it that there is room again. */
+/* A leader that received no_room has paused, so notify it when there is space again. */
 void raft_append_on_flushed(struct raft *r)
 {
     if (!r->said_no_room || raft_log_room(&r->log) == 0)
@@ -134,8 +137,9 @@ static void push_rejection(struct raft *r, uint64_t to, uint64_t rejected_prev,
                          });
 }
 
-/* The leader's log has no term above prev.term before prev, so our entries of later terms cannot
- * match. One answer skips them all (Raft §5.3, end; etcd: log.go, findConflictByTerm). */
+/* The leader's entries before prev have no term above prev.term, so our entries of later terms
+ * cannot match. A single hint skips them all (end of Raft §5.3; etcd: log.go,
+ * findConflictByTerm). */
 static void reject_mismatch(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_pos prev = msg->append.prev;
@@ -160,16 +164,16 @@ static void reject_no_room(struct raft *r, const struct raft_msg *msg, uint64_t 
 
 /* ---- entries ---- */
 
-/* Takes the entries that are new and fit. Returns the index up to which the log now equals the
- * leader's. A truncation whose replacement does not fit leaves the old tail on disk. That is
- * harmless: after a crash those entries return as entries without a quorum. */
-static uint64_t take_entries(struct raft *r, const struct raft_msg_append *a)
+/* Appends the entries that are new, as far as they fit. Returns the index up to which the log now
+ * matches the leader's. If we truncate but the replacement does not fit, the old tail stays on
+ * disk. That is harmless: after a crash it reappears as uncommitted entries. */
+static uint64_t append_new_entries(struct raft *r, const struct raft_msg_append *a)
 {
-    uint32_t ours = count_ours(r, a);
-    if (ours == a->entry_count)
+    uint32_t matching = count_matching(r, a);
+    if (matching == a->entry_count)
         return a->prev.index + a->entry_count;
-    const struct raft_entry *rest = a->entries + ours;
-    uint32_t rest_count = a->entry_count - ours;
+    const struct raft_entry *rest = a->entries + matching;
+    uint32_t rest_count = a->entry_count - matching;
     if (rest->pos.index <= r->log.last.index) {
         raft_log_truncate(&r->log, rest->pos.index);
         raft_config_on_truncate(r, rest->pos.index);
@@ -186,14 +190,14 @@ void raft_on_append(struct raft *r, const struct raft_msg *msg)
     const struct raft_msg_append *a = &msg->append;
     r->term_leader = msg->from;
     raft_on_leader_heard(r, msg->from);
-    if (!is_ours(r, a->prev)) {
+    if (!log_contains(r, a->prev)) {
         reject_mismatch(r, msg);
         return;
     }
-    uint64_t matched = take_entries(r, a);
+    uint64_t matched = append_new_entries(r, a);
     uint64_t commit = a->commit < matched ? a->commit : matched;
-    bool is_news = commit > r->log.commit;
-    if (is_news)
+    bool advances_commit = commit > r->log.commit;
+    if (advances_commit)
         r->log.commit = commit;
     if (matched < a->prev.index + a->entry_count)
         reject_no_room(r, msg, matched);
@@ -201,7 +205,7 @@ void raft_on_append(struct raft *r, const struct raft_msg *msg)
         r->verified = matched;
     if (r->log.commit > r->verified)
         r->verified = r->log.commit;
-    /* A message that brought only a commit index needs no answer. */
-    if (a->entry_count > 0 || !is_news || matched > r->answered)
-        owe_answer(r, matched);
+    /* A message that only advances the commit index needs no response. */
+    if (a->entry_count > 0 || !advances_commit || matched > r->answered)
+        queue_ack(r, matched);
 }

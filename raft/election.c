@@ -1,10 +1,11 @@
-/* Elections: the four roles and the moves between them.
+/* Leader election: the four roles and the transitions between them.
  *
  *   FOLLOWER --timeout, or leader dead--> PRE_CANDIDATE --pre-votes--> CANDIDATE --votes--> LEADER
  *
- * and from each back to FOLLOWER: a higher term, a leader of this term, an election lost, or a
- * leader that has lost its quorum. The term rises only from PRE_CANDIDATE to CANDIDATE (thesis
- * §9.6), so a node without a majority disturbs nobody. */
+ * Any role reverts to FOLLOWER on seeing a higher term or a leader of the current term, on losing
+ * an election, or, for a leader, on losing its quorum. A node increments its term only when it
+ * becomes CANDIDATE (thesis §9.6), so one that cannot reach a majority does not disrupt the
+ * cluster. */
 #include "raft/raft_internal.h"
 
 bool raft_is_promotable(const struct raft *r)
@@ -19,9 +20,9 @@ static bool leader_is_dead(const struct raft *r)
     return r->dead_leader != 0;
 }
 
-/* This node's place among the members, and their number; a dead leader is left out. The places
- * rotate with the term, so no member is always first. */
-static uint64_t turn_of(const struct raft *r, uint64_t *ret_count)
+/* Returns this node's rank among the members, and their count, excluding a dead leader. Ranks
+ * rotate with the term, so that no member is always first. */
+static uint64_t rank_of(const struct raft *r, uint64_t *ret_count)
 {
     uint64_t before = 0;
     uint64_t count = 0;
@@ -35,16 +36,16 @@ static uint64_t turn_of(const struct raft *r, uint64_t *ret_count)
     return (before + r->term) % *ret_count;
 }
 
-/* The spread of timeouts is divided into one slot per member. Each member waits for a moment within
- * the middle of its slot, so the first one has its votes before the next one asks. Random timeouts
- * alone (Raft §5.2) need a whole election timeout to make split votes rare, and in bad cases
- * clients wait for nearly two. */
+/* Returns the election jitter. The range is divided into one slot per member, and each member picks
+ * a random time near the middle of its slot, so that the first candidate has its votes before the
+ * next one starts. Purely random timeouts (Raft §5.2) need a range of a whole election timeout to
+ * make split votes rare, and in the worst case clients wait for almost two. */
 static uint64_t slot_ms(struct raft *r, uint64_t spread_ms)
 {
     uint64_t count;
-    uint64_t turn = turn_of(r, &count);
+    uint64_t rank = rank_of(r, &count);
     uint64_t each_ms = spread_ms / count;
-    return turn * each_ms + each_ms / 4 + prng_below(&r->prng, each_ms / 2 + 1);
+    return rank * each_ms + each_ms / 4 + prng_below(&r->prng, each_ms / 2 + 1);
 }
 
 void raft_election_reset(struct raft *r)
@@ -57,8 +58,8 @@ void raft_election_reset(struct raft *r)
         r->election_deadline_ms = r->now_ms + base_ms + slot_ms(r, base_ms / 2);
 }
 
-/* The next attempt when the leader is known to be dead: soon, but not at the same moment as the
- * others. */
+/* Resets the election timer. If the leader is known to be dead, the next attempt comes quickly, but
+ * is still staggered between members. */
 static void reset_for_retry(struct raft *r)
 {
     raft_election_reset(r);
@@ -78,9 +79,9 @@ static void set_leader(struct raft *r, uint64_t leader)
         raft_reads_on_leader(r);
 }
 
-/* ---- to follower ---- */
+/* ---- becoming a follower ---- */
 
-static void leave_term(struct raft *r, uint64_t term)
+static void enter_term(struct raft *r, uint64_t term)
 {
     raft_set_hard(r, term, 0);
     r->term_leader = 0;
@@ -99,7 +100,7 @@ void raft_become_follower(struct raft *r, uint64_t term, uint64_t leader)
     ASSERT(term >= r->term);
     enum raft_role before = r->role;
     if (term > r->term)
-        leave_term(r, term);
+        enter_term(r, term);
     r->role = RAFT_FOLLOWER;
     if (before == RAFT_LEADER) {
         raft_reads_on_deposed(r);
@@ -112,10 +113,10 @@ void raft_become_follower(struct raft *r, uint64_t term, uint64_t leader)
         reset_for_retry(r);
 }
 
-/* A valid message from this term's leader arrived. Messages that a dead leader sent before it died
- * may still arrive. Their entries are welcome, but the leader must not count as alive again, or the
- * fast election would stop. If messages continue for longer than that, the report of its death was
- * wrong. */
+/* Handles a valid message from this term's leader. Messages that a dead leader sent before it died
+ * may still arrive. We accept their entries, but must not consider the leader alive again, because
+ * that would abort the fast election. If messages keep arriving after the grace period, the report
+ * of its death was wrong. */
 void raft_on_leader_heard(struct raft *r, uint64_t from)
 {
     ASSERT(r->role != RAFT_LEADER);
@@ -126,46 +127,46 @@ void raft_on_leader_heard(struct raft *r, uint64_t from)
     raft_election_reset(r);
 }
 
-/* ---- asking for votes ---- */
+/* ---- requesting votes ---- */
 
-/* The request says that a leader is dead only for the term that it led, and only in the election
- * right after that term. A later leader may be alive, and its followers must not let go of it. */
-static void ask(struct raft *r, const struct raft_progress *member)
+/* Sets leader_is_dead only in the election that immediately follows the dead leader's term. A later
+ * leader may be alive, and its followers must stay with it. */
+static void request_vote(struct raft *r, const struct raft_progress *member)
 {
     bool is_pre = r->role == RAFT_PRE_CANDIDATE;
-    uint64_t asked_term = is_pre ? r->term + 1 : r->term;
+    uint64_t request_term = is_pre ? r->term + 1 : r->term;
     raft_push_message(
         r, &(struct raft_msg){
                .type = RAFT_MSG_VOTE,
                .to = member->id,
-               .term = asked_term,
+               .term = request_term,
                .vote = { .pre_vote = is_pre,
-                         .leader_is_dead = leader_is_dead(r) && asked_term == r->dead_term + 1,
+                         .leader_is_dead = leader_is_dead(r) && request_term == r->dead_term + 1,
                          .transfer = !is_pre && r->is_asked_to,
                          .last = r->log.last },
            });
 }
 
-static bool is_askable(const struct raft *r, const struct raft_progress *p)
+static bool needs_vote_request(const struct raft *r, const struct raft_progress *p)
 {
     return p->id != r->options.id && (p->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)) &&
            p->ballot == RAFT_BALLOT_NONE;
 }
 
-static void ask_all(struct raft *r)
+static void request_votes(struct raft *r)
 {
     for (uint32_t i = 0; i < r->member_count; i++)
-        if (is_askable(r, &r->members[i]))
-            ask(r, &r->members[i]);
+        if (needs_vote_request(r, &r->members[i]))
+            request_vote(r, &r->members[i]);
 }
 
-/* Requests to a member whose link was down are lost, and nothing else would repeat them in time. A
- * candidate's request waits until its own vote is durable (raft_election_on_durable). */
+/* Resends the vote request, which was lost while the link was down and would not otherwise be
+ * retried in time. A candidate waits until its own vote is durable (raft_election_on_durable). */
 void raft_election_on_link_up(struct raft *r, struct raft_progress *member)
 {
     bool is_candidate = r->role == RAFT_CANDIDATE && r->has_asked;
-    if ((is_candidate || r->role == RAFT_PRE_CANDIDATE) && is_askable(r, member))
-        ask(r, member);
+    if ((is_candidate || r->role == RAFT_PRE_CANDIDATE) && needs_vote_request(r, member))
+        request_vote(r, member);
 }
 
 static void clear_ballots(struct raft *r, bool keep_granted)
@@ -185,34 +186,34 @@ static void cast_own_ballot(struct raft *r)
 
 static void become_pre_candidate(struct raft *r)
 {
-    /* Attempts follow each other faster than distant members answer, so grants of the same term add
-     * up. */
+    /* Retries can be faster than the round trip to distant members, so keep the pre-votes already
+     * granted for this term. */
     clear_ballots(r, r->role == RAFT_PRE_CANDIDATE && leader_is_dead(r));
     r->role = RAFT_PRE_CANDIDATE;
     set_leader(r, 0);
     reset_for_retry(r);
     cast_own_ballot(r);
     if (r->role == RAFT_PRE_CANDIDATE)
-        ask_all(r);
+        request_votes(r);
 }
 
-/* Asks nobody yet. Term, vote and log must be durable before anybody's vote can rely on them:
- *   1. the candidate asks in term 3 with index 10, which is only in its memory, and crashes
- *   2. it restarts with term 2 and index 9, and asks in term 3 again
- *   3. a grant of the first request arrives and elects a log without index 10, which the granter
- *      and the old leader had committed. */
+/* Does not request votes yet. The term, vote and log must be durable first, or else:
+ *   1. the candidate requests votes in term 3 with index 10, which is only in memory, and crashes
+ *   2. it restarts with term 2 and index 9, and campaigns in term 3 again
+ *   3. a vote granted to the first request arrives and elects a log without index 10, which the
+ *      voter and the old leader had committed. */
 static void become_candidate(struct raft *r)
 {
     if (r->term == RAFT_TERM_MAX)
         return;
-    leave_term(r, r->term + 1);
+    enter_term(r, r->term + 1);
     raft_set_hard(r, r->term, r->options.id);
     r->role = RAFT_CANDIDATE;
     set_leader(r, 0);
     clear_ballots(r, false);
     raft_election_reset(r);
     if (raft_quorum_is_self(r))
-        r->election_deadline_ms = RAFT_NEVER_MS; /* waits for this node's own disk */
+        r->election_deadline_ms = RAFT_NEVER_MS; /* only waiting for its own disk */
 }
 
 void raft_election_on_durable(struct raft *r)
@@ -223,13 +224,13 @@ void raft_election_on_durable(struct raft *r)
     r->has_asked = true;
     cast_own_ballot(r);
     if (r->role == RAFT_CANDIDATE)
-        ask_all(r);
+        request_votes(r);
 }
 
-/* ---- the outcome ---- */
+/* ---- election outcome ---- */
 
-/* The caller proposes the first entry of the new term in this turn (raft.h). Heartbeats leave at
- * once; appends begin with that entry. */
+/* The caller proposes the first entry of the new term in this turn (raft.h). Heartbeats are sent
+ * immediately; appends start with that entry. */
 static void become_leader(struct raft *r)
 {
     ASSERT(r->vote == r->options.id);
@@ -273,10 +274,10 @@ static void campaign(struct raft *r)
         become_candidate(r);
 }
 
-/* ---- what starts one ---- */
+/* ---- election triggers ---- */
 
-/* A member that may not campaign still drops a leader that it no longer hears, because reads wait
- * for another one. */
+/* A member that may not campaign still forgets a leader that has timed out, so that its reads wait
+ * for a new one. */
 void raft_on_election_tick(struct raft *r)
 {
     if (r->role == RAFT_LEADER || r->now_ms < r->election_deadline_ms)
@@ -287,7 +288,7 @@ void raft_on_election_tick(struct raft *r)
         raft_become_follower(r, r->term, 0);
 }
 
-/* No pre-vote: the leader has announced its departure, and the other members still hear it. */
+/* Skips the pre-vote: the leader requested this election, and the others still hear from it. */
 void raft_campaign_for_transfer(struct raft *r)
 {
     become_candidate(r);
@@ -296,13 +297,13 @@ void raft_campaign_for_transfer(struct raft *r)
 
 void raft_on_started(struct raft *r)
 {
-    bool knows_nobody = r->role == RAFT_FOLLOWER && r->leader == 0 && r->leader_heard_ms == 0;
-    if (knows_nobody && r->options.pre_vote && raft_is_promotable(r))
+    bool never_had_leader = r->role == RAFT_FOLLOWER && r->leader == 0 && r->leader_heard_ms == 0;
+    if (never_had_leader && r->options.pre_vote && raft_is_promotable(r))
         campaign(r);
 }
 
-/* All members notice at the same moment. One asks at once; the others leave it the time that an
- * election among nearby members takes. */
+/* All members detect the failure at the same time. The first in rank campaigns immediately, and the
+ * others wait about as long as an election takes on a local network. */
 void raft_on_leader_dead(struct raft *r)
 {
     if (r->leader == 0 || r->role == RAFT_LEADER)
@@ -312,14 +313,14 @@ void raft_on_leader_dead(struct raft *r)
     r->last_words_ms = r->now_ms + 2 * (uint64_t)r->options.heartbeat_ms;
     set_leader(r, 0);
     uint64_t count;
-    uint64_t turn = turn_of(r, &count);
-    r->election_deadline_ms = r->now_ms + turn * RAFT_DEAD_APART_MS;
-    if (turn == 0 && raft_is_promotable(r))
+    uint64_t rank = rank_of(r, &count);
+    r->election_deadline_ms = r->now_ms + rank * RAFT_DEAD_APART_MS;
+    if (rank == 0 && raft_is_promotable(r))
         campaign(r);
 }
 
 uint64_t raft_election_deadline_ms(const struct raft *r)
 {
-    bool has_more_to_do = raft_is_promotable(r) || r->role != RAFT_FOLLOWER || r->leader != 0;
-    return has_more_to_do ? r->election_deadline_ms : RAFT_NEVER_MS;
+    bool needs_timer = raft_is_promotable(r) || r->role != RAFT_FOLLOWER || r->leader != 0;
+    return needs_timer ? r->election_deadline_ms : RAFT_NEVER_MS;
 }

@@ -1,10 +1,10 @@
-/* Heartbeats keep a leader in place, confirm its leadership, carry read rounds and the commit
- * index, and show whether an append was lost. */
+/* Heartbeats maintain and confirm leadership, carry ReadIndex rounds and the commit index, and
+ * detect lost appends. */
 #include "raft/raft_internal.h"
 
 void raft_heartbeat_send(struct raft *r, const struct raft_progress *member)
 {
-    /* Only as far as the member's log is known to equal ours. */
+    /* Capped at the index up to which the member's log is known to match ours. */
     uint64_t commit = r->log.commit < member->match ? r->log.commit : member->match;
     raft_push_message(r, &(struct raft_msg){
                              .type = RAFT_MSG_HEARTBEAT,
@@ -33,7 +33,7 @@ void raft_heartbeat_round(struct raft *r)
     }
 }
 
-/* The latest time since which a quorum has been heard. */
+/* Returns the latest time since which the leader has heard from a quorum. */
 uint64_t raft_quorum_contact_ms(const struct raft *r)
 {
     uint64_t values[RAFT_MEMBERS_MAX] = { 0 };
@@ -44,11 +44,11 @@ uint64_t raft_quorum_contact_ms(const struct raft *r)
     return raft_quorum_value(r, values);
 }
 
-/* A leader that hears no quorum steps down (thesis §6.2): its clients look for another one, and its
- * own stickiness ends. In a joint configuration both halves must be heard:
- *   1. {1,2,3} is to become {3,4,5}; the leader, 1, reaches 2 and 3, and only 3 reaches 4 and 5
- *   2. member 1 commits nothing and confirms no read; member 3 could do both
- *   3. as long as 1 leads, 2 and 3 hear it and elect nobody else. */
+/* Check-quorum: a leader that has not heard from a quorum steps down (thesis §6.2), so that its
+ * clients and followers can find another. A joint configuration requires both majorities, or else:
+ *   1. {1,2,3} is changing to {3,4,5}; leader 1 reaches 2 and 3, and only 3 reaches 4 and 5
+ *   2. member 1 can neither commit nor confirm reads, whereas member 3 could do both
+ *   3. but as long as 1 remains leader, 2 and 3 hear from it and never start an election. */
 void raft_on_leader_tick(struct raft *r)
 {
     if (r->role == RAFT_LEADER &&
@@ -77,10 +77,10 @@ void raft_on_heartbeat(struct raft *r, const struct raft_msg *msg)
                          });
 }
 
-/* The member is alive, but an append to it has been unanswered for a heartbeat interval, so the
- * link may have lost it. While pipelining, an empty append at the end shows a gap. A slow disk
- * shows no gap, and then nothing is sent again. */
-static void look_for_loss(struct raft *r, struct raft_progress *p)
+/* The member is alive, but if an append has gone unacknowledged for a heartbeat interval, it may
+ * have been lost. While pipelining, an empty append after the last one reveals any gap. A slow disk
+ * causes no gap, so nothing is retransmitted in that case. */
+static void detect_lost_append(struct raft *r, struct raft_progress *p)
 {
     uint64_t quiet_ms = r->now_ms - p->append_ms;
     switch (p->state) {
@@ -88,7 +88,7 @@ static void look_for_loss(struct raft *r, struct raft_progress *p)
         if (quiet_ms < r->options.heartbeat_ms || !p->probe_sent)
             break;
         p->probe_sent = false;
-        p->gap_check_due = true; /* sent to get an answer, even if the member has everything */
+        p->gap_check_due = true; /* elicits a response even if the member is caught up */
         break;
     case RAFT_PROGRESS_REPLICATE:
         if (quiet_ms >= r->options.heartbeat_ms && p->match + 1 < p->next)
@@ -115,5 +115,5 @@ void raft_on_heartbeat_result(struct raft *r, const struct raft_msg *msg)
     p->room_bytes = msg->heartbeat_result.room_bytes;
     if (p->room_bytes > 0)
         p->retry_ms = 0;
-    look_for_loss(r, p);
+    detect_lost_append(r, p);
 }

@@ -1,4 +1,4 @@
-/* Checks everything that must hold between two steps, by walking the whole state. For tests. */
+/* Checks every invariant that must hold between steps, by walking the whole state. For tests. */
 #include "raft/raft_internal.h"
 
 static void check_cursors(const struct raft_log *log)
@@ -130,20 +130,20 @@ static void check_members(const struct raft *r)
             ASSERT(r->members[i].inflights != r->members[j].inflights);
 }
 
-/* A joining member begins without any members. */
-static bool is_config_possible(const struct raft_config_at *config)
+/* A joining member starts with an empty configuration. */
+static bool is_valid_or_empty(const struct raft_config_at *config)
 {
-    bool is_blank = config->index == 0 && config->config.member_count == 0;
-    return is_blank || raft_config_is_valid(&config->config);
+    bool is_empty = config->index == 0 && config->config.member_count == 0;
+    return is_empty || raft_config_is_valid(&config->config);
 }
 
-/* The configuration in force is the newest in the log. The one before it is the only other one that
+/* The configuration in force is the latest in the log. The previous one is the only other one that
  * may be needed (membership.c). */
 static void check_config(const struct raft *r)
 {
     const struct raft_config *config = &r->config.config;
-    ASSERT(is_config_possible(&r->config));
-    ASSERT(is_config_possible(&r->config_before));
+    ASSERT(is_valid_or_empty(&r->config));
+    ASSERT(is_valid_or_empty(&r->config_before));
     ASSERT(r->config_before.index <= r->config.index);
     ASSERT(r->config.index <= r->log.last.index);
     for (uint64_t i = r->log.last.index; i >= r->log.first; i--) {
@@ -171,7 +171,7 @@ static void check_transfer(const struct raft *r)
     ASSERT(!r->transfer_is_sent || r->transfer_told == r->transferee);
 }
 
-/* I7: no vote, and no target except one that a leader named in this term. */
+/* I7: no vote, and no repair target unless a leader set it in this term. */
 static void check_repair(const struct raft *r)
 {
     if (!r->awaits_repair)

@@ -20,9 +20,9 @@ static uint64_t pinned_bytes(const struct raft_log *log)
     return raft_log_bytes(log, log->flushed, log->last.index);
 }
 
-/* ---- room ---- */
+/* ---- capacity ---- */
 
-/* Whether a slot is free, or can be freed because its entry is in the log store. */
+/* Returns whether a slot is free, or can be freed because its entry is in the log store. */
 static bool has_slot(const struct raft_log *log)
 {
     return log->last.index - log->flushed < log->capacity;
@@ -34,11 +34,11 @@ uint64_t raft_log_room(const struct raft_log *log)
     return !has_slot(log) || used >= log->bytes_max ? 0 : log->bytes_max - used;
 }
 
-/* Three exceptions to the byte limit. A NOOP needs only a slot: without the first entry of its term
- * a leader commits nothing (Raft §5.4.2), so nothing would ever make room. A configuration needs
- * only a slot, too: it must get through when the present members cannot keep up, and configurations
- * are small and come one at a time. And one entry that is larger than the whole window may be in it
- * alone. */
+/* The byte limit has three exceptions. A NOOP needs only a slot, because a leader cannot commit
+ * without an entry of its own term (Raft §5.4.2), so space would never be freed. So does a
+ * configuration: it must get through when the current members cannot keep up, and configurations
+ * are small and come one at a time. Finally, an entry larger than the whole window is admitted if
+ * it is the only one. */
 bool raft_log_admits(const struct raft_log *log, enum raft_entry_type type, uint64_t bytes)
 {
     if (!has_slot(log))
@@ -75,7 +75,7 @@ void raft_log_evict(struct raft_log *log)
     }
 }
 
-/* ---- change ---- */
+/* ---- updates ---- */
 
 void raft_log_append(struct raft_log *log, const struct raft_entry *entry, uint64_t persist_seq)
 {
@@ -109,16 +109,16 @@ void raft_log_truncate(struct raft_log *log, uint64_t index)
     log->last = (struct raft_pos){ .term = last_term, .index = index - 1 };
     while (log->run_count > 0 && log->runs[log->run_count - 1].first_index >= index)
         log->run_count--;
-    /* Not durable until their successors are: the journal still ends with the dropped entries. */
+    /* The journal still ends with the removed entries until their replacements are durable. */
     if (log->durable >= index)
         log->durable = index - 1;
 }
 
-/* An entry that replaced another one has a later number than the write that has just completed, so
- * it is not taken for the entry it replaced:
- *   1. index 7 is handed out with number 3
- *   2. another leader's index 7 replaces it, with number 4
- *   3. number 3 becomes durable: that says nothing about the index 7 in the window. */
+/* Tracks durability by sequence number rather than by index, so that an entry is not mistaken for
+ * the one it replaced:
+ *   1. index 7 is emitted with persist_seq 3
+ *   2. another leader's index 7 replaces it, with persist_seq 4
+ *   3. write 3 completes, which says nothing about the index 7 now in the window. */
 void raft_log_on_durable(struct raft_log *log, uint64_t persist_seq)
 {
     while (log->durable < log->last.index &&
@@ -161,7 +161,7 @@ void raft_log_add_run(struct raft_log *log, struct raft_term_start run)
     log->runs[log->run_count++] = run;
 }
 
-/* Number of runs that begin at or below `index`. */
+/* Returns the number of runs that start at or below `index`. */
 static uint32_t runs_up_to(const struct raft_log *log, uint64_t index)
 {
     uint32_t low = 0;

@@ -1,32 +1,36 @@
-/* Configurations: the one in force, the one before it, and which may follow (Raft §6, thesis §4).
+/* Membership changes: the current and previous configurations, and which transitions are safe (Raft
+ * §6, thesis §4).
  *
- * A configuration is in force when its entry is in the log, not when that is committed or applied.
- * By applied ones two majorities could miss each other (etcd 7625):
- *   1. {1,2,3}: the leader, 1, adds 4: on 1, 2 and 4, so committed; then it adds 5: on 1, 4 and
- *      5, so committed
- *   2. 2 has the first entry and has not applied it; with 3 it is two of {1,2,3}, is elected, and
- *      commits with 3 what 1 with 4 and 5 knows nothing of
- *   3. but its log says {1,2,3,4}, so it needs 1 or 4 too, and they refuse a log without 5's entry.
+ * A configuration takes effect when its entry is appended, not when it is committed or applied.
+ * Using the applied configuration would allow disjoint majorities (etcd issue 7625):
+ *   1. in {1,2,3}, leader 1 adds 4 and commits that on 1, 2 and 4, then adds 5 and commits that on
+ *      1, 4 and 5
+ *   2. 2 has the first entry but has not applied it. 2 and 3 are a majority of {1,2,3}, so 2 would
+ *      be elected and commit entries that 1, 4 and 5 never see
+ *   3. by its log, however, 2 uses {1,2,3,4} and also needs 1 or 4. Both reject it, because it
+ *      lacks the entry that added 5.
  *
- * An entry that is dropped takes its configuration with it, and the one before it is in force
- * again. One step back is all that ever happens, on leaders and followers alike:
- *   1. a log holds configuration entries at 5, 9 and 12
- *   2. whoever appended 9 had 5 committed (raft_config_check), and whoever appended 12 had 9
- *   3. so no leader to come lacks 5 or 9, and a message that would drop 9 is impossible.
+ * If a configuration entry is truncated, the previous configuration takes effect again. Neither
+ * leaders nor followers ever need to go back more than one:
+ *   1. a log has configuration entries at 5, 9 and 12
+ *   2. 5 was committed before 9 was appended (raft_config_check), and 9 before 12
+ *   3. so every future leader has 5 and 9, and a message that would truncate 9 is invalid.
  *
- * Four rules for a new one. The last was committed: else 3 is not so, and two changes by one member
- * may add up to two majorities apart. An entry of the leader's own term is committed (Ongaro,
- * raft-dev, July 2015):
- *   1. {1,2,3,4}; leader 1 appends {1,2,3,4,5} in term 1, on 1 and 5 alone
- *   2. 2 is elected by {2,3,4}, appends {2,3,4} in term 2, on 2 alone, and would commit it with 3
- *   3. 1 is elected in term 3 by {1,4,5} of its five, and commits its own with 1, 4 and 5: one of
- *      the two is lost. Had 2 first committed an entry of term 2, three of {1,2,3,4} would hold it:
- *      either 2, 3 and 4 refuse 1, or 1 has taken it, and dropped its {1,2,3,4,5} for it.
- * Either at most one voter differs, or it is a joint one whose old half are the present voters.
- * From a joint one the only way leads out of it. */
+ * A new configuration must satisfy four rules:
+ *   a. The current one is committed. Otherwise the argument above fails, and two single-server
+ *      changes could add up to disjoint majorities.
+ *   b. The leader has committed an entry of its own term (Ongaro, raft-dev, July 2015). Otherwise:
+ *      1. in {1,2,3,4}, leader 1 appends {1,2,3,4,5} in term 1, which reaches only 1 and 5
+ *      2. 2 is elected by {2,3,4}, appends {2,3,4} in term 2, and commits it with 3
+ *      3. 1 is elected in term 3 by {1,4,5} and commits its own entry, overwriting 2's.
+ *      Had 2 first committed an entry of term 2, three of {1,2,3,4} would hold it. Then either 2, 3
+ *      and 4 all reject 1, or 1 has that entry and has truncated {1,2,3,4,5}.
+ *   c. Either it differs by at most one voter, or it is joint and its old half is the current
+ *      voters.
+ *   d. A joint configuration can only be followed by its new half. */
 #include "raft/raft_internal.h"
 
-/* ---- what a configuration is ---- */
+/* ---- configurations ---- */
 
 bool raft_config_is_valid(const struct raft_config *config)
 {
@@ -79,7 +83,7 @@ struct raft_config raft_config_left(const struct raft_config *joint)
     return left;
 }
 
-/* ---- which may follow ---- */
+/* ---- valid transitions ---- */
 
 static bool are_equal(const struct raft_config *a, const struct raft_config *b)
 {
@@ -91,7 +95,7 @@ static bool are_equal(const struct raft_config *a, const struct raft_config *b)
     return true;
 }
 
-/* Number of members that have this role in a and do not have it in b. */
+/* Counts the members that have role_a in a but not role_b in b. */
 static uint32_t count_only_in(const struct raft_config *a, unsigned role_a,
                               const struct raft_config *b, unsigned role_b)
 {
@@ -101,18 +105,18 @@ static uint32_t count_only_in(const struct raft_config *a, unsigned role_a,
     return count;
 }
 
-enum raft_err raft_config_may_follow(const struct raft_config *present,
+enum raft_err raft_config_may_follow(const struct raft_config *current,
                                      const struct raft_config *next)
 {
     if (!raft_config_is_valid(next))
         return RAFT_E_CONFIG;
-    if (raft_config_is_joint(present)) {
-        struct raft_config left = raft_config_left(present);
+    if (raft_config_is_joint(current)) {
+        struct raft_config left = raft_config_left(current);
         return are_equal(next, &left) ? RAFT_OK : RAFT_E_CONFIG;
     }
     unsigned half = raft_config_is_joint(next) ? RAFT_VOTER_OUTGOING : RAFT_VOTER;
-    uint32_t differ = count_only_in(present, RAFT_VOTER, next, half) +
-                      count_only_in(next, half, present, RAFT_VOTER);
+    uint32_t differ = count_only_in(current, RAFT_VOTER, next, half) +
+                      count_only_in(next, half, current, RAFT_VOTER);
     return differ <= (half == RAFT_VOTER) ? RAFT_OK : RAFT_E_CONFIG;
 }
 
@@ -124,7 +128,7 @@ enum raft_err raft_config_check(const struct raft *r, const struct raft_config *
     return raft_config_may_follow(&r->config.config, next);
 }
 
-/* Whether there is one configuration per RAFT_ENTRY_CONFIG and none beside them. */
+/* Returns whether `configs` corresponds one-to-one to the RAFT_ENTRY_CONFIG entries. */
 bool raft_configs_match(const struct raft_entry *entries, uint32_t entry_count,
                         const struct raft_config_at *configs, uint32_t config_count)
 {
@@ -139,9 +143,9 @@ bool raft_configs_match(const struct raft_entry *entries, uint32_t entry_count,
     return found == config_count;
 }
 
-/* ---- which is in force ---- */
+/* ---- the configuration in force ---- */
 
-static void put_in_force(struct raft *r)
+static void activate(struct raft *r)
 {
     raft_members_install(r, &r->config.config);
     r->config_changed = true;
@@ -152,21 +156,21 @@ void raft_config_append(struct raft *r, const struct raft_config_at *config)
     ASSERT(config->index > r->config.index);
     r->config_before = r->config;
     r->config = *config;
-    put_in_force(r);
+    activate(r);
 }
 
-/* The entries from `index` on are dropped. */
+/* Called when the entries from `index` on have been truncated. */
 void raft_config_on_truncate(struct raft *r, uint64_t index)
 {
     if (r->config.index < index)
         return;
     ASSERT(r->config_before.index < index);
     r->config = r->config_before;
-    put_in_force(r);
+    activate(r);
 }
 
-/* The log begins anew after a snapshot. `kept` is the newest configuration that it still holds
- * after the snapshot. */
+/* Called when a snapshot at pos_index, with the configuration `config`, has been installed. is_kept
+ * is whether the log entries after the snapshot were retained. */
 void raft_config_on_snapshot(struct raft *r, const struct raft_config_at *config,
                              uint64_t pos_index, bool is_kept)
 {
@@ -176,7 +180,7 @@ void raft_config_on_snapshot(struct raft *r, const struct raft_config_at *config
     } else if (r->config_before.index <= pos_index) {
         r->config_before = *config;
     }
-    put_in_force(r);
+    activate(r);
 }
 
 struct raft_config_at raft_config_in_force(const struct raft *r)
@@ -195,12 +199,12 @@ bool raft_is_leave_joint_due(const struct raft *r)
            r->log.commit >= r->term_first_index && raft_config_is_joint(&r->config.config);
 }
 
-/* A server that is no voter of its newest configuration may still be needed until that is
- * committed (thesis §4.2.2, figure 4.6):
- *   1. {1,2}; the leader, 2, appends {1}, and restarts before anybody else has it
- *   2. 1 goes by {1,2} and needs 2's vote; 2 refuses it, since its own log is longer
- *   3. so 2 has to campaign, under {1}: 1 elects it, commits {1}, and takes over.
- * Its own vote counts only where it is a voter. */
+/* A server that is not a voter in its latest configuration may still have to campaign until that
+ * configuration is committed (thesis §4.2.2, figure 4.6):
+ *   1. in {1,2}, leader 2 appends {1} and restarts before replicating it
+ *   2. 1 still uses {1,2} and needs 2's vote, but 2 rejects it because its own log is longer
+ *   3. so 2 must campaign under {1}. 1 elects it, and it commits {1} and hands leadership to 1.
+ * Its own vote counts only in a configuration in which it is a voter. */
 bool raft_is_voter(const struct raft *r)
 {
     if (raft_config_has_voter(&r->config.config, r->options.id))

@@ -1,9 +1,9 @@
-/* Which messages are impossible, and what a message's term does before its contents count. */
+/* Validates incoming messages, applies the term rules, and dispatches them. */
 #include "raft/raft_internal.h"
 
-/* ---- impossible ones: a broken or hostile peer; no ASSERT (I9) ---- */
+/* ---- validation: a peer may be buggy or malicious, so never ASSERT (I9) ---- */
 
-static bool is_append_result_possible(const struct raft *r, const struct raft_msg *msg)
+static bool is_append_result_valid(const struct raft *r, const struct raft_msg *msg)
 {
     if (msg->term != r->term || r->role != RAFT_LEADER)
         return true; /* not checked */
@@ -14,9 +14,9 @@ static bool is_append_result_possible(const struct raft *r, const struct raft_ms
            result->hint.index <= result->rejected_prev && result->hint.term <= r->term;
 }
 
-/* A heartbeat names a commit index only up to what the receiver has acknowledged in this term, and
- * that is durable here. In a new term nothing is acknowledged yet. */
-static bool is_heartbeat_possible(const struct raft *r, const struct raft_msg *msg)
+/* A heartbeat's commit index never exceeds what the receiver has acknowledged in this term, which
+ * is durable here. In a new term, nothing has been acknowledged yet. */
+static bool is_heartbeat_valid(const struct raft *r, const struct raft_msg *msg)
 {
     if (msg->term < r->term)
         return true;
@@ -25,32 +25,32 @@ static bool is_heartbeat_possible(const struct raft *r, const struct raft_msg *m
     if (r->term_leader != 0 && r->term_leader != msg->from)
         return false;
     if (r->awaits_repair)
-        return true; /* this node has lost what it had acknowledged: raft_on_heartbeat takes less */
+        return true; /* acknowledged entries were lost; raft_on_heartbeat caps the index */
     return msg->heartbeat.commit <= r->log.durable || msg->heartbeat.commit <= r->log.commit;
 }
 
-static bool is_heartbeat_result_possible(const struct raft *r, const struct raft_msg *msg)
+static bool is_heartbeat_result_valid(const struct raft *r, const struct raft_msg *msg)
 {
     return msg->term != r->term || r->role != RAFT_LEADER ||
            msg->heartbeat_result.round <= r->round;
 }
 
-static bool is_timeout_now_possible(const struct raft *r, const struct raft_msg *msg)
+static bool is_timeout_now_valid(const struct raft *r, const struct raft_msg *msg)
 {
     return msg->term != r->term || r->term_leader == 0 || r->term_leader == msg->from;
 }
 
-static bool is_vote_possible(const struct raft_msg *msg)
+static bool is_vote_valid(const struct raft_msg *msg)
 {
     struct raft_pos last = msg->vote.last;
     return last.term < msg->term && last.index <= RAFT_INDEX_MAX &&
            (last.index == 0) == (last.term == 0);
 }
 
-/* A candidate asks nobody before its own vote is durable, and asks once per term. A refusal may
- * answer a request of an earlier term, and may name the term that this node has entered
- * meanwhile. */
-static bool is_vote_result_possible(const struct raft *r, const struct raft_msg *msg)
+/* A candidate requests votes only after its own vote is durable, so an earlier grant is invalid. An
+ * earlier rejection is not: it may respond to a request from a previous term, yet carry the term
+ * that this node has entered since. */
+static bool is_vote_result_valid(const struct raft *r, const struct raft_msg *msg)
 {
     return msg->vote_result.pre_vote || !msg->vote_result.granted || msg->term != r->term ||
            r->role != RAFT_CANDIDATE || r->has_asked;
@@ -62,65 +62,65 @@ enum raft_err raft_message_check(const struct raft *r, const struct raft_msg *ms
         return RAFT_E_MESSAGE;
     if (msg->term == 0 || msg->term > RAFT_TERM_MAX)
         return RAFT_E_MESSAGE;
-    bool possible = false;
+    bool is_valid = false;
     switch (msg->type) {
     case RAFT_MSG_VOTE:
-        possible = is_vote_possible(msg);
+        is_valid = is_vote_valid(msg);
         break;
     case RAFT_MSG_APPEND:
         return raft_append_check(r, msg);
     case RAFT_MSG_APPEND_RESULT:
-        possible = is_append_result_possible(r, msg);
+        is_valid = is_append_result_valid(r, msg);
         break;
     case RAFT_MSG_HEARTBEAT:
-        possible = is_heartbeat_possible(r, msg);
+        is_valid = is_heartbeat_valid(r, msg);
         break;
     case RAFT_MSG_HEARTBEAT_RESULT:
-        possible = is_heartbeat_result_possible(r, msg);
+        is_valid = is_heartbeat_result_valid(r, msg);
         break;
     case RAFT_MSG_READ_INDEX_RESULT:
-        possible = msg->read_index_result.index <= RAFT_INDEX_MAX;
+        is_valid = msg->read_index_result.index <= RAFT_INDEX_MAX;
         break;
     case RAFT_MSG_TIMEOUT_NOW:
-        possible = is_timeout_now_possible(r, msg);
+        is_valid = is_timeout_now_valid(r, msg);
         break;
     case RAFT_MSG_VOTE_RESULT:
-        possible = is_vote_result_possible(r, msg);
+        is_valid = is_vote_result_valid(r, msg);
         break;
     case RAFT_MSG_READ_INDEX:
-        possible = true;
+        is_valid = true;
         break;
-    } /* a type that a newer version added */
-    return possible ? RAFT_OK : RAFT_E_MESSAGE;
+    } /* unknown types, from a newer version, are invalid */
+    return is_valid ? RAFT_OK : RAFT_E_MESSAGE;
 }
 
 /* ---- terms (Raft §5.1) ---- */
 
-/* The sender has missed a term and must learn it. With pre-votes and stickiness no member would let
- * our vote request replace its leader, so a node that once got ahead in term would stay cut off
- * (etcd: raft.go, Step). Only results, and requests that get an answer anyway, carry the term back;
- * results get no answer. */
-static void answer_stale(struct raft *r, const struct raft_msg *msg)
+/* Responds to a request from an earlier term, so that the sender learns the current one. With
+ * pre-vote and leader stickiness, our vote requests cannot depose a leader, so a node whose term
+ * got ahead could otherwise never rejoin (etcd: raft.go, Step). Stale responses are just
+ * dropped. */
+static void reject_stale(struct raft *r, const struct raft_msg *msg)
 {
-    struct raft_msg answer = { .to = msg->from };
+    struct raft_msg response = { .to = msg->from };
     switch (msg->type) {
     case RAFT_MSG_VOTE:
         raft_vote_reject(r, msg);
         return;
     case RAFT_MSG_APPEND:
-        answer.type = RAFT_MSG_APPEND_RESULT;
-        answer.append_result.rejected = true;
-        answer.append_result.rejected_prev = msg->append.prev.index;
-        answer.append_result.repair_id = raft_repair_id(r);
+        response.type = RAFT_MSG_APPEND_RESULT;
+        response.append_result.rejected = true;
+        response.append_result.rejected_prev = msg->append.prev.index;
+        response.append_result.repair_id = raft_repair_id(r);
         break;
     case RAFT_MSG_HEARTBEAT:
-        answer.type = RAFT_MSG_HEARTBEAT_RESULT;
-        answer.heartbeat_result.repair_id = raft_repair_id(r);
+        response.type = RAFT_MSG_HEARTBEAT_RESULT;
+        response.heartbeat_result.repair_id = raft_repair_id(r);
         break;
     case RAFT_MSG_READ_INDEX:
-        answer.type = RAFT_MSG_READ_INDEX_RESULT;
-        answer.read_index_result.context = msg->read_index.context;
-        answer.read_index_result.refused = true;
+        response.type = RAFT_MSG_READ_INDEX_RESULT;
+        response.read_index_result.context = msg->read_index.context;
+        response.read_index_result.refused = true;
         break;
     case RAFT_MSG_VOTE_RESULT:
     case RAFT_MSG_APPEND_RESULT:
@@ -129,11 +129,11 @@ static void answer_stale(struct raft *r, const struct raft_msg *msg)
     case RAFT_MSG_TIMEOUT_NOW:
         return;
     }
-    raft_push_message(r, &answer);
+    raft_push_message(r, &response);
 }
 
-/* False: the message ends here. A request to campaign that comes from a later term was meant for a
- * member that had acknowledged that term's entries. */
+/* Handles a message from a higher term, and returns false if it should be dropped. That includes
+ * TIMEOUT_NOW, which is only valid for a member that has acknowledged that term's entries. */
 static bool enter_higher_term(struct raft *r, const struct raft_msg *msg)
 {
     if (msg->type == RAFT_MSG_TIMEOUT_NOW)
@@ -142,9 +142,9 @@ static bool enter_higher_term(struct raft *r, const struct raft_msg *msg)
     if (is_vote && raft_vote_is_ignored(r, msg))
         return false;
     if (is_vote && msg->vote.pre_vote)
-        return true; /* asks about a term that no member has entered */
+        return true; /* a pre-vote is for a term that has not started yet */
     if (msg->type == RAFT_MSG_VOTE_RESULT && msg->vote_result.pre_vote && msg->vote_result.granted)
-        return true; /* names the term that this node asked about */
+        return true; /* echoes the term of our own pre-vote */
     bool is_leader = msg->type == RAFT_MSG_APPEND || msg->type == RAFT_MSG_HEARTBEAT;
     raft_become_follower(r, msg->term, is_leader ? msg->from : 0);
     return true;
@@ -183,12 +183,13 @@ static void dispatch(struct raft *r, const struct raft_msg *msg)
     }
 }
 
-/* ---- who is no member ---- */
+/* ---- messages from non-members ---- */
 
-/* Messages from leaders and candidates count even if our configuration does not have them: it may
- * be older than theirs (thesis §4.1.2). Answers count only from members, and a removed member's
- * term must not depose a leader. The links decide which processes may talk at all. */
-static bool is_taken(const struct raft *r, const struct raft_msg *msg)
+/* Messages from leaders and candidates are processed even if the sender is not in our
+ * configuration, which may be older than theirs (thesis §4.1.2). Responses are accepted only from
+ * members, and a removed member's term must not depose a leader. The transport decides which
+ * processes may connect at all. */
+static bool is_sender_accepted(const struct raft *r, const struct raft_msg *msg)
 {
     switch (msg->type) {
     case RAFT_MSG_VOTE:
@@ -210,10 +211,10 @@ static bool is_taken(const struct raft *r, const struct raft_msg *msg)
 
 void raft_on_message(struct raft *r, const struct raft_msg *msg)
 {
-    if (!is_taken(r, msg))
+    if (!is_sender_accepted(r, msg))
         return;
     if (msg->term < r->term)
-        answer_stale(r, msg);
+        reject_stale(r, msg);
     else if (msg->term == r->term || enter_higher_term(r, msg))
         dispatch(r, msg);
 }

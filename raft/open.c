@@ -1,4 +1,4 @@
-/* From options and persisted state to a core in the caller's memory. */
+/* Initializes a core in the caller's memory, from its options and persisted state. */
 #include "raft/raft_internal.h"
 
 /* ---- options ---- */
@@ -32,7 +32,7 @@ static bool are_options_valid(const struct raft_options *o)
 
 /* ---- memory ---- */
 
-/* Offset of each array from the beginning of the core, in bytes. */
+/* The offset of each array from the start of the core, in bytes. */
 struct layout {
     size_t entries, persist_seqs, bytes_ends, runs, inflights, reads, messages, results;
     size_t size;
@@ -91,7 +91,7 @@ static struct raft *lay_out(void *memory, const struct raft_options *options)
     return r;
 }
 
-/* ---- persisted state: from a disk, so no ASSERT ---- */
+/* ---- validating persisted state: it comes from disk, so never ASSERT ---- */
 
 static bool is_pos_valid(struct raft_pos pos)
 {
@@ -169,7 +169,7 @@ enum raft_err raft_open(struct raft **ret_r, void *memory, const struct raft_opt
     r->restored_commit = start->hard.commit;
     if (start->awaits_repair) {
         raft_repair_begin(r);
-        r->restored_commit = 0; /* repair.c: it may refer to another log */
+        r->restored_commit = 0; /* may refer to overwritten entries (repair.c) */
     }
     open_log(r, start);
     r->config.config = start->config;
@@ -195,7 +195,7 @@ enum raft_err raft_restore_entry(struct raft *r, const struct raft_entry *entry,
         return RAFT_E_FULL;
     raft_log_append(log, entry, 0);
     log->durable = log->last.index;
-    /* The commit index on disk may be ahead of a log whose tail a crash took. */
+    /* The persisted commit index may be ahead of a log that lost its tail in a crash. */
     if (log->last.index <= r->restored_commit)
         log->commit = log->last.index;
     if (config)

@@ -1,11 +1,11 @@
-/* How far each member is, in a leader's eyes, and what is under way to it.
+/* The leader's view of each member's replication progress, and the appends in flight to it.
  *
- *   PROBE      --accepted-->           REPLICATE
- *   REPLICATE  --rejected, no room-->  PROBE
- *   both       --entries are gone-->   SNAPSHOT --sent--> PROBE
- *                                      SNAPSHOT --accepts what is still here--> REPLICATE
+ *   PROBE      --accepted-->            REPLICATE
+ *   REPLICATE  --rejected, no_room-->   PROBE
+ *   either     --entries discarded-->   SNAPSHOT --sent--> PROBE
+ *                                       SNAPSHOT --accepts an append within the log--> REPLICATE
  *
- * etcd: tracker/progress.go has the same three. */
+ * These are the same three states as in etcd's tracker/progress.go. */
 #include "raft/raft_internal.h"
 
 struct raft_progress *raft_member(const struct raft *r, uint64_t id)
@@ -37,9 +37,9 @@ static bool is_voter(unsigned roles)
     return roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING);
 }
 
-/* Installs the members in force, in the order of the configuration. Members that stay keep their
- * progress. New voters get an election timeout before they count as missing. Called at open, and
- * when a configuration arrives in the log. */
+/* Rebuilds the member array in the order of the configuration. Existing members keep their
+ * progress, and new voters get one election timeout before check-quorum counts them as unreachable.
+ * Called at open, and whenever the configuration changes. */
 void raft_members_install(struct raft *r, const struct raft_config *config)
 {
     drop_members_not_in(r, config);
@@ -73,7 +73,7 @@ static void inflights_clear(struct raft_progress *p)
     p->inflight_bytes = 0;
 }
 
-/* A new leader knows nothing about a member. */
+/* Clears a member's progress, as a new leader does. */
 void raft_progress_reset(struct raft *r, struct raft_progress *p, uint64_t next)
 {
     inflights_clear(p);
@@ -107,9 +107,9 @@ void raft_progress_probe(struct raft_progress *p, uint64_t next)
     p->gap_check_due = false;
 }
 
-/* Continues behind the probe. Its entries are taken for accepted although the answer may name
- * fewer, since they need not be durable yet. If the answer was to an older append, a refused probe
- * or a gap leads back to probing. */
+/* Starts pipelining after the probe. Its entries are assumed to be accepted even if the response
+ * covers fewer, since they may not be durable yet. If the response was actually to an older append,
+ * a rejection or a gap returns the member to PROBE. */
 void raft_progress_replicate(const struct raft *r, struct raft_progress *p)
 {
     inflights_clear(p);
@@ -165,7 +165,7 @@ void raft_inflights_add(const struct raft *r, struct raft_progress *p,
     p->inflight_bytes += inflight.bytes;
 }
 
-/* An acknowledgement covers all appends that end at or below it. */
+/* An acknowledgement covers all appends that end at or below `match`. */
 void raft_inflights_free(const struct raft *r, struct raft_progress *p, uint64_t match)
 {
     while (p->inflight_count > 0 && p->inflights[p->inflight_head].last_index <= match) {

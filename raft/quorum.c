@@ -1,9 +1,9 @@
-/* Majorities of the voters and, while a joint configuration lasts, of both its halves (Raft §6).
- * Every decision by a quorum is made here: commit, votes, read rounds, contact. */
+/* Quorums: a majority of the voters or, in a joint configuration, of both halves (Raft §6). All
+ * quorum decisions are made here: commit, elections, ReadIndex rounds and check-quorum. */
 #include "raft/raft_internal.h"
 
-/* The value that more than half of the members with this role have reached. UINT64_MAX when there
- * are none: an absent half restricts nothing. */
+/* Returns the highest value that a majority of the members with this role have reached, or
+ * UINT64_MAX if there are none, so that an absent half imposes no constraint. */
 static uint64_t half_value(const struct raft *r, const uint64_t values[RAFT_MEMBERS_MAX],
                            enum raft_member_role half)
 {
@@ -35,10 +35,9 @@ static bool has_rejection(const struct raft *r)
     return false;
 }
 
-/* Once a member has refused, a member that is known to be dead no longer counts as undecided.
- * Otherwise two survivors of three that voted for themselves would wait a whole election timeout
- * for it. Until the first refusal it counts as undecided, because it may have been started
- * again. */
+/* After the first rejection, a leader that is known to be dead no longer counts as undecided.
+ * Otherwise, after a split vote between two survivors of three, both would wait a whole election
+ * timeout for it. Until then it does count, because it may have restarted. */
 enum raft_quorum_vote raft_quorum_vote(const struct raft *r)
 {
     uint64_t granted[RAFT_MEMBERS_MAX] = { 0 };
@@ -46,9 +45,10 @@ enum raft_quorum_vote raft_quorum_vote(const struct raft *r)
     bool awaits_dead = !has_rejection(r);
     for (uint32_t i = 0; i < r->member_count; i++) {
         const struct raft_progress *p = &r->members[i];
-        bool is_open = p->ballot == RAFT_BALLOT_NONE && (p->id != r->dead_leader || awaits_dead);
+        bool is_undecided =
+            p->ballot == RAFT_BALLOT_NONE && (p->id != r->dead_leader || awaits_dead);
         granted[i] = p->ballot == RAFT_BALLOT_GRANTED;
-        possible[i] = granted[i] || is_open;
+        possible[i] = granted[i] || is_undecided;
     }
     if (raft_quorum_value(r, granted) > 0)
         return RAFT_QUORUM_WON;
@@ -60,7 +60,7 @@ bool raft_quorum_is_self(const struct raft *r)
     uint64_t values[RAFT_MEMBERS_MAX] = { 0 };
     for (uint32_t i = 0; i < r->member_count; i++)
         values[i] = r->members[i].id == r->options.id;
-    /* A joining member knows no voter yet, and a configuration without voters has no quorum. */
+    /* A joining member's configuration is empty, and an empty configuration has no quorum. */
     return raft_config_has_voter(&r->config.config, r->options.id) &&
            raft_quorum_value(r, values) > 0;
 }

@@ -1,4 +1,4 @@
-/* One step: check the event, let its handler change the state, then gather the effects. */
+/* One step of the core: validate the event, run its handler, then collect the effects. */
 #include "raft/raft_internal.h"
 
 #define RAFT_ERROR_TEXT(name, text) \
@@ -13,10 +13,10 @@ const char *raft_strerror(enum raft_err err)
     return "unknown error";
 }
 
-/* ---- what handlers use ---- */
+/* ---- helpers for handlers ---- */
 
-/* Fills in the sender and, where the message names none, the term. A node without a voice sends
- * nothing (I7), whatever a handler wants to send. */
+/* Queues a message, filling in the sender and, unless it is set, the term. A node that may not vote
+ * sends nothing at all (I7a). */
 void raft_push_message(struct raft *r, const struct raft_msg *msg)
 {
     if (!r->may_vote)
@@ -43,7 +43,7 @@ void raft_set_hard(struct raft *r, uint64_t term, uint64_t vote)
     r->hard_seq = raft_step_seq(r);
 }
 
-/* Appends as many of them as there is room for. */
+/* Appends as many of the entries as fit. */
 void raft_append_entries(struct raft *r, const struct raft_entry *entries, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -104,7 +104,7 @@ static void on_tick(struct raft *r)
 
 static void on_durable(struct raft *r, uint64_t persist_seq)
 {
-    r->disk_ms = r->now_ms; /* part of a long write is progress, too */
+    r->disk_ms = r->now_ms; /* a partly completed write also counts as progress */
     if (persist_seq <= r->seq_durable)
         return;
     r->seq_durable = persist_seq;
@@ -214,8 +214,8 @@ static void begin(struct raft *r, uint64_t now_ms)
         raft_election_reset(r);
 }
 
-/* What a leader does after every event. */
-static void lead(struct raft *r)
+/* Runs after every event on a leader. */
+static void leader_step(struct raft *r)
 {
     raft_commit_advance(r);
     if (r->now_ms >= r->heartbeat_due_ms)
@@ -245,9 +245,9 @@ static bool status_differs(struct raft_status a, struct raft_status b)
     return a.role != b.role || a.term != b.term || a.leader != b.leader;
 }
 
-/* Hands each entry to the state machine once, in order, when it is committed and durable here
- * (I3). */
-static struct raft_range hand_over(struct raft *r)
+/* Returns the entries to apply. Each is returned once, in order, when it is both committed and
+ * durable on this node (I3). */
+static struct raft_range take_committed(struct raft *r)
 {
     struct raft_range range = {
         .first = r->log.handed + 1,
@@ -284,8 +284,8 @@ static void gather(struct raft *r, struct raft_ready *out)
 {
     gather_persist(r, out);
     gather_config(r, out);
-    out->committed = hand_over(r);
-    /* A commit index on disk that exceeds the entries on disk would be wrong after a crash. */
+    out->committed = take_committed(r);
+    /* A persisted commit index beyond the durable entries would be wrong after a crash. */
     out->hard = (struct raft_hard_state){
         .term = r->term,
         .vote = r->vote,
@@ -319,13 +319,13 @@ enum raft_err raft_step(struct raft *r, const struct raft_event *event,
     raft_log_evict(&r->log); /* must come before anything in this step points to entries */
     dispatch(r, event);
     if (r->role == RAFT_LEADER)
-        lead(r);
+        leader_step(r);
     raft_repair_advance(r);
     gather(r, ret_ready);
     return RAFT_OK;
 }
 
-/* A node that loses its voice stops answering at once; its role changes with the next step. */
+/* Clearing may_vote silences the node immediately; its role changes in the next step. */
 void raft_set_may_vote(struct raft *r, bool may_vote)
 {
     if (may_vote && !r->may_vote)

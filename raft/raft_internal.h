@@ -1,7 +1,7 @@
-/* raft_internal.h: the core's state, shared by the files of this folder and their tests.
+/* raft_internal.h: the core's state, shared by the files in this directory and their tests.
  *
- * Each file owns one idea and the fields of one section below. A handler changes state and queues
- * replies. What a leader sends to all members is decided once, at the end of the step. */
+ * Each file implements one mechanism and owns one section of the fields below. Handlers update the
+ * state and queue responses. What a leader broadcasts is decided once, at the end of the step. */
 #ifndef RAFT_RAFT_INTERNAL_H
 #define RAFT_RAFT_INTERNAL_H
 
@@ -15,11 +15,10 @@
 #define RAFT_NEVER_MS  UINT64_MAX
 
 enum {
-    RAFT_APPENDS_PER_STEP_MAX = 16, /* per member; its next answer allows more */
-    RAFT_ROUNDS_INFLIGHT_MAX = 4,   /* reads beyond these rounds share the next round */
-    RAFT_DEAD_APART_MS = 5,         /* between the first pre-votes of the members after a leader
-                                     * died */
-    RAFT_DEAD_RETRY_MS = 10,        /* later pre-votes follow after 1 to 2 times this */
+    RAFT_APPENDS_PER_STEP_MAX = 16, /* per member; its next response triggers more */
+    RAFT_ROUNDS_INFLIGHT_MAX = 4,   /* further reads share the next round */
+    RAFT_DEAD_APART_MS = 5,         /* stagger of the first pre-votes after a leader dies */
+    RAFT_DEAD_RETRY_MS = 10,        /* retries follow after 1 to 2 times this */
     RAFT_MESSAGES_MAX =
         RAFT_MEMBERS_MAX * (RAFT_APPENDS_PER_STEP_MAX + 5) + RAFT_READS_WAITING_MAX + 8,
 };
@@ -29,12 +28,12 @@ enum {
 enum raft_progress_state {
     RAFT_PROGRESS_PROBE,     /* one append at a time, until one is accepted */
     RAFT_PROGRESS_REPLICATE, /* pipelined: `next` runs ahead of `match` */
-    RAFT_PROGRESS_SNAPSHOT,  /* needs entries that no log store here has any more */
+    RAFT_PROGRESS_SNAPSHOT,  /* needs entries that the log store has discarded */
 };
 
 enum raft_ballot { RAFT_BALLOT_NONE, RAFT_BALLOT_GRANTED, RAFT_BALLOT_REJECTED };
 
-/* An append under way that carries entries. */
+/* An unacknowledged append that carries entries. */
 struct raft_inflight {
     uint64_t last_index;
     uint64_t bytes;
@@ -45,34 +44,31 @@ struct raft_progress {
     unsigned roles;
 
     enum raft_progress_state state;
-    uint64_t match; /* durable there and known to equal our log */
+    uint64_t match; /* durable on the member, and known to match our log */
     uint64_t next;  /* the next index to send */
     bool probe_sent;
-    struct raft_inflight probe; /* entries in the probe that was sent; when it ends at next - 1 it
-                                 * carried none */
-    bool gap_check_due;   /* send an empty append at next - 1, to find out whether one was lost */
-    uint64_t retry_ms;    /* the member had no room: send nothing before this time, or before it
-                           * reports room */
-    uint64_t append_ms;   /* when an append that gets an answer was last sent, or an answer came */
-    uint64_t commit_sent; /* the commit index that the member will learn from what was sent */
+    struct raft_inflight probe; /* the last probe; empty if it ends at next - 1 */
+    bool gap_check_due;         /* send an empty append at next - 1 to detect a lost one */
+    uint64_t retry_ms;          /* after no_room: paused until then, or until it reports space */
+    uint64_t append_ms;         /* last append that expects a response, or last response */
+    uint64_t commit_sent;       /* the highest commit index that was sent to the member */
 
     bool heard; /* heard from in this term, at heard_ms */
     uint64_t heard_ms;
-    uint64_t contact_ms; /* without a new message the member counts as lost from this time on
-                          * (check-quorum) */
-    uint64_t round;      /* last heartbeat round that it answered */
+    uint64_t contact_ms; /* last contact, for check-quorum; may be a grace period */
+    uint64_t round;      /* the last heartbeat round that it acknowledged */
     uint64_t room_bytes;
-    uint64_t repairing; /* the repair_id it last reported; 0: it counts normally */
+    uint64_t repairing; /* the repair_id that it last reported; 0: healthy */
 
     bool snapshot_asked; /* the caller is sending a snapshot */
     uint64_t snapshot_retry_ms;
     uint64_t snapshot_backoff_ms;
 
-    /* A fetch may outlast terms and roles: at most one per member is under way. */
+    /* A fetch may outlive a term or role. At most one per member is in flight. */
     bool fetching;
     uint64_t fetch_first;
 
-    enum raft_ballot ballot; /* its vote, as a candidate sees it */
+    enum raft_ballot ballot; /* its vote in our election */
 
     struct raft_inflight *inflights; /* ring of options.inflight_max */
     uint32_t inflight_head;
@@ -82,16 +78,15 @@ struct raft_progress {
 
 /* ---- read_index.c ---- */
 
-/* On a leader: a read that waits for a heartbeat round, whoever asked. On other members: an own
- *              read that waits for a leader or its answer. */
+/* A pending read. On a leader, it is local or forwarded and waits for a heartbeat round. On other
+ * members, it is local and waits for a leader or for the leader's response. */
 struct raft_read {
     uint64_t member;
-    uint64_t context; /* the caller's number for own reads, otherwise the number that the member
-                       * sent */
-    uint64_t ask;     /* own reads: the number sent to the leader */
+    uint64_t context; /* the caller's for local reads, otherwise the requesting member's */
+    uint64_t ask;     /* local reads: the sequence number sent to the leader */
     uint64_t asked_ms;
-    uint64_t index; /* leader: commit index when the read was asked */
-    uint64_t round; /* leader: first round that began after the read was asked */
+    uint64_t index; /* leader: the commit index when the read arrived */
+    uint64_t round; /* leader: the first round started after the read arrived */
 };
 
 struct raft {
@@ -102,59 +97,58 @@ struct raft {
     struct raft_pos campaign_floor;
     struct prng prng;
 
-    /* Term and vote, and the write that holds them (I1, I2). */
+    /* The term and vote, and the write that persists them (I1, I2). */
     uint64_t term;
     uint64_t vote;
     uint64_t hard_seq;
-    uint64_t seq_last;        /* number of the last ready that had something to persist */
-    uint64_t seq_durable;     /* durable on this node up to this number */
-    uint64_t disk_ms;         /* since when nothing of what is under way has become durable */
-    uint64_t restored_commit; /* commit index found on disk: only a hint */
+    uint64_t seq_last;        /* the last persist_seq issued */
+    uint64_t seq_durable;     /* the last persist_seq that is durable */
+    uint64_t disk_ms;         /* when the pending writes last made progress */
+    uint64_t restored_commit; /* the persisted commit index; only a hint */
     struct raft_log log;
 
     /* election.c */
     enum raft_role role;
-    uint64_t leader;      /* the leader that this node follows now; 0: unknown */
+    uint64_t leader;      /* the leader that this node currently follows; 0: unknown */
     uint64_t term_leader; /* the only leader of this term, once known (Raft §5.2) */
     uint64_t leader_heard_ms;
     uint64_t election_deadline_ms;
-    bool election_restart;  /* the node just got its voice: the timer starts with the next event */
-    uint64_t dead_leader;   /* leader whose process has died, until there is a new one; 0: none */
-    uint64_t dead_term;     /* the term that it led */
-    uint64_t last_words_ms; /* messages from it that arrive before this time were sent before it
-                             * died */
-    uint64_t pending_vote;  /* member whose vote is granted but not yet durable; 0: none */
-    bool has_asked;         /* candidate: its own vote is durable, and it has asked the others */
-    bool is_asked_to;       /* candidate: the previous leader asked for this election */
+    bool election_restart;  /* may_vote was just set: reset the timer in the next step */
+    uint64_t dead_leader;   /* a leader whose process died, until it has a successor; 0: none */
+    uint64_t dead_term;     /* the term in which it was leader */
+    uint64_t last_words_ms; /* until then, assume that its messages predate its death */
+    uint64_t pending_vote;  /* candidate granted a vote that is not durable yet; 0: none */
+    bool has_asked;         /* candidate: its own vote is durable, and the requests are sent */
+    bool is_asked_to;       /* candidate: the previous leader requested this election */
 
-    /* append.c: what a follower still has to tell its leader */
-    uint64_t verified; /* our log equals the term's leader's up to here */
-    uint64_t answered; /* highest match index told to the leader */
+    /* append.c: the follower's acknowledgement state */
+    uint64_t verified; /* our log matches this term's leader's up to here */
+    uint64_t answered; /* the highest match index reported to the leader */
     uint64_t owed_match;
     bool owes_answer;
     bool said_no_room;
 
     /* membership.c */
     struct raft_config_at config;        /* in force */
-    struct raft_config_at config_before; /* in force again if that entry is dropped */
+    struct raft_config_at config_before; /* takes effect again if that entry is truncated */
 
     /* progress.c: members of the configuration in force */
     uint32_t member_count;
-    struct raft_progress members[RAFT_MEMBERS_MAX]; /* by id, ascending */
+    struct raft_progress members[RAFT_MEMBERS_MAX]; /* sorted by ID */
 
-    /* replication.c, heartbeat.c: a leader's */
-    uint64_t term_first_index; /* index of the first entry of its own term, the NOOP */
-    uint64_t round;            /* last heartbeat round begun in this term */
+    /* replication.c, heartbeat.c: mostly leader state */
+    uint64_t term_first_index; /* index of the NOOP, the first entry of this term */
+    uint64_t round;            /* the last heartbeat round started in this term */
     uint64_t heartbeat_due_ms;
-    uint64_t heartbeats_late; /* since the start */
-    uint64_t keep_index;      /* followers: as the leader last said */
+    uint64_t heartbeats_late; /* since open */
+    uint64_t keep_index;      /* followers: as last reported by the leader */
     struct raft_state_hash state;
 
-    /* transfer.c: a leader's */
-    uint64_t transferee; /* 0: no transfer is under way */
+    /* transfer.c: leader state */
+    uint64_t transferee; /* 0: no transfer is in progress */
     bool transfer_is_sent;
     uint64_t transfer_deadline_ms;
-    uint64_t transfer_told; /* member that got a TIMEOUT_NOW in this term; 0: none */
+    uint64_t transfer_told; /* the member last sent TIMEOUT_NOW in this term; 0: none */
 
     /* repair.c */
     bool awaits_repair;
@@ -162,14 +156,14 @@ struct raft {
     uint64_t repair_start_term;
     bool repair_has_target; /* a target was set in this term */
     uint64_t repair_target;
-    bool is_whole; /* told so; RAFT_EV_REPAIRED is to come */
+    bool is_whole; /* reported to the caller; waiting for RAFT_EV_REPAIRED */
 
     /* read_index.c */
     struct raft_read *reads; /* RAFT_READS_WAITING_MAX; oldest first */
     uint32_t read_count;
     uint64_t ask_base; /* different at each start */
     uint64_t ask_last;
-    uint64_t ask_sent; /* questions up to this number were sent to reads_sent_to */
+    uint64_t ask_sent; /* requests up to this number were sent to reads_sent_to */
     uint64_t reads_sent_to;
     uint64_t reads_sent_ms;
 
@@ -191,8 +185,7 @@ struct raft {
 
 /* raft.c */
 void raft_push_message(struct raft *r, const struct raft_msg *msg);
-uint64_t raft_step_seq(const struct raft *r); /* number of the write that persists what this step
-                                               * changes */
+uint64_t raft_step_seq(const struct raft *r); /* the persist_seq of this step's write */
 void raft_set_hard(struct raft *r, uint64_t term, uint64_t vote);
 void raft_append_entries(struct raft *r, const struct raft_entry *entries, uint32_t count);
 
@@ -220,7 +213,7 @@ void raft_on_vote(struct raft *r, const struct raft_msg *msg);
 void raft_on_vote_result(struct raft *r, const struct raft_msg *msg);
 void raft_vote_reject(struct raft *r, const struct raft_msg *msg);
 void raft_vote_on_durable(struct raft *r);
-void raft_ballots_count(struct raft *r); /* acts when the election is decided */
+void raft_ballots_count(struct raft *r); /* acts on the outcome, if the election is decided */
 
 /* append.c: the follower's side */
 enum raft_err raft_append_check(const struct raft *r, const struct raft_msg *msg);
@@ -251,10 +244,9 @@ void raft_on_read(struct raft *r, uint64_t context);
 void raft_on_read_index(struct raft *r, const struct raft_msg *msg);
 void raft_on_read_index_result(struct raft *r, const struct raft_msg *msg);
 void raft_reads_on_tick(struct raft *r);
-void raft_reads_on_leader(struct raft *r);  /* a leader is known that differs from the one that was
-                                             * asked */
-void raft_reads_on_elected(struct raft *r); /* it is this node */
-void raft_reads_on_deposed(struct raft *r); /* this node no longer leads */
+void raft_reads_on_leader(struct raft *r);  /* another member has become the known leader */
+void raft_reads_on_elected(struct raft *r); /* this node has become leader */
+void raft_reads_on_deposed(struct raft *r); /* this node has stepped down */
 void raft_reads_send(struct raft *r);
 void raft_reads_begin_round(struct raft *r);
 void raft_reads_confirm(struct raft *r);
@@ -262,14 +254,14 @@ uint64_t raft_reads_deadline_ms(const struct raft *r);
 
 /* progress.c */
 struct raft_progress *raft_member(const struct raft *r,
-                                  uint64_t id); /* NULL when there is no such member */
+                                  uint64_t id); /* NULL if there is no such member */
 void raft_members_install(struct raft *r, const struct raft_config *config);
 void raft_progress_reset(struct raft *r, struct raft_progress *p, uint64_t next);
 void raft_progress_probe(struct raft_progress *p, uint64_t next);
 void raft_progress_replicate(const struct raft *r, struct raft_progress *p);
 void raft_progress_strand(struct raft_progress *p);
 void raft_progress_reset_match(const struct raft *r, struct raft_progress *p);
-uint64_t raft_progress_counted(const struct raft_progress *p); /* its match as a quorum counts it */
+uint64_t raft_progress_counted(const struct raft_progress *p); /* its match index for quorums */
 void raft_progress_hear(const struct raft *r, struct raft_progress *p);
 bool raft_progress_is_active(const struct raft *r, const struct raft_progress *p);
 bool raft_progress_is_full(const struct raft *r, const struct raft_progress *p);
@@ -292,8 +284,7 @@ bool raft_is_voter(const struct raft *r);
 
 /* transfer.c */
 bool raft_disk_is_stalled(const struct raft *r);
-uint64_t raft_disk_stall_ms(const struct raft *r); /* time at which the disk will count as
-                                                    * stalled */
+uint64_t raft_disk_stall_ms(const struct raft *r); /* when the disk will count as stalled */
 enum raft_err raft_transfer_check(const struct raft *r, uint64_t to);
 void raft_on_transfer(struct raft *r, uint64_t to);
 void raft_on_timeout_now(struct raft *r);
@@ -310,14 +301,15 @@ void raft_on_snapshot_installed(struct raft *r, struct raft_pos pos,
 
 /* repair.c */
 void raft_repair_begin(struct raft *r);
-uint64_t raft_repair_id(const struct raft *r); /* 0: no repair is awaited */
+uint64_t raft_repair_id(const struct raft *r); /* 0: not awaiting repair */
 void raft_repair_on_heartbeat(struct raft *r, const struct raft_msg_heartbeat *heartbeat);
 void raft_repair_advance(struct raft *r);
 void raft_on_repaired(struct raft *r);
 bool raft_repair_hear(struct raft *r, struct raft_progress *p, uint64_t repair_id);
 
 /* quorum.c */
-/* The value that a majority of each half has reached; values[i] belongs to members[i]. */
+/* Returns the highest value that a majority of each half has reached. values[i] belongs to
+ * members[i]. */
 uint64_t raft_quorum_value(const struct raft *r, const uint64_t values[RAFT_MEMBERS_MAX]);
 enum raft_quorum_vote { RAFT_QUORUM_PENDING, RAFT_QUORUM_WON, RAFT_QUORUM_LOST };
 enum raft_quorum_vote raft_quorum_vote(const struct raft *r);

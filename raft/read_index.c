@@ -1,11 +1,12 @@
-/* Linearizable reads without a log entry (thesis §6.4, I11).
+/* ReadIndex: linearizable reads without a log entry (thesis §6.4, I11).
  *
- * On the leader, a read notes the commit index and the next heartbeat round. Answers from a quorum
- * to that round or a later one prove that no other member led when the read was asked. Until an
- * entry of its own term is committed, a leader does not know what its predecessors had committed,
- * so answers wait for that. A follower asks its leader with a number of its own. Numbers rise, so
- * an answer to one question answers all before it, and repeating the newest question repeats them
- * all. */
+ * The leader records the commit index and the next heartbeat round for each read. Once a quorum has
+ * acknowledged that round or a later one, no newer leader can have existed when the read arrived.
+ * Reads also wait until the leader has committed an entry of its own term, because until then it
+ * does not know what its predecessors committed.
+ *
+ * A follower requests a read index from the leader with an increasing sequence number. A response
+ * therefore covers all earlier requests, and only the newest request needs to be retransmitted. */
 #include "raft/raft_internal.h"
 
 /* ---- the queue ---- */
@@ -39,7 +40,7 @@ static void refuse_first(struct raft *r, uint32_t count)
     drop_reads(r, 0, count);
 }
 
-/* Refused when there are RAFT_READS_WAITING_MAX reads; the caller may ask again. */
+/* Queues a read, or refuses it if RAFT_READS_WAITING_MAX are pending. The caller may retry. */
 static bool add_read(struct raft *r, struct raft_read read)
 {
     if (r->read_count == RAFT_READS_WAITING_MAX) {
@@ -71,16 +72,17 @@ void raft_on_read(struct raft *r, uint64_t context)
 
 /* ---- the leader ---- */
 
-/* Uses the configuration in force when the answers are counted. It may be newer than the read.
- *   1. {1,2,3}: the leader, 1, is asked for a read, and appends the joint {1,4,5} with {1,2,3}
- *      before the round is answered
- *   2. members 2 and 3 may have elected 2 before the read was asked, and committed more; 4 and 5
- *      know nothing of that, so their answers alone prove nothing
- *   3. the joint configuration needs two of {1,2,3} as well, and 2 and 3 answer no round of 1's
- *      term.
- * A simple change is no different: its majorities meet those of the configuration before it. Nobody
- * can be elected by a still older configuration, since the one before was committed in this
- * leader's term. */
+/* Returns the last round that a quorum has acknowledged. It uses the configuration now in force,
+ * which may be newer than the read. That is safe:
+ *   1. in {1,2,3}, leader 1 receives a read, and appends the joint configuration of {1,2,3} and
+ *      {1,4,5} before the round is acknowledged
+ *   2. 2 and 3 may have elected 2 and committed more entries before the read arrived. 4 and 5 know
+ *      nothing of that, so their responses alone prove nothing
+ *   3. but the joint configuration also needs two of {1,2,3}, and neither 2 nor 3 acknowledges a
+ *      round of 1's term.
+ * The same holds for a single-server change, whose majorities overlap those of the previous
+ * configuration. No leader can be elected under an even older configuration, because the previous
+ * one was committed in this leader's term. */
 static uint64_t confirmed_round(const struct raft *r)
 {
     uint64_t values[RAFT_MEMBERS_MAX] = { 0 };
@@ -112,7 +114,7 @@ void raft_reads_confirm(struct raft *r)
     drop_reads(r, 0, count);
 }
 
-/* A member repeats its newest question until it is answered; one queued copy is enough. */
+/* A follower retransmits its newest request until it gets a response; queue it only once. */
 static bool is_queued(const struct raft *r, const struct raft_msg *msg)
 {
     for (uint32_t i = r->read_count; i-- > 0;)
@@ -137,10 +139,11 @@ void raft_on_read_index(struct raft *r, const struct raft_msg *msg)
     if (p->repairing == 0)
         p->contact_ms = r->now_ms;
     if (!is_queued(r, msg))
-        IGNORE(add_read(r, read), "it is refused then");
+        IGNORE(add_read(r, read), "add_read has refused the read");
 }
 
-/* A member that becomes leader answers the reads that it was asked while it had no leader. */
+/* A new leader serves the reads that arrived while there was no leader, and refuses those that were
+ * already sent to its predecessor. */
 void raft_reads_on_elected(struct raft *r)
 {
     uint32_t sent = 0;
@@ -159,7 +162,7 @@ void raft_reads_on_deposed(struct raft *r)
     r->ask_sent = r->ask_last;
 }
 
-/* ---- the others ---- */
+/* ---- followers ---- */
 
 void raft_reads_send(struct raft *r)
 {
@@ -185,8 +188,8 @@ void raft_reads_on_leader(struct raft *r)
     raft_reads_send(r);
 }
 
-/* Answers to questions of an earlier process, or to questions already answered, find no read: the
- * numbers begin elsewhere at each start. */
+/* Duplicate responses match no pending read. Neither do responses to an earlier process, because
+ * sequence numbers start from a different base at each start. */
 void raft_on_read_index_result(struct raft *r, const struct raft_msg *msg)
 {
     const struct raft_msg_read_index_result *result = &msg->read_index_result;
@@ -225,7 +228,7 @@ void raft_reads_on_tick(struct raft *r)
     refuse_first(r, count);
 }
 
-/* Followers only: a leader's heartbeats leave anyway. */
+/* Only needed on followers; a leader sends heartbeats anyway. */
 uint64_t raft_reads_deadline_ms(const struct raft *r)
 {
     if (r->read_count == 0)

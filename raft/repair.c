@@ -1,33 +1,36 @@
-/* Repair (I7): a node whose disk has lost some of what was durable, but not its term and vote, gets
- * it back from a leader. Until then it votes for nobody, and its answers carry repair_id, by which
- * leaders count it for nothing: no commit, no read round, no contact.
+/* Repair (I7): a node that has lost durable data, but not its term and vote, recovers that data
+ * from a leader. Until then it grants no votes, and its responses carry a repair_id, which makes
+ * the leader exclude it from commit, ReadIndex and check-quorum decisions.
  *
- * It is whole again when its log equals a leader's, durably, up to a target: that leader's last
- * index, as a heartbeat names it that was sent after this start. Call the node p, and its term at
- * this start T. What its disk may have lost, p acknowledged before this start, and in a term of at
- * most T, since no term is acted in before it is durable. Each such entry e that is committed, or
- * ever will be, is in the leader's log, at or below its last index:
+ * The node has caught up when its log durably matches a leader's up to the repair target: the
+ * leader's last index, taken from a heartbeat that was sent after the node restarted.
  *
- *   a. The leader leads T. What p acknowledged to it, it had sent to p. What p acknowledged to
- *      leaders before it was in p's log when p voted in T, if it did: elections see to it as ever
- *      (Raft §5.4.3). But a heartbeat may be older than an acknowledgement:
- *        1. the leader's log ends at 5, and it sends a heartbeat, which is held up
- *        2. it sends 6 to p, p acknowledges it, and with p it is committed
- *        3. p restarts without 6, and the heartbeat arrives: it is whole at 5, and elects a node
- *           that has never seen 6.
- *      So in T a heartbeat counts only when it echoes the repair_id, new at each start.
- *   b. The leader leads a later term. It was elected without p, whose vote would have raised p's
- *      durable term. The quorum that acknowledged e and the one that voted meet in a node other
- *      than p. That had e when it voted, or had lost it and been repaired before, so by the same
- *      argument had it back; it did not vote in between. So the leader has e since its election,
- *      and any heartbeat of its will do.
+ * To see why that suffices, call the node p and its term at the restart T. Any entry e that p
+ * acknowledged and lost was acknowledged before the restart, and in a term no later than T, because
+ * p never acts in a term before it is durable. If e is or ever will be committed, then it is in the
+ * leader's log at or below the target:
  *
- * Another leader's log may be shorter than the one's before it, so a new term fixes it anew.
+ *   a. The leader's term is T. If p acknowledged e to this leader, the leader has e. If p
+ *      acknowledged it to an earlier one, e was in p's log when p voted in T, if it did, so the
+ *      usual election restriction applies (Raft §5.4.3). However, a heartbeat can be older than an
+ *      acknowledgement:
+ *        1. the leader's log ends at 5, and it sends a heartbeat that is delayed
+ *        2. it sends 6 to p, and commits 6 with p's acknowledgement
+ *        3. p restarts without 6 and receives the heartbeat. It would consider itself caught up at
+ *           5, and could elect a node that has never seen 6.
+ *      So in T, a heartbeat counts only if it echoes the repair_id, which is new at each restart.
+ *   b. The leader's term is later than T. It was elected without p, because voting would have
+ *      raised p's durable term. The quorum that acknowledged e and the quorum that elected the
+ *      leader therefore intersect in a node other than p. That node had e when it voted: if it had
+ *      ever lost e, it did not vote again until it was repaired, which by the same argument
+ *      restored e. So the leader has had e since its election, and any of its heartbeats will do.
  *
- * What is left of the log may be a past that was overwritten, so the commit index on the disk says
- * nothing of it:
- *   1. the journal has 6..8 of term 1, then 6..7 of term 2 in their place with commit 7
- *   2. the second write is damaged: 6..8 of term 1 remain, and none of them is committed. */
+ * A new leader's log may be shorter than its predecessor's, so each term sets a new target.
+ *
+ * The surviving part of the log may consist of entries that had been overwritten, so the persisted
+ * commit index cannot be trusted:
+ *   1. the journal has 6..8 of term 1, then a write replaces them with 6..7 of term 2 and commit 7
+ *   2. the second write is corrupted, leaving 6..8 of term 1, none of which is committed. */
 #include "raft/raft_internal.h"
 
 uint64_t raft_repair_id(const struct raft *r)
@@ -43,11 +46,11 @@ bool raft_awaits_repair(const struct raft *r)
 void raft_repair_begin(struct raft *r)
 {
     r->awaits_repair = true;
-    r->repair_id = r->ask_base | 1; /* random, and not 0 */
+    r->repair_id = r->ask_base | 1; /* random and nonzero */
     r->repair_start_term = r->term;
 }
 
-/* ---- the node ---- */
+/* ---- the node under repair ---- */
 
 void raft_repair_on_heartbeat(struct raft *r, const struct raft_msg_heartbeat *heartbeat)
 {
@@ -59,20 +62,20 @@ void raft_repair_on_heartbeat(struct raft *r, const struct raft_msg_heartbeat *h
     r->repair_target = heartbeat->last_index;
 }
 
-/* Called at the end of each step, and when more is durable. */
+/* Called at the end of each step, and whenever a write becomes durable. */
 void raft_repair_advance(struct raft *r)
 {
     if (!r->awaits_repair || r->is_whole || !r->repair_has_target)
         return;
-    uint64_t whole = r->verified > r->log.commit ? r->verified : r->log.commit;
-    if (whole < r->repair_target || r->log.durable < r->repair_target)
+    uint64_t matched = r->verified > r->log.commit ? r->verified : r->log.commit;
+    if (matched < r->repair_target || r->log.durable < r->repair_target)
         return;
     r->is_whole = r->is_whole_now = true;
 }
 
-/* It has been whole since, as each follower that acknowledges what it has. Nothing of what it said
- * in between counted, so until this event the caller may still go back to what it had set aside: to
- * the others it slept meanwhile. */
+/* Completes the repair. Since catching up, the node has kept everything that it acknowledged, like
+ * any follower. None of its responses have counted so far, so until this event the caller may still
+ * revert to the data that it set aside; to the other members, that looks like a pause. */
 void raft_on_repaired(struct raft *r)
 {
     if (!r->awaits_repair || !r->is_whole)
@@ -80,16 +83,18 @@ void raft_on_repaired(struct raft *r)
     r->awaits_repair = false;
     raft_election_reset(r);
     if (r->term_leader != 0)
-        raft_append_answer_again(r); /* this node counts from now on */
+        raft_append_answer_again(r); /* this node counts toward quorums from now on */
 }
 
-/* ---- its leader ---- */
+/* ---- the leader ---- */
 
-/* Called for each result before its contents count. False: the member counts for nothing. What it
- * acknowledged before its disk lost data is forgotten when it first reports that it awaits repair.
- * A result from before that start may still arrive afterwards, and then the member counts until its
- * next answer. That loses nothing: what it acknowledged back then was true then, and the repair's
- * target covers it; what it acknowledged since is durable there and equals our log. */
+/* Called before each response is processed. Returns false if the member is excluded from quorums.
+ * Its match index is reset when it first reports that it is awaiting repair.
+ *
+ * A delayed response from before the restart may still arrive, and makes the member count until its
+ * next response. That is safe: what it acknowledged before the restart was true at the time and is
+ * covered by the repair target, and what it has acknowledged since is durable and matches our
+ * log. */
 bool raft_repair_hear(struct raft *r, struct raft_progress *p, uint64_t repair_id)
 {
     if (repair_id == 0) {

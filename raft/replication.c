@@ -1,12 +1,11 @@
-/* A leader brings the other members' logs in line with its own (Raft §5.3, thesis §10.2.1) and
- * decides what is committed. */
+/* The leader's side of log replication (Raft §5.3, thesis §10.2.1), and the commit rule. */
 #include "raft/raft_internal.h"
 
 /* ---- commit ---- */
 
-/* Only entries of the leader's own term are committed by counting; earlier entries are committed
- * with them (Raft §5.4.2, figure 8). The leader's own log counts only as far as it is durable
- * (I1). */
+/* Only entries of the leader's own term are committed by counting replicas; earlier entries are
+ * committed indirectly (Raft §5.4.2, figure 8). The leader's own log counts only as far as it is
+ * durable (I1). */
 void raft_commit_advance(struct raft *r)
 {
     uint64_t values[RAFT_MEMBERS_MAX] = { 0 };
@@ -30,8 +29,8 @@ static bool fits(uint64_t used, uint64_t more, uint64_t max, uint32_t count)
     return (used <= max && more <= max - used) || (used == 0 && count == 1);
 }
 
-/* At most half of the window is uncommitted. The rest is enough for what a follower can apply and
- * flush, and for the NOOPs of later leaders. */
+/* At most half of the window may be uncommitted. The other half leaves space for entries that a
+ * follower can apply and flush, and for the NOOPs of later leaders. */
 bool raft_has_room(const struct raft *r, uint32_t count, uint64_t bytes)
 {
     const struct raft_log *log = &r->log;
@@ -75,7 +74,7 @@ enum raft_err raft_propose_check(const struct raft *r, const struct raft_event *
     if (event->propose.config_count == 1 && raft_config_check(r, &configs[0].config) != RAFT_OK)
         return RAFT_E_CONFIG;
     if (r->transferee != 0 && !is_first)
-        return RAFT_E_FULL; /* the transfer's target could not catch up if more were appended */
+        return RAFT_E_FULL; /* more entries would keep the transfer target from catching up */
     if (r->log.last.index > RAFT_INDEX_MAX - count || !has_room(r, entries, count))
         return RAFT_E_FULL;
     return RAFT_OK;
@@ -83,8 +82,8 @@ enum raft_err raft_propose_check(const struct raft *r, const struct raft_event *
 
 /* ---- appends ---- */
 
-/* Number of entries from `from` on that go into one message: within append_bytes_max except for the
- * first, and contiguous in the ring. */
+/* Returns how many entries starting at `from` go into one message. They are contiguous in the ring
+ * and within append_bytes_max, which only the first entry may exceed. */
 static uint32_t batch_count(const struct raft *r, uint64_t from, uint64_t *ret_bytes)
 {
     const struct raft_log *log = &r->log;
@@ -101,8 +100,8 @@ static uint32_t batch_count(const struct raft *r, uint64_t from, uint64_t *ret_b
     return count;
 }
 
-/* False: the log no longer knows the term before these entries, so the member would refuse any
- * append. */
+/* Queues an append. Returns false, and moves the member to SNAPSHOT, if the term of the preceding
+ * entry is no longer known. */
 static bool push_append(struct raft *r, struct raft_progress *p, uint64_t first,
                         const struct raft_entry *entries, uint32_t count)
 {
@@ -141,7 +140,7 @@ static void send_probe(struct raft *r, struct raft_progress *p)
     p->append_ms = r->now_ms;
 }
 
-static void ask_fetch(struct raft *r, struct raft_progress *p)
+static void request_fetch(struct raft *r, struct raft_progress *p)
 {
     if (p->fetching)
         return;
@@ -155,15 +154,15 @@ static void ask_fetch(struct raft *r, struct raft_progress *p)
     };
 }
 
-/* Whether the commit index is worth a message of its own. It is not while other entries are on
- * their way to be committed: the next append or its commit news will carry it, and if both fail,
- * the next heartbeat. */
+/* Returns whether the commit index is worth a separate message. It is not while more entries are
+ * waiting to commit, because the next append or commit notice will carry it, or failing that, the
+ * next heartbeat. */
 static bool has_commit_notice(const struct raft *r, const struct raft_progress *p)
 {
     if (r->log.commit < r->log.last.index)
         return false;
-    uint64_t takes = r->log.commit < p->next - 1 ? r->log.commit : p->next - 1;
-    return takes > p->commit_sent;
+    uint64_t usable_commit = r->log.commit < p->next - 1 ? r->log.commit : p->next - 1;
+    return usable_commit > p->commit_sent;
 }
 
 static void send_pipelined(struct raft *r, struct raft_progress *p)
@@ -172,7 +171,7 @@ static void send_pipelined(struct raft *r, struct raft_progress *p)
     while (p->next <= r->log.last.index && sent < RAFT_APPENDS_PER_STEP_MAX &&
            !raft_progress_is_full(r, p)) {
         if (p->next < r->log.first) {
-            ask_fetch(r, p);
+            request_fetch(r, p);
             break;
         }
         uint64_t bytes;
@@ -188,11 +187,11 @@ static void send_pipelined(struct raft *r, struct raft_progress *p)
     if (p->gap_check_due)
         p->append_ms = r->now_ms;
     if (sent == 0 && (p->gap_check_due || has_commit_notice(r, p)))
-        IGNORE(push_append(r, p, p->next, NULL, 0), "it is stranded then");
+        IGNORE(push_append(r, p, p->next, NULL, 0), "on failure, the member gets a snapshot");
     p->gap_check_due = false;
 }
 
-/* Finds out whether the member is within reach of the log again. */
+/* Probes whether a member in the SNAPSHOT state can be served from the log again. */
 static void send_snapshot_check(struct raft *r, struct raft_progress *p)
 {
     if (!p->gap_check_due)
@@ -200,10 +199,10 @@ static void send_snapshot_check(struct raft *r, struct raft_progress *p)
     p->gap_check_due = false;
     p->append_ms = r->now_ms;
     p->next = raft_snapshot_check_next(r, p);
-    IGNORE(push_append(r, p, p->next, NULL, 0), "it stays as it is then");
+    IGNORE(push_append(r, p, p->next, NULL, 0), "on failure, it still needs a snapshot");
 }
 
-/* Sends each member what it may have now. Sends nothing that was sent before. */
+/* Sends each member the new entries that flow control allows. */
 void raft_replicate(struct raft *r)
 {
     for (uint32_t i = 0; i < r->member_count; i++) {
@@ -226,7 +225,7 @@ void raft_replicate(struct raft *r)
     }
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void on_accepted(struct raft *r, struct raft_progress *p, uint64_t match)
 {
@@ -251,9 +250,9 @@ static void on_no_room(struct raft *r, struct raft_progress *p, uint64_t hint_in
     p->retry_ms = r->now_ms + r->options.heartbeat_ms;
 }
 
-/* Whether the refused append is an old one. Below match, a later acceptance has overtaken it; while
- * probing, only the probe itself counts. After one lost append, all appends that were pipelined
- * behind it are refused: the first refusal starts the probe, and the others find it under way. */
+/* Returns whether a rejection is stale. At or below match, a later acknowledgement has superseded
+ * it, and while probing, only the response to the probe counts. When an append is lost, all appends
+ * pipelined after it are rejected: the first rejection starts a probe, and the rest are ignored. */
 static bool is_stale_rejection(const struct raft_progress *p, uint64_t rejected_prev)
 {
     if (rejected_prev <= p->match)
@@ -263,8 +262,8 @@ static bool is_stale_rejection(const struct raft_progress *p, uint64_t rejected_
     return rejected_prev != p->next - 1;
 }
 
-/* The member's terms up to the hint are no later than the hint's. Where our log has a later term,
- * the member's cannot match, so those entries are skipped (etcd: raft.go, stepLeader). */
+/* The member's entries up to the hint have no term above the hint's, so our entries with a later
+ * term cannot match and are skipped (etcd: raft.go, stepLeader). */
 static void on_mismatch(struct raft *r, struct raft_progress *p,
                         const struct raft_msg_append_result *result)
 {
@@ -324,7 +323,7 @@ void raft_on_fetched(struct raft *r, const struct raft_event *event)
     if (!p || !p->fetching || p->fetch_first != event->fetched.first_index)
         return;
     p->fetching = false;
-    /* Another term, a probe or an acknowledgement may have changed the situation meanwhile. */
+    /* A new term, a probe or an acknowledgement may have made the fetch obsolete. */
     if (r->role != RAFT_LEADER || p->state != RAFT_PROGRESS_REPLICATE ||
         p->next != p->fetch_first || raft_progress_is_full(r, p))
         return;
@@ -346,7 +345,7 @@ void raft_on_fetched(struct raft *r, const struct raft_event *event)
 
 /* ---- links ---- */
 
-/* Messages under way are lost with the connection. A probe waits until the link is back. */
+/* Messages in flight are lost with the connection. Probing is paused until the link is back. */
 void raft_replication_on_link(struct raft *r, struct raft_progress *p, bool is_up)
 {
     if (p->state == RAFT_PROGRESS_REPLICATE)

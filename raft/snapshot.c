@@ -1,11 +1,11 @@
-/* Snapshots (Raft §7). A leader asks for one to be sent to a member whose next entries are gone
- * here. A node that has received one begins its log anew after it. The caller moves the bytes. */
+/* Snapshots (Raft §7). The leader requests one for a member whose next entries it has discarded,
+ * and the receiver restarts its log after it. The caller transfers the data. */
 #include "raft/raft_internal.h"
 
 /* ---- the leader ---- */
 
-/* Asks once per need: after that the snapshot is under way until it is answered. A member that is
- * not heard from would not receive a snapshot either. */
+/* Requests a snapshot for the member, unless one is already in flight. An inactive member is
+ * skipped, because it would not receive the snapshot either. */
 void raft_snapshot_ask(struct raft *r, struct raft_progress *p)
 {
     if (p->snapshot_asked || r->now_ms < p->snapshot_retry_ms || !raft_progress_is_active(r, p))
@@ -35,18 +35,18 @@ void raft_on_snapshot_sent(struct raft *r, uint64_t member, struct raft_pos pos,
         return;
     }
     ASSERT(pos.index <= r->log.applied);
-    /* A member that reports success and still needs another snapshot would otherwise keep this node
-     * busy with nothing else. */
+    /* Pause even after a success, so that a member that keeps needing snapshots cannot monopolize
+     * this node. */
     p->snapshot_backoff_ms = 0;
     p->snapshot_retry_ms = r->now_ms + r->options.election_timeout_ms;
     if (p->state != RAFT_PROGRESS_SNAPSHOT)
         return;
     raft_progress_probe(p, pos.index > p->match ? pos.index + 1 : p->match + 1);
-    p->gap_check_due = true; /* an empty append shows how far it is, even if there is nothing to
-                              * send */
+    p->gap_check_due = true; /* probe its position even if there is nothing to send */
 }
 
-/* When to send the empty append that shows whether the member is within reach by other means. */
+/* Returns the `next` index for the empty append that checks whether the member has been restored by
+ * other means. */
 uint64_t raft_snapshot_check_next(const struct raft *r, const struct raft_progress *p)
 {
     return p->match + 1 > r->log.first ? p->match + 1 : r->log.first;
@@ -54,40 +54,41 @@ uint64_t raft_snapshot_check_next(const struct raft *r, const struct raft_progre
 
 /* ---- the receiver ---- */
 
-/* No correct snapshot contradicts committed entries, or what this term's leader has said. */
-static bool contradicts_log(const struct raft *r, struct raft_pos pos)
+/* A valid snapshot never conflicts with committed entries, or with those from this term's
+ * leader. */
+static bool conflicts_with_log(const struct raft *r, struct raft_pos pos)
 {
     uint64_t settled = r->log.commit > r->verified ? r->log.commit : r->verified;
     if (r->config_before.index > settled)
         settled = r->config_before.index;
     uint64_t term;
-    bool is_ours = raft_log_term(&r->log, pos.index, &term) && term == pos.term;
-    return pos.index > r->log.applied && pos.index <= settled && !is_ours;
+    bool is_in_log = raft_log_term(&r->log, pos.index, &term) && term == pos.term;
+    return pos.index > r->log.applied && pos.index <= settled && !is_in_log;
 }
 
 enum raft_err raft_snapshot_check(const struct raft *r, struct raft_pos pos,
                                   const struct raft_config_at *config)
 {
-    bool is_possible = pos.index > 0 && pos.index <= RAFT_INDEX_MAX && pos.term > 0 &&
-                       pos.term <= r->term && config->index <= pos.index &&
-                       raft_config_is_valid(&config->config);
-    return is_possible && !contradicts_log(r, pos) ? RAFT_OK : RAFT_E_STATE;
+    bool is_valid = pos.index > 0 && pos.index <= RAFT_INDEX_MAX && pos.term > 0 &&
+                    pos.term <= r->term && config->index <= pos.index &&
+                    raft_config_is_valid(&config->config);
+    return is_valid && !conflicts_with_log(r, pos) ? RAFT_OK : RAFT_E_STATE;
 }
 
-/* The state machine is at pos, whatever was handed out before. Applied is the measure, not
- * committed:
- *   1. 5 is applied, 10 is committed, and a snapshot of 8 takes the place of the state at 5
- *   2. who took it for old, since 8 is committed, would apply 6 to 8 to it again.
- * An older one than what is applied would take back what clients have seen: its caller is to drop
- * it, and nothing happens here.
+/* Resets the core to the snapshot at pos, regardless of which entries were already passed to the
+ * caller. Whether a snapshot is stale depends on the applied index, not the commit index:
+ *   1. 5 is applied, 10 is committed, and a snapshot at 8 replaces the state
+ *   2. ignoring the snapshot because 8 is committed would apply 6 to 8 a second time.
+ * A snapshot older than the applied index would roll back what clients have seen, so the caller
+ * must discard it, and nothing happens here.
  *
- * Entries after pos stay when the log has pos itself; else they follow something that contradicts
- * a committed entry or is missing, so they are not committed and never will be (Raft §5.3, log
- * matching), even if this node acknowledged them to some leader:
- *   1. 6 and 7 of term 2 are here alone, and acknowledged to the leader of term 2, who dies
- *   2. term 3 commits its own 6 to 9, and sends a snapshot of 9: 6 and 7 are dropped
- *   3. to commit them, term 2 would have needed a quorum, and one of that would have kept term 3's
- *      leader from being elected without them. */
+ * Entries after pos are kept if the log contains pos itself. Otherwise they follow an entry that
+ * conflicts with a committed one, so they can never be committed (Log Matching, Raft §5.3), even if
+ * this node has acknowledged them:
+ *   1. only this node has 6 and 7 of term 2, and it acknowledged them to a leader that then died
+ *   2. term 3 commits its own 6 to 9 and sends a snapshot at 9, so 6 and 7 are discarded
+ *   3. had term 2 committed them, a member of that quorum would have prevented the election of a
+ *      leader without them. */
 void raft_on_snapshot_installed(struct raft *r, struct raft_pos pos,
                                 const struct raft_config_at *config, uint64_t hash)
 {

@@ -1,24 +1,24 @@
-/* Leadership transfer (thesis §3.10): on request, by a leader that is no voter any more (thesis
- * §4.2.2), and by one that has stopped hearing its disk.
+/* Leadership transfer (thesis §3.10). It happens on request, when the leader is no longer a voter
+ * (thesis §4.2.2), and when its disk has stalled.
  *
- *   begin: no more proposals --target has all of the log--> TIMEOUT_NOW --> it campaigns at once
- *     |                                                         |
- *     +--an election timeout passes---------> goes on  <--------+  it must go: becomes follower
+ * The leader stops accepting proposals, waits for the target to catch up, and sends it TIMEOUT_NOW,
+ * which makes it campaign immediately. If there is no new leader after an election timeout, the
+ * leader resumes. A leader that has to resign (must_resign) becomes a follower instead, as soon as
+ * it has sent TIMEOUT_NOW or given up.
  *
- * The target's requests carry `transfer`, which sees past stickiness: all have heard from the
- * leader just now. It says so only in the election that the leader asked for:
- *   1. leader 1 of term 5 sends 2 TIMEOUT_NOW; 2 asks for votes in term 6
- *   2. 2 loses, and 3 leads term 7
- *   3. a late copy of 2's request is of term 6 and moves nobody; in term 8 it asks without it.
+ * The target's vote requests set `transfer` to override leader stickiness, since all members have
+ * just heard from the leader. The flag is set only in the election that the leader requested:
+ *   1. leader 1 of term 5 sends TIMEOUT_NOW to 2, which requests votes in term 6
+ *   2. 2 loses, and 3 becomes leader in term 7
+ *   3. a delayed copy of 2's request is stale, and its requests in term 8 do not have the flag.
  *
- * The leader itself gives way to the one that it told, and to nobody else. A TIMEOUT_NOW that
- * arrives after the leader has given up starts an election all the same: that costs time, and
- * nothing else. */
+ * The leader itself yields only to the member to which it sent TIMEOUT_NOW. If that message arrives
+ * after the leader has given up, it still starts an election, which costs time but is safe. */
 #include "raft/raft_internal.h"
 
-/* ---- the disk ---- */
+/* ---- stalled disks ---- */
 
-/* Nothing of what is under way has become durable for an election timeout. */
+/* Returns whether pending writes have made no progress for an election timeout. */
 bool raft_disk_is_stalled(const struct raft *r)
 {
     return r->now_ms >= raft_disk_stall_ms(r);
@@ -31,21 +31,21 @@ uint64_t raft_disk_stall_ms(const struct raft *r)
     return r->disk_ms + r->options.election_timeout_ms;
 }
 
-/* ---- to whom ---- */
+/* ---- choosing the target ---- */
 
-static bool is_fit(const struct raft *r, const struct raft_progress *p)
+static bool is_eligible(const struct raft *r, const struct raft_progress *p)
 {
     return p->id != r->options.id && (p->roles & RAFT_VOTER) && !p->repairing &&
            p->state == RAFT_PROGRESS_REPLICATE && raft_progress_is_active(r, p);
 }
 
-/* The most advanced voter; 0: none is fit. */
+/* Returns the most up-to-date eligible voter, or 0 if there is none. */
 static uint64_t best_voter(const struct raft *r)
 {
     const struct raft_progress *best = NULL;
     for (uint32_t i = 0; i < r->member_count; i++) {
         const struct raft_progress *p = &r->members[i];
-        if (is_fit(r, p) && (!best || p->match > best->match))
+        if (is_eligible(r, p) && (!best || p->match > best->match))
             best = p;
     }
     return best ? best->id : 0;
@@ -87,15 +87,15 @@ void raft_transfer_end(struct raft *r)
     r->transferee = 0;
 }
 
-/* When this leader has to go because of its disk. A leader that is a quorum by itself waits for its
- * disk, since nobody else could lead. */
+/* Returns when this leader must resign because of a stalled disk. A leader that is a quorum on its
+ * own keeps waiting, since no other member could replace it. */
 static uint64_t disk_limit_ms(const struct raft *r)
 {
     return raft_quorum_is_self(r) ? RAFT_NEVER_MS : raft_disk_stall_ms(r);
 }
 
-/* This leader may not continue: its removal is committed, or its disk has stalled. */
-static bool must_go(const struct raft *r)
+/* Returns whether this leader's removal is committed or its disk has stalled. */
+static bool must_resign(const struct raft *r)
 {
     bool is_removed = r->config.index <= r->log.commit && !raft_is_voter(r);
     return is_removed || r->now_ms >= disk_limit_ms(r);
@@ -112,17 +112,17 @@ static void send_timeout_now(struct raft *r)
     r->transfer_told = p->id;
 }
 
-/* Called at the end of each step of a leader, after the appends. */
+/* Called at the end of each leader step, after the appends are queued. */
 void raft_transfer_advance(struct raft *r)
 {
-    bool goes = must_go(r);
-    if (goes && r->transferee == 0 && best_voter(r) != 0)
+    bool resigns = must_resign(r);
+    if (resigns && r->transferee == 0 && best_voter(r) != 0)
         begin(r, best_voter(r));
     if (r->transferee != 0 && r->now_ms >= r->transfer_deadline_ms)
         r->transferee = 0;
     if (r->transferee != 0)
         send_timeout_now(r);
-    if (goes && (r->transferee == 0 || r->transfer_is_sent))
+    if (resigns && (r->transferee == 0 || r->transfer_is_sent))
         raft_become_follower(r, r->term, 0);
 }
 
@@ -138,8 +138,8 @@ uint64_t raft_transferee(const struct raft *r)
 
 /* ---- the target ---- */
 
-/* The message belongs to the present term, so it comes from the leader that verified our log in it.
- * A candidate has already left that term's leader. */
+/* The message is from the current term, and therefore from the leader that has verified our log. A
+ * candidate has already abandoned that leader. */
 void raft_on_timeout_now(struct raft *r)
 {
     if (r->role != RAFT_CANDIDATE && raft_is_promotable(r))

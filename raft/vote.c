@@ -1,8 +1,8 @@
-/* Voting: which candidate gets a vote or a pre-vote, when the grant may leave, and how votes are
- *         counted. */
+/* Voting: deciding whether to grant a vote or pre-vote, sending the grant once it is durable, and
+ * recording the responses. */
 #include "raft/raft_internal.h"
 
-/* Whether their log is at least as up to date as ours (Raft §5.4.1). */
+/* Returns whether their log is at least as up-to-date as ours (Raft §5.4.1). */
 bool raft_pos_is_fresh(struct raft_pos ours, struct raft_pos theirs)
 {
     if (theirs.term != ours.term)
@@ -10,11 +10,11 @@ bool raft_pos_is_fresh(struct raft_pos ours, struct raft_pos theirs)
     return theirs.index >= ours.index;
 }
 
-/* Leader stickiness (Raft §6, thesis §4.2.3): a member that has a leader takes part in no other
- * election. Otherwise a node that merely lost contact, or was removed, could depose that leader.
- * The rule lapses when the leader's process has died, but not for the leader itself, which steps
- * down by itself when it has lost its quorum. The rule also lapses when the leader asked for the
- * election; the leader then gives way to the member it asked. */
+/* Leader stickiness (Raft §6, thesis §4.2.3): a member that has a live leader ignores vote
+ * requests. Otherwise a node that merely lost contact, or was removed, could depose that leader.
+ * Followers waive the rule if the candidate reports that the leader has died, or for a leadership
+ * transfer. The leader waives it only for its own transfer target, and otherwise relies on
+ * check-quorum to step down. */
 bool raft_vote_is_ignored(const struct raft *r, const struct raft_msg *msg)
 {
     if (r->role == RAFT_LEADER)
@@ -34,8 +34,8 @@ static void push_result(struct raft *r, const struct raft_msg *msg, uint64_t ter
                          });
 }
 
-/* A pre-vote names the candidate's next term. The refusal names the term that it refers to;
- * otherwise a candidate that is ahead of this node would take the refusal for an old message. */
+/* A pre-vote carries the candidate's next term. The rejection carries at least the candidate's
+ * current term, or else a candidate that is ahead of this node would discard it as stale. */
 void raft_vote_reject(struct raft *r, const struct raft_msg *msg)
 {
     uint64_t term = r->term;
@@ -51,20 +51,19 @@ static bool is_grantable(const struct raft *r, const struct raft_msg *msg)
     return is_free && raft_pos_is_fresh(r->log.last, msg->vote.last);
 }
 
-/* The term is settled: ours is msg->term, or lower for a pre-vote. A learner votes, too, and a
- * candidate that our configuration does not have gets our vote: our configuration may be old,
- * and the candidate counts by its own (etcd: raft.go, Step).
- *   1. {1,2} and the learner 3; 1 makes 3 a voter, committed by 1 and 2; 1 dies
- *   2. member 2 needs two of {1,2,3}: the vote of 3, which has not received that entry.
- * Another case with {1,2}: 1 adds 3 and then 4 while 2 is away, and dies. Members 3 and 4 need
- * three of {1,2,3,4}, so they need the vote of 2, which has never heard of them. The vote is no
- * less safe for that: it still goes to one candidate per term, whose log is at least as up to
- * date. */
+/* Handles a vote request. Our term is msg->term by now, or lower for a pre-vote.
+ *
+ * A learner votes too, and we vote for candidates that are not in our configuration, because ours
+ * may be stale and the candidate counts votes by its own (etcd: raft.go, Step). For example:
+ *   1. in {1,2} with learner 3, leader 1 promotes 3, commits that with 2, and dies
+ *   2. member 2 needs two of {1,2,3}, and so the vote of 3, which has not received that entry.
+ * Or, in {1,2}, leader 1 adds 3 and then 4 while 2 is unreachable, and dies. Members 3 and 4 need
+ * three of {1,2,3,4}, and so the vote of 2, which has never heard of them. This is safe: the vote
+ * still goes to at most one candidate per term, whose log is at least as up-to-date. */
 void raft_on_vote(struct raft *r, const struct raft_msg *msg)
 {
-    /* No refusal either, though a refusal would be the faster answer: when the leader is known to
-     * be dead, one refusal may decide an election (raft_quorum_vote), and this node would refuse
-     * again and again. */
+    /* Do not even reject. When the leader is known to be dead, a single rejection can decide an
+     * election (raft_quorum_vote), and this node would reject every attempt. */
     if (r->awaits_repair)
         return;
     if (!is_grantable(r, msg)) {
@@ -82,7 +81,8 @@ void raft_on_vote(struct raft *r, const struct raft_msg *msg)
     raft_vote_on_durable(r);
 }
 
-/* I1, I2: a vote that a crash could take back might be given twice in one term. */
+/* Sends a granted vote once it is durable. A vote that a crash could undo might be cast twice in
+ * one term (I1, I2). */
 void raft_vote_on_durable(struct raft *r)
 {
     if (r->pending_vote == 0 || r->hard_seq > r->seq_durable)
@@ -97,9 +97,9 @@ void raft_vote_on_durable(struct raft *r)
     r->pending_vote = 0;
 }
 
-/* Answers to a past election, or to a pre-vote of another term, mean nothing. An answer to a
- * question that was not asked yet comes from a broken or hostile member. */
-static bool is_awaited(const struct raft *r, const struct raft_msg *msg)
+/* Ignores responses to a past election or to a pre-vote for another term. A response to a request
+ * that was not sent yet can only come from a buggy or malicious member. */
+static bool is_expected(const struct raft *r, const struct raft_msg *msg)
 {
     if (!msg->vote_result.pre_vote)
         return r->role == RAFT_CANDIDATE && r->has_asked;
@@ -110,12 +110,12 @@ static bool is_awaited(const struct raft *r, const struct raft_msg *msg)
 
 void raft_on_vote_result(struct raft *r, const struct raft_msg *msg)
 {
-    if (!is_awaited(r, msg))
+    if (!is_expected(r, msg))
         return;
     struct raft_progress *p = raft_member(r, msg->from);
-    ASSERT(p); /* results from other processes are dropped earlier */
+    ASSERT(p); /* responses from non-members were dropped earlier */
     if (p->ballot == RAFT_BALLOT_GRANTED)
-        return; /* a late copy of an older answer */
+        return; /* a delayed duplicate */
     p->ballot = msg->vote_result.granted ? RAFT_BALLOT_GRANTED : RAFT_BALLOT_REJECTED;
     raft_ballots_count(r);
 }

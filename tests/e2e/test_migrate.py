@@ -91,7 +91,7 @@ def test_from_a_live_etcd_and_back(old, tmp_path):
         wait_until(lambda: writer.written > 20, "nothing is written")
         etcdctl(old.endpoint, "alarm", "disarm")
         migrate(old.endpoint, new.endpoint)
-        writer.expect_refusal(b"another cluster has taken over")
+        writer.expect_refusal(b"this cluster has been superseded")
         assert b"alarm:MOVED" in holdfastctl(new.endpoint, "alarm", "list").stdout
         assert keys(new.endpoint) == keys(old.endpoint)
 

@@ -129,7 +129,7 @@ def test_a_planned_switch_loses_nothing(archived, standby):
         writers.verify(standby)
     for late in [["put", "key001", "late"], ["del", "key001"], ["lease", "grant", "60"]]:
         refused = holdfastctl(archived.endpoints, *late, check=False)
-        assert b"another cluster has taken over" in refused.stderr
+        assert b"this cluster has been superseded" in refused.stderr
     with Rpc(archived.nodes[0]) as old:
         old.get(b"key001")  # it has the alarm then
         index = old.status().raftIndex
@@ -313,7 +313,7 @@ def test_one_that_took_over_without_the_archive(archived, standby, other, reposi
     follows = standby.flags[:2]
     standby.flags = standby.flags[2:]
     standby.start().wait_for("this cluster gives way to it")
-    wait_until(lambda: b"another cluster has taken over" in holdfastctl(
+    wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
         standby.endpoint, "put", "key001", "late", check=False).stderr, "it takes writes")
 
     standby.stop()
@@ -449,7 +449,7 @@ def test_an_old_cluster_that_comes_back(archived, standby, repository):
     archived.start()
     holdfastctl(archived.endpoints, "put", "key001", "unheard")
     away.rename(root)
-    wait_until(lambda: b"another cluster has taken over" in holdfastctl(
+    wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
         archived.endpoints, "del", "key002", check=False).stderr, "it takes writes")
     assert b"alarm:MOVED" in holdfastctl(archived.endpoints, "alarm", "list").stdout
     wait_archived(archived)
@@ -494,7 +494,7 @@ def test_a_restart_before_the_first_complete_state(archived, standby, repository
     wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "it stays behind")
     assert "Passed" in ctl("backup", "drill", "--repository", repository)
     archived.start()
-    wait_until(lambda: b"another cluster has taken over" in holdfastctl(
+    wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
         archived.endpoints, "put", "key001", "there", check=False).stderr, "it takes writes")
 
 

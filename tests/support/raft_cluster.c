@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "tests/support/raft_cluster_net.h"
 
-/* ---- life of a cluster ---- */
+/* ---- cluster life cycle ---- */
 
 struct cluster_options cluster_defaults(uint32_t node_count, uint64_t seed)
 {
@@ -109,7 +109,7 @@ void cluster_preload(struct cluster *c, uint64_t id, uint64_t term, const char *
     }
 }
 
-/* ---- life of a node ---- */
+/* ---- node life cycle ---- */
 
 static struct raft_pos disk_pos(const struct cluster_disk *disk, uint64_t index)
 {
@@ -216,7 +216,7 @@ static void propose_noop(struct cluster *c, struct cluster_node *n)
     block_unref(e.block);
 }
 
-/* Proposes to leave the joint configuration, unless a step within this one has already left it. */
+/* Proposes leaving the joint configuration, unless a nested step has already done so. */
 static void leave_joint(struct cluster *c, struct cluster_node *n)
 {
     struct raft_config_at joint = raft_config_in_force(n->raft);
@@ -240,7 +240,7 @@ static void apply(struct cluster *c, struct cluster_node *n, struct raft_range r
         cluster_flush(c, n->id);
 }
 
-static void carry_out(struct cluster *c, struct cluster_node *n, const struct raft_ready *ready)
+static void execute_ready(struct cluster *c, struct cluster_node *n, const struct raft_ready *ready)
 {
     struct raft_range committed = ready->committed;
     if (ready->persist_seq != 0)
@@ -293,11 +293,11 @@ enum raft_err cluster_feed(struct cluster *c, uint64_t id, struct raft_event eve
         ASSERT(ready.deadline_ms > c->now_ms); /* otherwise its caller would loop forever */
     cluster_trace_ready(c, n, &ready);
     cluster_check_ready(c, n, &ready);
-    carry_out(c, n, &ready);
+    execute_ready(c, n, &ready);
     return RAFT_OK;
 }
 
-/* ---- what happens ---- */
+/* ---- event delivery ---- */
 
 static void on_fetched(struct cluster *c, struct cluster_node *n, const struct raft_fetch *fetch)
 {
@@ -318,7 +318,7 @@ static void on_fetched(struct cluster *c, struct cluster_node *n, const struct r
     ASSERT(err == RAFT_OK);
 }
 
-static void happen(struct cluster *c, struct cluster_event *event)
+static void deliver(struct cluster *c, struct cluster_event *event)
 {
     struct cluster_node *n = &c->nodes[event->node];
     bool is_current = n->is_up && n->life == event->life;
@@ -329,7 +329,7 @@ static void happen(struct cluster *c, struct cluster_event *event)
             IGNORE(
                 cluster_feed(c, n->id,
                              (struct raft_event){ .type = RAFT_EV_MESSAGE, .message = event->msg }),
-                "a refusal fails the run");
+                "an invalid message fails the run");
         cluster_message_done(&event->msg);
         return;
     case CLUSTER_DURABLE:
@@ -391,7 +391,7 @@ bool cluster_step(struct cluster *c, uint64_t until_ms)
         return true;
     }
     struct cluster_event event = cluster_pop(c);
-    happen(c, &event);
+    deliver(c, &event);
     return true;
 }
 
@@ -402,7 +402,7 @@ void cluster_run(struct cluster *c, uint64_t for_ms)
         ;
 }
 
-/* ---- what tests do ---- */
+/* ---- actions for tests ---- */
 
 enum raft_err cluster_propose(struct cluster *c, uint64_t id, uint32_t size_bytes)
 {
@@ -430,7 +430,7 @@ uint64_t cluster_read(struct cluster *c, uint64_t id)
     return number;
 }
 
-/* By chance, the log store drops entries that no member needs any more. */
+/* Flushes the node. At random, the log store also discards entries that no member needs. */
 void cluster_flush(struct cluster *c, uint64_t id)
 {
     struct cluster_node *n = cluster_node(c, id);
@@ -482,7 +482,7 @@ void cluster_link(struct cluster *c, uint64_t at, uint64_t member, bool is_up)
 void cluster_set_voice(struct cluster *c, uint64_t at, bool may_vote)
 {
     raft_set_may_vote(cluster_node(c, at)->raft, may_vote);
-    cluster_trace(c, at, "voice=%d", may_vote);
+    cluster_trace(c, at, "may_vote=%d", may_vote);
     IGNORE(cluster_feed(c, at, (struct raft_event){ .type = RAFT_EV_TICK }), "cannot fail");
 }
 

@@ -1,11 +1,10 @@
-/* raft_cluster.h: several consensus cores, their disks and the links between them, in memory and in
+/* raft_cluster.h: a simulated cluster of Raft cores, with in-memory disks and links, running in
  * virtual time. The same seed always gives the same run.
  *
- * A disk holds what was written, in order, once the write's delay is over. A crash loses the writes
- * under way, or by chance keeps a prefix of them. Links delay, drop, duplicate and reorder messages
- * by seed, and can be cut in one direction. Disks may stall, and may lose some durable data. After
- * each step raft_check_invariants runs, and each effect is checked against the disks
- * (raft_cluster_check.c, raft_cluster_members.c). */
+ * Writes reach a disk in order, after a delay. A crash loses the writes in flight, except for a
+ * random prefix. Links delay, drop, duplicate and reorder messages, and can be cut in one
+ * direction. Disks can stall or lose durable data. After each step, raft_check_invariants runs and
+ * every effect is checked against the disks (raft_cluster_check.c, raft_cluster_members.c). */
 #ifndef TESTS_SUPPORT_RAFT_CLUSTER_H
 #define TESTS_SUPPORT_RAFT_CLUSTER_H
 
@@ -23,7 +22,7 @@ enum {
 
 struct cluster_options {
     uint32_t node_count;
-    uint32_t spare_count;   /* how many of the nodes, the last ones, are not members yet */
+    uint32_t spare_count;   /* the last so many nodes are not members yet */
     uint32_t learner_count; /* how many nodes before the spares are learners */
     uint64_t seed;
     uint32_t link_min_ms;
@@ -32,17 +31,17 @@ struct cluster_options {
     uint32_t disk_max_ms;
     uint32_t drop_permille;
     uint32_t duplicate_permille;
-    uint32_t late_permille; /* share of messages that are delayed by up to late_max_ms more */
+    uint32_t late_permille; /* messages delayed by up to an extra late_max_ms */
     uint32_t late_max_ms;
-    uint32_t flush_permille; /* share of readies with applied entries that cause a flush */
-    uint32_t trim_permille;  /* share of flushes that drop all flushed entries, needed or not */
+    uint32_t flush_permille; /* readies with applied entries that trigger a flush */
+    uint32_t trim_permille;  /* flushes that discard all flushed entries, even needed ones */
     uint32_t snapshot_fail_permille;
-    bool stays_joint; /* leaders do not propose to leave a joint configuration by themselves */
+    bool stays_joint; /* leaders do not leave a joint configuration automatically */
     bool traces_heartbeats;
     struct raft_options core; /* id and seed are filled in */
 };
 
-/* Sizes that suit a small cluster; 100 ms election timeout, 20 ms heartbeats. */
+/* Defaults for a small cluster, with a 100 ms election timeout and 20 ms heartbeats. */
 struct cluster_options cluster_defaults(uint32_t node_count, uint64_t seed);
 
 /* The data that survives a crash. Entry i is log[i]; log[0] is unused. */
@@ -54,8 +53,7 @@ struct cluster_disk {
     uint64_t log_start; /* the log store has dropped the entries up to here */
     bool awaits_repair; /* it has lost some durable data */
 
-    /* The entries that the last overwriting write replaced. After damage they may be what is
-     * left. */
+    /* The entries that the last overwrite replaced. Corruption may bring them back. */
     struct raft_entry *past;
     uint64_t past_count;
 
@@ -78,7 +76,7 @@ struct cluster_node {
     struct raft *raft;
     void *memory;
     struct cluster_disk disk;
-    struct cluster_write *writes; /* under way, oldest first */
+    struct cluster_write *writes; /* in flight, oldest first */
     uint64_t disk_busy_ms;        /* when the newest of them completes */
     uint64_t stalled_until_ms;    /* no write completes before this */
     uint64_t hold_index;          /* the log store keeps the entries after this; 0: no such limit */
@@ -100,9 +98,9 @@ enum cluster_event_kind {
     CLUSTER_MESSAGE,
     CLUSTER_DURABLE,
     CLUSTER_FETCHED,
-    CLUSTER_SNAPSHOT,      /* arrives complete at its receiver */
+    CLUSTER_SNAPSHOT,      /* arrives in full at the receiver */
     CLUSTER_SNAPSHOT_SENT, /* its sender learns the outcome */
-    CLUSTER_REPAIRED,      /* the disk's mark that it awaits repair is gone */
+    CLUSTER_REPAIRED,      /* the repair mark has been removed from the disk */
 };
 
 struct cluster_snapshot {
@@ -114,14 +112,14 @@ struct cluster_snapshot {
     bool ok;
 };
 
-/* An event that happens at due_ms, unless its node has died before. */
+/* An event that fires at due_ms, unless its node has crashed by then. */
 struct cluster_event {
     uint64_t due_ms;
-    uint64_t order; /* events due at the same time happen in the order in which they were made */
+    uint64_t order; /* events due at the same time fire in creation order */
     enum cluster_event_kind kind;
     uint32_t node; /* index in nodes */
     uint32_t life;
-    struct raft_msg msg; /* its entries are owned */
+    struct raft_msg msg; /* owns its entries */
     uint64_t seq;
     struct raft_fetch fetch;
     struct cluster_snapshot snapshot;
@@ -164,7 +162,7 @@ struct cluster {
 
     /* The state of the checkers. */
     struct cluster_seen *seen[CLUSTER_LOG_MAX];
-    struct raft_entry truth[CLUSTER_LOG_MAX]; /* entries that are committed for good */
+    struct raft_entry truth[CLUSTER_LOG_MAX]; /* the committed entries */
     uint64_t truth_count;
     uint64_t commit_max;
     uint64_t leader_of_term[CLUSTER_TERMS_MAX];
@@ -176,23 +174,22 @@ struct cluster {
 struct cluster *cluster_new(const struct cluster_options *options);
 void cluster_free(struct cluster *c);
 
-/* Before the node's start: sets its log, as a list of terms, and its term. */
+/* Sets a node's term and log (one term digit per entry) before it starts. */
 void cluster_preload(struct cluster *c, uint64_t id, uint64_t term, const char *terms);
 
 void cluster_start(struct cluster *c, uint64_t id);
 void cluster_start_all(struct cluster *c);
 
-/* The node loses the data that was not durable. Some of the writes under way may have reached the
- * disk. */
+/* Crashes the node. Some of the writes in flight may still reach the disk. */
 void cluster_crash(struct cluster *c, uint64_t id);
 
 struct cluster_node *cluster_node(struct cluster *c, uint64_t id);
 
-/* Runs the next event. False: it would be after until_ms. */
+/* Runs the next event. Returns false if there is none by until_ms. */
 bool cluster_step(struct cluster *c, uint64_t until_ms);
 void cluster_run(struct cluster *c, uint64_t for_ms);
 
-/* Feeds one event (now_ms is filled in) and carries out all effects. */
+/* Feeds one event, filling in now_ms, and executes all its effects. */
 enum raft_err cluster_feed(struct cluster *c, uint64_t id, struct raft_event event);
 
 /* Proposes a command of size_bytes, at least 8. */
@@ -207,8 +204,8 @@ enum raft_err cluster_transfer(struct cluster *c, uint64_t id, uint64_t to);
 /* No write of this node completes within the next for_ms. */
 void cluster_stall(struct cluster *c, uint64_t id, uint64_t for_ms);
 
-/* The node must be down. It loses the entries after `kept`. If `kept` is less than the log store
- * holds, it loses its whole log. `past`: the entries that an overwrite had replaced are back
+/* Corrupts the disk of a stopped node, which loses the entries after `kept`, or its whole log if
+ * `kept` is below the flushed index. With `past`, the last overwritten entries come back
  * instead. */
 void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool past);
 void cluster_cut(struct cluster *c, uint64_t from, uint64_t to, bool is_cut);
@@ -217,25 +214,26 @@ void cluster_link(struct cluster *c, uint64_t at, uint64_t member, bool is_up);
 void cluster_set_voice(struct cluster *c, uint64_t at, bool may_vote);
 void cluster_leader_dead(struct cluster *c, uint64_t at);
 
-/* The running leader of the highest term; 0: none. */
+/* Returns the running leader with the highest term, or 0. */
 uint64_t cluster_leader(struct cluster *c);
 
-/* Returns the trace so far and starts a new one. The caller frees it. */
+/* Stops tracing and returns the trace, which the caller frees. */
 char *cluster_take_trace(struct cluster *c);
 void cluster_trace_begin(struct cluster *c);
 
 /* ---- raft_cluster_members.c ---- */
 
-/* Parses a text such as "123 L4 O5": voters, and after a letter L: learners, O: outgoing voters, B:
- * voters of both halves, D: outgoing voters that become learners. */
+/* Parses a configuration such as "123 L4 O5". Plain digits are voters. The prefix L marks learners,
+ * O outgoing voters, B voters in both halves, and D outgoing voters that become learners. */
 struct raft_config cluster_config(const char *text);
 enum raft_err cluster_propose_config(struct cluster *c, uint64_t id,
                                      const struct raft_config *config);
-/* The next configuration on the way from the present one to `to`; joint if necessary. */
-struct raft_config cluster_config_towards(const struct raft_config *present,
+/* Returns the next configuration on the way from `current` to `to`, joint if necessary. */
+struct raft_config cluster_config_towards(const struct raft_config *current,
                                           const struct raft_config *to);
 struct raft_config cluster_config_of_entry(const struct raft_entry *entry);
-/* The configuration that a node starts with: the one in force at `index`, its disk's `flushed`. */
+/* Returns the configuration in force at `index`. A node starts with the one at its flushed
+ * index. */
 struct raft_config_at cluster_config_at(const struct cluster *c, const struct raft_entry *log,
                                         uint64_t index);
 bool cluster_is_quorum(const struct raft_config *config, unsigned nodes);

@@ -1,5 +1,4 @@
-/* Checks for states that must never occur. They run where a violation shows first: on the effects
- * of one step. */
+/* Safety checks. They run on the effects of each step, where a violation first becomes visible. */
 #include "tests/support/raft_cluster.h"
 
 #include <stdlib.h>
@@ -26,7 +25,7 @@ void cluster_check_entry(struct cluster *c, const struct raft_entry *entry, uint
         if ((*at)->term != entry->pos.term)
             continue;
         if ((*at)->value != value || (*at)->prev_term != prev_term)
-            cluster_fail(c, NULL, "two entries of one term and index");
+            cluster_fail(c, NULL, "two different entries with the same term and index");
         return;
     }
     *at = malloc(sizeof **at);
@@ -39,7 +38,7 @@ bool cluster_disk_holds(const struct cluster_disk *disk, struct raft_pos pos)
     return pos.index == 0 || (pos.index <= disk->last && disk->log[pos.index].pos.term == pos.term);
 }
 
-/* I1: a message may only rest on what the sender's disk holds. */
+/* I1: a message may depend only on what is durable at the sender. */
 static void check_message(struct cluster *c, struct cluster_node *n, const struct raft_msg *msg)
 {
     const struct raft_hard_state *hard = &n->disk.hard;
@@ -48,9 +47,9 @@ static void check_message(struct cluster *c, struct cluster_node *n, const struc
         if (msg->vote.pre_vote)
             return;
         if (hard->term != msg->term || hard->vote != n->id)
-            cluster_fail(c, n, "asks for votes before its own is durable");
+            cluster_fail(c, n, "requests votes before its own vote is durable");
         if (!cluster_disk_holds(&n->disk, msg->vote.last))
-            cluster_fail(c, n, "asks for votes with a log that is not durable");
+            cluster_fail(c, n, "requests votes with a log that is not durable");
         return;
     case RAFT_MSG_VOTE_RESULT:
         if (msg->vote_result.granted && !msg->vote_result.pre_vote &&
@@ -61,12 +60,12 @@ static void check_message(struct cluster *c, struct cluster_node *n, const struc
     case RAFT_MSG_HEARTBEAT:
     case RAFT_MSG_TIMEOUT_NOW:
         if (hard->term != msg->term || hard->vote != n->id)
-            cluster_fail(c, n, "leads a term that is not durable");
+            cluster_fail(c, n, "acts as leader in a term that is not durable");
         return;
     case RAFT_MSG_APPEND_RESULT:
         if (!msg->append_result.rejected &&
             (hard->term != msg->term || n->disk.last < msg->append_result.match))
-            cluster_fail(c, n, "acknowledges what is not durable");
+            cluster_fail(c, n, "acknowledges entries that are not durable");
         return;
     case RAFT_MSG_HEARTBEAT_RESULT:
     case RAFT_MSG_READ_INDEX:
@@ -92,19 +91,19 @@ static void check_leader(struct cluster *c, struct cluster_node *n,
             cluster_fail(c, n, "a leader lacks a committed entry");
 }
 
-/* I7: a node that awaits repair has no say. */
-static void check_voiceless(struct cluster *c, struct cluster_node *n, const struct raft_msg *msg)
+/* I7: a node that is awaiting repair must not vote or count toward quorums. */
+static void check_repairing(struct cluster *c, struct cluster_node *n, const struct raft_msg *msg)
 {
     if (msg->type == RAFT_MSG_VOTE)
-        cluster_fail(c, n, "campaigns while it awaits repair");
+        cluster_fail(c, n, "campaigns while awaiting repair");
     if (msg->type == RAFT_MSG_VOTE_RESULT && msg->vote_result.granted)
-        cluster_fail(c, n, "votes while it awaits repair");
+        cluster_fail(c, n, "votes while awaiting repair");
     if ((msg->type == RAFT_MSG_APPEND_RESULT && msg->append_result.repair_id == 0) ||
         (msg->type == RAFT_MSG_HEARTBEAT_RESULT && msg->heartbeat_result.repair_id == 0))
-        cluster_fail(c, n, "passes for whole while it awaits repair");
+        cluster_fail(c, n, "responds without a repair_id while awaiting repair");
 }
 
-/* After the repair, the node must again have all lost entries that the others went on to commit. */
+/* After a repair, the node must have recovered every lost entry that was committed. */
 static void check_repaired(struct cluster *c, struct cluster_node *n)
 {
     n->repair_count++;
@@ -112,11 +111,11 @@ static void check_repaired(struct cluster *c, struct cluster_node *n)
         struct raft_pos pos = n->disk.lost[i];
         bool is_committed = pos.index <= c->truth_count && c->truth[pos.index].pos.term == pos.term;
         if (is_committed && !cluster_disk_holds(&n->disk, pos))
-            cluster_fail(c, n, "passes for repaired without what it had acknowledged");
+            cluster_fail(c, n, "finishes its repair without a committed entry that it had");
     }
 }
 
-/* Whether the disk held the entry when it said so, even if it has lost it since. */
+/* Returns whether the disk holds the entry, or held it before losing data. */
 static bool did_hold(const struct cluster_disk *disk, struct raft_pos pos)
 {
     for (uint64_t i = 0; i < disk->lost_count; i++)
@@ -125,8 +124,7 @@ static bool did_hold(const struct cluster_disk *disk, struct raft_pos pos)
     return cluster_disk_holds(disk, pos);
 }
 
-/* When a leader commits, a quorum of the configuration in force must have the entry on its
- * disks. */
+/* When a leader commits an entry, it must be durable on a quorum of the configuration in force. */
 static void check_quorum_holds(struct cluster *c, struct cluster_node *n)
 {
     uint64_t commit = raft_commit_index(n->raft);
@@ -140,7 +138,7 @@ static void check_quorum_holds(struct cluster *c, struct cluster_node *n)
     for (uint32_t i = 0; i < c->options.node_count; i++)
         holders |= (unsigned)did_hold(&c->nodes[i].disk, pos) << i;
     if (!cluster_is_quorum(&config.config, holders))
-        cluster_fail(c, n, "commits what no majority has on its disks");
+        cluster_fail(c, n, "commits an entry that is not durable on a quorum");
 }
 
 /* State machine safety (Raft §5.4.3): all nodes apply the same entries, in order, once, and only
@@ -151,11 +149,11 @@ static void check_committed(struct cluster *c, struct cluster_node *n,
     for (uint64_t i = ready->committed.first; i <= ready->committed.last; i++) {
         const struct raft_entry *e = raft_entry_at(n->raft, i);
         if (!e)
-            cluster_fail(c, n, "hands out an entry that is not in memory");
+            cluster_fail(c, n, "applies an entry that is not in memory");
         if (i == ready->committed.first && i != n->applied + 1)
-            cluster_fail(c, n, "applies with a gap or twice");
+            cluster_fail(c, n, "skips or repeats an entry when applying");
         if (!cluster_disk_holds(&n->disk, e->pos))
-            cluster_fail(c, n, "applies what is not durable here");
+            cluster_fail(c, n, "applies an entry that is not durable locally");
         if (i > c->truth_count) {
             ASSERT(i == c->truth_count + 1);
             c->truth[i] = *e;
@@ -163,7 +161,7 @@ static void check_committed(struct cluster *c, struct cluster_node *n,
             c->truth_count = i;
         }
         if (c->truth[i].pos.term != e->pos.term)
-            cluster_fail(c, n, "applies another entry than others did");
+            cluster_fail(c, n, "applies a different entry than other nodes did");
     }
 }
 
@@ -175,12 +173,12 @@ static void check_reads(struct cluster *c, struct cluster_node *n, const struct 
         ASSERT(result->context < c->read_count);
         struct cluster_read *read = &c->reads[result->context];
         if (read->done || read->node != n->id || read->life != n->life)
-            cluster_fail(c, n, "answers a read twice, or another's");
+            cluster_fail(c, n, "completes a read twice, or on the wrong node");
         read->done = true;
         read->refused = result->refused;
         read->index = result->index;
         if (!result->refused && result->index < read->index_min)
-            cluster_fail(c, n, "a stale read");
+            cluster_fail(c, n, "returns a stale read index");
     }
 }
 
@@ -192,7 +190,7 @@ void cluster_check_ready(struct cluster *c, struct cluster_node *n, const struct
     for (uint32_t i = 0; i < ready->message_count; i++) {
         check_message(c, n, &ready->messages[i]);
         if (raft_awaits_repair(n->raft))
-            check_voiceless(c, n, &ready->messages[i]);
+            check_repairing(c, n, &ready->messages[i]);
     }
     if (ready->whole)
         check_repaired(c, n);
@@ -203,14 +201,14 @@ void cluster_check_ready(struct cluster *c, struct cluster_node *n, const struct
     if (raft_commit_index(n->raft) > c->commit_max)
         c->commit_max = raft_commit_index(n->raft);
     if (ready->hard.commit > n->disk.last)
-        cluster_fail(c, n, "a commit index past the disk");
+        cluster_fail(c, n, "persists a commit index beyond its durable log");
 }
 
-/* Fails the test: honest nodes never send a message that is refused with RAFT_E_MESSAGE. */
+/* Fails the test: a correct node never sends a message that yields RAFT_E_MESSAGE. */
 void cluster_check_refusal(struct cluster *c, const struct cluster_node *n,
                            const struct raft_msg *msg)
 {
     fprintf(stderr, "message type %d from n%lu term %lu\n", (int)msg->type,
             (unsigned long)msg->from, (unsigned long)msg->term);
-    cluster_fail(c, n, "refuses an honest message");
+    cluster_fail(c, n, "rejects a correct node's message as invalid");
 }

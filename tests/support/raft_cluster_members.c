@@ -1,4 +1,5 @@
-/* Makes, proposes and judges configurations of the cluster, without using the core's own rules. */
+/* Builds, proposes and checks the cluster's configurations, independently of the core's own
+ * rules. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -8,7 +9,7 @@
 
 enum { CONFIG_BYTES = 8 + sizeof(struct raft_config) };
 
-/* ---- made ---- */
+/* ---- building ---- */
 
 static unsigned roles_of_letter(char letter)
 {
@@ -26,7 +27,7 @@ static unsigned roles_of_letter(char letter)
     }
 }
 
-/* Makes a configuration from the roles of the nodes; the node with this id is at id - 1. */
+/* Builds a configuration from an array of roles, indexed by ID - 1. */
 static struct raft_config config_of_roles(const unsigned roles[CLUSTER_NODES_MAX])
 {
     struct raft_config config = { 0 };
@@ -57,13 +58,13 @@ struct raft_config cluster_config(const char *text)
     return config_of_roles(roles);
 }
 
-struct raft_config cluster_config_towards(const struct raft_config *present,
+struct raft_config cluster_config_towards(const struct raft_config *current,
                                           const struct raft_config *to)
 {
     unsigned old[CLUSTER_NODES_MAX];
     unsigned roles[CLUSTER_NODES_MAX];
     uint32_t differ = 0;
-    roles_of_config(present, old);
+    roles_of_config(current, old);
     roles_of_config(to, roles);
     for (uint32_t i = 0; i < CLUSTER_NODES_MAX; i++)
         differ += (old[i] & RAFT_VOTER) != (roles[i] & RAFT_VOTER);
@@ -121,7 +122,7 @@ enum raft_err cluster_propose_config(struct cluster *c, uint64_t id,
     return err;
 }
 
-/* ---- judged ---- */
+/* ---- checking ---- */
 
 static bool is_majority(const struct raft_config *config, unsigned half, unsigned nodes)
 {
@@ -142,9 +143,9 @@ bool cluster_is_quorum(const struct raft_config *config, unsigned nodes)
            is_majority(config, RAFT_VOTER_OUTGOING, nodes);
 }
 
-/* A change is safe, whatever rule allows it, when every quorum of one configuration meets every
- * quorum of the other. */
-static bool do_quorums_meet(const struct raft_config *a, const struct raft_config *b)
+/* A change is safe, regardless of which rule allows it, if every quorum of one configuration
+ * intersects every quorum of the other. */
+static bool quorums_intersect(const struct raft_config *a, const struct raft_config *b)
 {
     enum { ALL = (1 << CLUSTER_NODES_MAX) - 1 };
     for (unsigned nodes = 0; nodes <= ALL; nodes++)
@@ -177,8 +178,8 @@ static bool is_too_early(const struct raft *r, uint64_t index)
            raft_term_at(r, commit) != status.term;
 }
 
-/* The configuration in force must be that of the newest configuration entry in the log. Its quorums
- * must meet those of the previous one. */
+/* The configuration in force must be the latest one in the log, and its quorums must intersect
+ * those of the previous one. */
 void cluster_check_config(struct cluster *c, struct cluster_node *n)
 {
     struct raft_config_at in_force = raft_config_in_force(n->raft);
@@ -186,11 +187,11 @@ void cluster_check_config(struct cluster *c, struct cluster_node *n)
     struct raft_config_at committed = raft_config_committed(n->raft);
     if (newest.index != 0 &&
         (newest.index < in_force.index || !are_equal(&newest.config, &in_force.config)))
-        cluster_fail(c, n, "goes by another configuration than its log says");
+        cluster_fail(c, n, "uses a configuration other than the latest in its log");
     if (newest.index != 0 && in_force.index != 0 && newest.index != in_force.index)
-        cluster_fail(c, n, "goes by a configuration at another index than its log says");
+        cluster_fail(c, n, "configuration index does not match the log");
     if (is_too_early(n->raft, in_force.index))
-        cluster_fail(c, n, "changes the members before it has committed anything");
-    if (!do_quorums_meet(&committed.config, &in_force.config))
-        cluster_fail(c, n, "goes by a configuration whose quorums miss those of the committed one");
+        cluster_fail(c, n, "changes membership before committing an entry of its term");
+    if (!quorums_intersect(&committed.config, &in_force.config))
+        cluster_fail(c, n, "quorums of the current and committed configurations do not intersect");
 }

@@ -1,4 +1,4 @@
-/* Events that happen later: messages on links, writes on disks, fetches from log stores. */
+/* Scheduled events: messages on links, disk writes, and fetches from log stores. */
 #include "tests/support/raft_cluster_net.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* raft_cluster_net.h: internals of the cluster that its files share. */
+/* raft_cluster_net.h: internals shared by the raft_cluster files. */
 #ifndef TESTS_SUPPORT_RAFT_CLUSTER_NET_H
 #define TESTS_SUPPORT_RAFT_CLUSTER_NET_H
 
@@ -10,17 +10,17 @@ struct cluster_event cluster_pop(struct cluster *c);
 void cluster_send(struct cluster *c, const struct raft_msg *msg);
 void cluster_message_done(struct raft_msg *msg);
 
-/* Starts the write that a ready asks for. */
+/* Starts the write that a ready requests. */
 void cluster_write(struct cluster *c, struct cluster_node *n, const struct raft_ready *ready);
 
-/* The writes up to seq reach the disk, and by chance some later ones, too. Returns the seq of the
- * newest one; 0: none was left. */
+/* Completes the writes up to seq, and randomly some later ones. Returns the seq of the newest, or 0
+ * if none was pending. */
 uint64_t cluster_writes_land(struct cluster *c, struct cluster_node *n, uint64_t seq);
 
-/* A crash: by chance, a prefix of the writes under way reaches the disk. */
+/* Simulates a crash: only a random prefix of the writes in flight reaches the disk. */
 void cluster_writes_lose(struct cluster *c, struct cluster_node *n);
 
-/* All writes under way reach the disk now. */
+/* Completes all writes in flight immediately. */
 uint64_t cluster_writes_finish(struct cluster_node *n);
 
 void cluster_disk_append(struct cluster_disk *disk, const struct raft_entry *entry);
@@ -36,7 +36,7 @@ void cluster_on_snapshot_sent(struct cluster *c, struct cluster_node *n,
                               const struct cluster_snapshot *snapshot);
 uint64_t cluster_hash_at(const struct cluster *c, uint64_t index);
 
-/* Makes an entry; its bytes begin with the value's number. */
+/* Creates an entry whose bytes start with `value`. */
 struct raft_entry cluster_entry_new(struct raft_pos pos, enum raft_entry_type type, uint64_t value,
                                     uint32_t size_bytes);
 uint64_t cluster_extend_hash(uint64_t hash, const struct raft_entry *entry);

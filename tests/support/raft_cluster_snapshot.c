@@ -1,4 +1,4 @@
-/* Snapshots on their way, and disks that lose data. A snapshot is only a position: its contents are
+/* Snapshot transfers and disk corruption. A simulated snapshot is only a position; its contents are
  * the entries known to be committed. */
 #include <stdlib.h>
 
@@ -95,7 +95,7 @@ static void install(struct cluster *c, struct cluster_node *n, struct raft_pos p
 
 /* A careful receiver accepts a snapshot only from the leader that it follows. The core does not
  * need to rely on that. */
-static bool is_taken(struct cluster *c, const struct cluster_snapshot *snapshot)
+static bool is_accepted(struct cluster *c, const struct cluster_snapshot *snapshot)
 {
     struct cluster_node *n = cluster_node(c, snapshot->to);
     if (!n->is_up || c->cut[snapshot->from - 1][snapshot->to - 1] ||
@@ -108,7 +108,7 @@ void cluster_on_snapshot(struct cluster *c, const struct cluster_snapshot *snaps
 {
     struct cluster_node *n = cluster_node(c, snapshot->to);
     struct cluster_snapshot sent = *snapshot;
-    sent.ok = is_taken(c, snapshot);
+    sent.ok = is_accepted(c, snapshot);
     if (sent.ok && snapshot->pos.index > n->applied)
         install(c, n, snapshot->pos);
     cluster_later(c, (struct cluster_event){ .due_ms = c->now_ms + c->options.link_max_ms,
@@ -118,7 +118,7 @@ void cluster_on_snapshot(struct cluster *c, const struct cluster_snapshot *snaps
                                              .snapshot = sent });
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
 static void remember_lost(struct cluster_disk *disk)
 {
@@ -127,7 +127,7 @@ static void remember_lost(struct cluster_disk *disk)
         disk->lost[disk->lost_count++] = disk->log[i].pos;
 }
 
-static void bring_back_past(struct cluster_disk *disk)
+static void restore_overwritten(struct cluster_disk *disk)
 {
     struct raft_entry *past = disk->past;
     uint64_t count = disk->past_count;
@@ -150,7 +150,7 @@ void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool past)
         remember_lost(disk);
     bool has_past = disk->past_count > 0 && disk->past[0].pos.index > disk->flushed;
     if (past && has_past)
-        bring_back_past(disk);
+        restore_overwritten(disk);
     cluster_disk_forget_past(disk);
     if (past && has_past) {
         disk->awaits_repair = true;
@@ -162,5 +162,5 @@ void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool past)
         disk->log_start = 0;
     }
     disk->awaits_repair = true;
-    cluster_trace(c, id, "loses all after %lu", LU(disk->last));
+    cluster_trace(c, id, "lost entries after %lu", LU(disk->last));
 }

@@ -99,7 +99,7 @@ void cluster_trace_message(struct cluster *c, const struct raft_msg *m)
         return;
     case RAFT_MSG_READ_INDEX_RESULT:
         cluster_trace(c, m->from, "readindex-%s term=%lu index=%lu to=n%lu",
-                      m->read_index_result.refused ? "refused" : "answer", LU(m->term),
+                      m->read_index_result.refused ? "refused" : "result", LU(m->term),
                       LU(m->read_index_result.index), LU(m->to));
         return;
     case RAFT_MSG_TIMEOUT_NOW:
@@ -156,7 +156,7 @@ void cluster_trace_ready(struct cluster *c, const struct cluster_node *n,
     if (ready->config_changed)
         trace_config(c, n->id, &ready->config);
     if (ready->whole)
-        cluster_trace(c, n->id, "whole");
+        cluster_trace(c, n->id, "caught-up");
     if (ready->committed.first <= ready->committed.last)
         cluster_trace(c, n->id, "apply %lu-%lu", LU(ready->committed.first),
                       LU(ready->committed.last));

@@ -1,11 +1,11 @@
-/* raft_golden.h: shared by the tests that compare traces of a raft_cluster with golden ones. A
- * changed trace is reviewed like code: RAFT_TRACE=1 prints the traces. */
+/* raft_golden.h: helpers for tests that compare a raft_cluster's trace with a golden one. Review a
+ * changed trace like code; RAFT_TRACE=1 prints the traces. */
 #ifndef TESTS_SUPPORT_RAFT_GOLDEN_H
 #define TESTS_SUPPORT_RAFT_GOLDEN_H
 
 #include "tests/support/raft_cluster.h"
 
-/* Takes the trace, and fails the test when it differs from `expected`. */
+/* Stops tracing, and fails the test if the trace differs from `expected`. */
 void golden_expect(struct cluster *c, const char *expected);
 
 void golden_run_until_leader(struct cluster *c);

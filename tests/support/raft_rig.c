@@ -217,7 +217,7 @@ enum raft_err rig_alive(struct rig *rig, uint64_t from, uint64_t round)
                                 .heartbeat_result = { .round = round, .room_bytes = 50 } });
 }
 
-static void answer_votes(struct rig *rig, bool pre_vote)
+static void grant_votes(struct rig *rig, bool pre_vote)
 {
     uint64_t term = raft_status(rig->raft).term + pre_vote;
     for (uint64_t from = 2; from <= rig->start.config.member_count; from++) {
@@ -237,10 +237,10 @@ void rig_elect(struct rig *rig)
     rig_tick(rig, 0);
     rig_tick(rig, 3ull * rig->options.election_timeout_ms);
     if (raft_status(rig->raft).role == RAFT_PRE_CANDIDATE)
-        answer_votes(rig, true);
+        grant_votes(rig, true);
     rig_durable(rig);
     if (raft_status(rig->raft).role == RAFT_CANDIDATE)
-        answer_votes(rig, false);
+        grant_votes(rig, false);
     ASSERT(raft_status(rig->raft).role == RAFT_LEADER);
     enum raft_err err = rig_propose(rig, RAFT_ENTRY_NOOP, 10);
     ASSERT(err == RAFT_OK);

@@ -5,7 +5,7 @@
 
 #include "base/prng.h"
 
-Test(arena, allocations_are_aligned_apart_and_zeroed_on_request)
+Test(arena, allocations_are_aligned_disjoint_and_zeroed_on_request)
 {
     struct arena a;
     arena_init(&a, 1 << 20);
@@ -30,7 +30,7 @@ Test(arena, allocations_are_aligned_apart_and_zeroed_on_request)
     cr_expect_eq(a.total_bytes, 0);
 }
 
-Test(arena, refuses_what_exceeds_its_cap_and_stays_usable)
+Test(arena, rejects_allocations_over_the_cap_and_stays_usable)
 {
     struct arena a;
     arena_init(&a, 4096);
@@ -56,11 +56,11 @@ Test(arena, never_holds_more_than_its_cap)
     while (arena_alloc(&a, 1000))
         allocated += 1000;
     cr_expect_leq(a.total_bytes, 100000);
-    cr_expect_gt(allocated, 90000, "little is lost between chunks");
+    cr_expect_gt(allocated, 90000, "little space is wasted between chunks");
     arena_done(&a);
 }
 
-Test(arena, copies_and_leaves_the_result_alone_when_full)
+Test(arena, copy_leaves_the_result_unchanged_when_full)
 {
     struct arena a;
     arena_init(&a, 64);
@@ -78,7 +78,7 @@ Test(arena, copies_and_leaves_the_result_alone_when_full)
     arena_done(&a);
 }
 
-Test(arena, an_idle_one_keeps_only_a_small_chunk)
+Test(arena, reset_keeps_only_a_small_chunk)
 {
     static const size_t first_sizes[] = { 10, 5000, 1 << 20 };
     for (size_t i = 0; i < sizeof first_sizes / sizeof *first_sizes; i++) {

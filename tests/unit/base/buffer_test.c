@@ -67,7 +67,7 @@ Test(buffer, huge_sizes_do_not_wrap_around)
     buffer_done(&b);
 }
 
-Test(buffer, a_zeroed_buffer_takes_nothing)
+Test(buffer, a_zeroed_buffer_has_no_capacity)
 {
     struct buffer b = { 0 };
     cr_assert_not(buffer_add_byte(&b, 1));

@@ -1,4 +1,5 @@
-/* Byte orders, slices, checksums and random numbers: values that formats and runs depend on. */
+/* Byte order, slices, checksums and the PRNG: values that file formats and seeded runs depend
+ * on. */
 #include "base/bytes.h"
 
 #include <criterion/criterion.h>
@@ -7,7 +8,7 @@
 #include "base/prng.h"
 #include "base/slice.h"
 
-Test(bytes, each_width_has_its_order)
+Test(bytes, byte_order_of_each_width)
 {
     uint8_t at[9] = { 0 };
     put_le16(at + 1, 0x0102);
@@ -68,7 +69,7 @@ Test(slice, compares_bytes_then_lengths)
     cr_expect_eq(slice_of_text("ab").size, 2);
 }
 
-/* Files and frames hold these: a change breaks what is on disk. */
+/* These values are stored in files and frames, so a change would break existing data. */
 Test(checksum, is_xxh3_with_a_seed)
 {
     cr_expect_eq(checksum((struct slice){ 0 }, 0), UINT64_C(0x2d06800538d394c2));
@@ -95,7 +96,7 @@ Test(checksum, depends_on_every_bit_and_the_seed)
     cr_expect_neq(checksum_u64(checksum_u64(0, 1), 2), checksum_u64(checksum_u64(0, 2), 1));
 }
 
-/* A recorded seed must replay the same run for ever. */
+/* A recorded seed must always replay the same run. */
 Test(prng, the_same_seed_gives_the_same_numbers)
 {
     static const uint64_t expected[] = { 0x15780b2e0c2ec716u, 0x6104d9866d113a7eu,
@@ -107,7 +108,7 @@ Test(prng, the_same_seed_gives_the_same_numbers)
     cr_expect_neq(prng_next(&other), expected[0]);
 }
 
-/* The vectors follow from the state 1, 2, 3, 4 by the authors' definition. */
+/* Test vectors for the state 1, 2, 3, 4, derived from the authors' definition. */
 Test(prng, is_xoshiro256_starstar)
 {
     static const uint64_t expected[] = { 11520, 0, 1509978240, 1215971899390074240u };

@@ -2,7 +2,7 @@
 
 #include <criterion/criterion.h>
 
-Test(duration, is_read_as_go_does)
+Test(duration, parses_like_go)
 {
     static const struct {
         const char *text;
@@ -34,7 +34,7 @@ Test(duration, is_read_as_go_does)
     }
 }
 
-Test(duration, durations_print_as_go_does)
+Test(duration, formats_like_go)
 {
     static const struct {
         uint64_t ns;

@@ -129,17 +129,17 @@ Test(flags, parse_stores_defaults_and_then_values)
 Test(flags, parse_explains_mistakes)
 {
     static const char *const rows[][2] = {
-        { "--count 0", "--count \"0\": a number from 1 to 9 is wanted" },
-        { "--count 10", "--count \"10\": a number from 1 to 9 is wanted" },
-        { "--count 0x1", "--count \"0x1\": a number from 1 to 9 is wanted" },
+        { "--count 0", "--count \"0\": expected a number from 1 to 9" },
+        { "--count 10", "--count \"10\": expected a number from 1 to 9" },
+        { "--count 0x1", "--count \"0x1\": expected a number from 1 to 9" },
         { "--rev x", "--rev \"x\": invalid syntax" },
         { "--wait 5", "--wait \"5\": missing unit in duration" },
         { "--wait 61s", "--wait \"61s\": invalid duration" },
         { "--wait", "--wait needs a value" },
         { "--quiet=true", "--quiet takes no value" },
-        { "--cuont", "unknown flag --cuont; is --count meant?" },
-        { "--something", "unknown flag --something; --help lists them" },
-        { "-x", "unknown flag -x; --help lists them" },
+        { "--cuont", "unknown flag --cuont; did you mean --count?" },
+        { "--something", "unknown flag --something; see --help" },
+        { "-x", "unknown flag -x; see --help" },
         { "bad", "rejected" },
     };
     struct settings s;

@@ -13,7 +13,7 @@ static unsigned bucket_of(uint64_t us)
     return i;
 }
 
-/* A value belongs to the first bound that it is not past. */
+/* A value falls into the first bucket whose bound it does not exceed. */
 Test(histogram, bounds)
 {
     uint64_t bound_ns = HISTOGRAM_FIRST_NS;
@@ -26,7 +26,7 @@ Test(histogram, bounds)
     cr_assert_eq(bucket_of(1ull << 40), HISTOGRAM_BOUNDS);
 }
 
-/* Only what came after `before` counts; within a bucket the value is where its share lies. */
+/* Only samples added since `before` count, and the result is interpolated within a bucket. */
 Test(histogram, quantiles)
 {
     struct histogram before = { 0 };
@@ -35,8 +35,8 @@ Test(histogram, quantiles)
     h = before;
     cr_assert_eq(histogram_quantile_us(&h, &before, 0.99), 0);
     for (int i = 0; i < 98; i++)
-        histogram_add(&h, 900); /* up to 1000, past 500 */
-    histogram_add(&h, 3000);    /* up to 4000, past 2000 */
+        histogram_add(&h, 900); /* bucket (500, 1000] */
+    histogram_add(&h, 3000);    /* bucket (2000, 4000] */
     histogram_add(&h, UINT64_C(1) << 40);
     cr_assert_eq(histogram_quantile_us(&h, &before, 0.49), 750);
     cr_assert_eq(histogram_quantile_us(&h, &before, 0.98), 1000);

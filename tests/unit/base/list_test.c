@@ -24,7 +24,7 @@ static void expect_numbers(struct list *head, const int *numbers, size_t count)
     cr_assert_eq(link, head, "too long");
 }
 
-Test(list, keeps_the_order_and_lets_go_of_any)
+Test(list, keeps_order_and_removes_any_node)
 {
     struct list head;
     list_init(&head);
@@ -35,7 +35,7 @@ Test(list, keeps_the_order_and_lets_go_of_any)
         list_push_back(&head, &items[i].link);
     expect_numbers(&head, (int[]){ 0, 1, 2, 3 }, 4);
     list_remove(&items[2].link);
-    list_remove(&items[2].link); /* on no list: fine */
+    list_remove(&items[2].link); /* removing an unlinked node is harmless */
     cr_expect(list_is_empty(&items[2].link));
     expect_numbers(&head, (int[]){ 0, 1, 3 }, 3);
     cr_expect_eq(list_pop_front(&head), &items[0].link);
@@ -54,38 +54,38 @@ Test(block, lives_as_long_as_its_references)
     cr_expect_eq(b->capacity_bytes, 10);
     cr_expect_eq(block_ref(b), b);
     block_unref(b);
-    b->data[9] = 1; /* still ours: the sanitizer would say otherwise */
+    b->data[9] = 1; /* still valid, or the sanitizer would report it */
     cr_expect_eq(b->refs, 1);
     block_unref(b);
     block_unref(NULL);
     cr_expect_null(block_new(SIZE_MAX));
 }
 
-Test(block, a_reference_too_many_stops_the_program, .signal = SIGABRT)
+Test(block, refcount_overflow_aborts, .signal = SIGABRT)
 {
     struct block *b = block_new(1);
     b->refs = UINT32_MAX;
     block_ref(b);
 }
 
-Test(block, a_reference_to_nothing_stops_the_program, .signal = SIGABRT)
+Test(block, referencing_a_released_block_aborts, .signal = SIGABRT)
 {
     struct block *b = block_new(1);
     b->refs = 0;
     block_ref(b);
 }
 
-Test(assert, stops_the_program, .signal = SIGABRT)
+Test(assert, failure_aborts, .signal = SIGABRT)
 {
     ASSERT(1 + 1 == 3);
 }
 
-Test(assert, evaluates_its_claim_once_and_goes_on)
+Test(assert, evaluates_its_condition_once)
 {
     int evaluated = 0;
     ASSERT(++evaluated == 1 || evaluated > 1);
     cr_expect_eq(evaluated, 1);
     ASSERT(evaluated);
-    IGNORE(++evaluated, "to see that it is still called");
+    IGNORE(++evaluated, "checks that it is still evaluated");
     cr_expect_eq(evaluated, 2);
 }

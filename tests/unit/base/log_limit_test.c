@@ -2,7 +2,7 @@
 
 #include "base/log_limit.h"
 
-Test(log_limit, another_at_once_and_the_same_after_a_minute)
+Test(log_limit, new_text_passes_and_a_repeat_waits_a_minute)
 {
     struct log_limit limit = { 0 };
     cr_assert(log_limit_passes(&limit, slice_of_text("a"), 5));
@@ -12,16 +12,16 @@ Test(log_limit, another_at_once_and_the_same_after_a_minute)
     cr_assert(log_limit_passes(&limit, slice_of_text("b"), 6 + LOG_LIMIT_MS));
 }
 
-Test(log_limit, two_in_turn_are_told_so_often_a_minute)
+Test(log_limit, alternating_texts_are_capped_per_minute)
 {
     struct log_limit limit = { 0 };
-    unsigned told = 0;
+    unsigned logged = 0;
     for (uint64_t ms = 0; ms < 10ull * LOG_LIMIT_MS; ms += 10)
-        told += log_limit_passes(&limit, slice_of_text(ms % 20 == 0 ? "a" : "b"), ms);
-    cr_assert_eq(told, 10 * LOG_LIMIT_PER_MINUTE);
+        logged += log_limit_passes(&limit, slice_of_text(ms % 20 == 0 ? "a" : "b"), ms);
+    cr_assert_eq(logged, 10 * LOG_LIMIT_PER_MINUTE);
 }
 
-Test(log_limit, nothing_is_a_text_too)
+Test(log_limit, empty_text_is_limited_too)
 {
     struct log_limit limit = { 0 };
     cr_assert(log_limit_passes(&limit, (struct slice){ 0 }, 0));

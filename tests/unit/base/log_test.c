@@ -1,4 +1,4 @@
-/* Lines of the log: their shape, their escapes, and where they are cut. */
+/* Log lines: format, escaping and truncation. */
 #include "base/log.h"
 
 #include <criterion/criterion.h>
@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-static uint64_t noon(void *owner)
+static uint64_t fixed_clock(void *owner)
 {
     (void)owner;
     return UINT64_C(1700000000123);
@@ -20,7 +20,7 @@ static int log_to_pipe(enum log_format format, enum log_level level_min)
     cr_assert_gt(fcntl(fds[1], F_SETPIPE_SZ, 65536), 0);
     cr_assert_eq(fcntl(fds[0], F_SETFL, O_NONBLOCK), 0);
     log_setup(&(struct log_options){
-        .level_min = level_min, .format = format, .fd = fds[1], .wall_ms = noon });
+        .level_min = level_min, .format = format, .fd = fds[1], .wall_ms = fixed_clock });
     return fds[0];
 }
 
@@ -32,7 +32,7 @@ static const char *line_from(int fd)
     return text;
 }
 
-Test(log, a_json_line_has_the_fields_of_etcds)
+Test(log, json_format_has_etcds_fields)
 {
     int fd = log_to_pipe(LOG_JSON, LOG_INFO);
     log_event(LOG_WARN, "server/node/node.c", 12, "slow",
@@ -50,7 +50,7 @@ Test(log, a_json_line_has_the_fields_of_etcds)
                                     "\"caller\":\"a.c:1\",\"msg\":\"bare\"}\n");
 }
 
-Test(log, a_console_line_is_for_people)
+Test(log, console_format)
 {
     int fd = log_to_pipe(LOG_CONSOLE, LOG_DEBUG);
     log_event(LOG_DEBUG, "a.c", 1, "bare", (const struct log_field[]){ { 0 } });
@@ -61,7 +61,7 @@ Test(log, a_console_line_is_for_people)
                      "2023-11-14T22:13:20.123Z\tfatal\ta.c:2\ttwo\t{\"n\":1,\"t\":\"\"}\n");
 }
 
-Test(log, levels_below_the_lowest_are_silent_and_not_evaluated)
+Test(log, disabled_levels_are_silent_and_not_evaluated)
 {
     int fd = log_to_pipe(LOG_CONSOLE, LOG_WARN);
     unsigned evaluated = 0;
@@ -103,8 +103,8 @@ Test(log, quoted_text_cannot_break_the_line)
     }
 }
 
-/* Enough of JSON to see that strings and the object are closed. */
-static bool is_whole_object(const char *line)
+/* Parses just enough JSON to check that all strings and the object are closed. */
+static bool is_complete_object(const char *line)
 {
     bool in_string = false;
     int depth = 0;
@@ -121,8 +121,8 @@ static bool is_whole_object(const char *line)
            c[-1] == '}' && !strchr(":,", c[-2]);
 }
 
-/* Each length moves the cut by one: through the text, its quotes, the name and the number. */
-Test(log, a_line_that_is_too_long_is_cut_and_still_an_object)
+/* Each length moves the truncation point by one, through the text, quotes, name and number. */
+Test(log, a_truncated_line_is_still_valid_json)
 {
     int fd = log_to_pipe(LOG_JSON, LOG_INFO);
     static char text[LOG_LINE_BYTES_MAX + 100];
@@ -140,15 +140,15 @@ Test(log, a_line_that_is_too_long_is_cut_and_still_an_object)
                                                   log_text("last", "end"),
                                                   { 0 } });
             const char *line = line_from(fd);
-            cr_assert(is_whole_object(line), "%zu of %zu: %s", f, size, line);
+            cr_assert(is_complete_object(line), "%zu of %zu: %s", f, size, line);
             cr_assert_leq(strlen(line), LOG_LINE_BYTES_MAX);
             bool has_all = strstr(line, "\"last\":\"end\"");
-            cr_assert(has_all || strlen(line) > LOG_LINE_BYTES_MAX - 80, "cut with room to spare");
+            cr_assert(has_all || strlen(line) > LOG_LINE_BYTES_MAX - 80, "truncated too early");
         }
     }
     memset(text, 'a', sizeof text - 1);
     log_event(LOG_INFO, "a.c", 1, text, (const struct log_field[]){ log_number("n", 1), { 0 } });
     const char *line = line_from(fd);
-    cr_expect(is_whole_object(line));
+    cr_expect(is_complete_object(line));
     cr_expect(strstr(line, "aaa...\"}\n"));
 }

@@ -35,7 +35,7 @@ Test(map, agrees_with_an_array_over_random_steps)
     map_done(&m);
 }
 
-Test(map, refuses_one_more_than_its_cap)
+Test(map, enforces_its_cap)
 {
     struct map m;
     map_init(&m, hash_seed_fixed(1), 2);
@@ -43,11 +43,11 @@ Test(map, refuses_one_more_than_its_cap)
     cr_assert(map_put(&m, 1, &value));
     cr_assert(map_put(&m, 2, &value));
     cr_assert_not(map_put(&m, 3, &value), "a third key past count_max");
-    cr_assert(map_put(&m, 2, &value), "replacing needs no room");
+    cr_assert(map_put(&m, 2, &value), "replacing needs no capacity");
     map_done(&m);
 }
 
-/* The longest run of occupied slots, which bounds the cost of every operation. */
+/* Returns the longest run of occupied slots, which bounds the cost of every operation. */
 static size_t longest_run(struct hash_seed seed, const uint64_t *keys, size_t count)
 {
     struct map m;

@@ -1,4 +1,4 @@
-/* Files are opened while no descriptor is free. */
+/* Opening files while descriptors are exhausted. */
 #include "base/shortage.h"
 
 #include <criterion/criterion.h>
@@ -18,7 +18,7 @@
 static struct rlimit plenty;
 static struct rlimit few;
 
-/* Takes the place of the C library's function: each pause allows one more descriptor. */
+/* Overrides the C library's function, so that each sleep frees up one more descriptor. */
 int(nanosleep)(const struct timespec *wanted, struct timespec *left)
 {
     if (few.rlim_max == 0) /* another suite of this program is running */
@@ -27,7 +27,7 @@ int(nanosleep)(const struct timespec *wanted, struct timespec *left)
     return setrlimit(RLIMIT_NOFILE, &few);
 }
 
-static void descriptors_take(void)
+static void exhaust_descriptors(void)
 {
     few = (struct rlimit){ 0, plenty.rlim_max };
     cr_assert_eq(setrlimit(RLIMIT_NOFILE, &few), 0);
@@ -40,13 +40,13 @@ Test(shortage, the_store_and_small_files_wait_for_descriptors)
     struct io *io = loop_io(loop);
     store_rig_init(&rig);
     cr_assert_eq(getrlimit(RLIMIT_NOFILE, &plenty), 0);
-    descriptors_take();
+    exhaust_descriptors();
     cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
-    descriptors_take();
+    exhaust_descriptors();
     int dir_fd = io->ops->dir_open(io, AT_FDCWD, rig.path, 0);
     int new_fd = io->ops->dir_open(io, dir_fd, STORE_DIR_NEW, IO_OPEN_CREATE);
     cr_assert_eq(whole_file_replace(io, new_fd, "file", "next", slice_of_text("text")), 0);
-    descriptors_take();
+    exhaust_descriptors();
     cr_assert_eq(store_switch(rig.path), STORE_OK);
     cr_assert_eq(setrlimit(RLIMIT_NOFILE, &plenty), 0);
     cr_assert_eq(store_dir_remove(rig.path, STORE_DIR), STORE_OK);
@@ -56,7 +56,7 @@ Test(shortage, the_store_and_small_files_wait_for_descriptors)
     loop_close(loop);
 }
 
-Test(shortage, slow_the_wait_has_an_end_and_is_not_for_other_errors)
+Test(shortage, slow_wait_is_bounded_and_ignores_other_errors)
 {
     struct shortage shortage = { 0 };
     cr_assert_not(shortage_wait(&shortage, EIO));

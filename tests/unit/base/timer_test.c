@@ -30,7 +30,7 @@ static void records_init(struct record *records, size_t count, struct timer_heap
     }
 }
 
-/* Against a model: an array that says when each is due. */
+/* The model is an array of deadlines. */
 Test(timer, a_random_run_agrees_with_an_array)
 {
     struct timer_heap h;
@@ -79,7 +79,7 @@ Test(timer, equal_deadlines_run_in_the_order_they_were_set)
     records_init(records, TIMERS, &h, on_run, &clock);
     for (size_t i = 0; i < TIMERS; i++)
         cr_assert(timer_heap_set(&h, &records[i].timer, 5));
-    cr_assert(timer_heap_set(&h, &records[0].timer, 5), "moves behind the others");
+    cr_assert(timer_heap_set(&h, &records[0].timer, 5), "moves after the others");
     timer_heap_run(&h, 4);
     cr_expect_eq(clock, 0);
     timer_heap_run(&h, 5);
@@ -96,7 +96,7 @@ static void on_run_again(void *owner)
     cr_assert(timer_heap_set(r->heap, &r->timer, 0));
 }
 
-Test(timer, one_that_sets_itself_to_now_or_earlier_waits_for_the_next_run)
+Test(timer, a_timer_rearmed_for_now_waits_for_the_next_run)
 {
     struct timer_heap h;
     timer_heap_init(&h, 10);
@@ -109,10 +109,10 @@ Test(timer, one_that_sets_itself_to_now_or_earlier_waits_for_the_next_run)
     for (unsigned run = 1; run <= 5; run++) {
         timer_heap_run(&h, 100);
         for (unsigned i = 0; i < 3; i++)
-            cr_assert_eq(records[i].runs, run, "each once a run, none starved");
+            cr_assert_eq(records[i].runs, run, "each fires once per run, and none starves");
     }
     cr_expect_eq(records[3].runs, 0);
-    cr_expect_leq(timer_heap_next_ms(&h), 100, "and they are due at once");
+    cr_expect_leq(timer_heap_next_ms(&h), 100, "they are due again immediately");
     timer_heap_done(&h);
 }
 
@@ -123,7 +123,7 @@ static void on_run_cancel_next(void *owner)
     timer_heap_cancel(r->heap, &(r + 1)->timer);
 }
 
-Test(timer, one_may_cancel_another_that_is_due)
+Test(timer, a_callback_may_cancel_another_due_timer)
 {
     struct timer_heap h;
     timer_heap_init(&h, 10);
@@ -139,7 +139,7 @@ Test(timer, one_may_cancel_another_that_is_due)
     timer_heap_done(&h);
 }
 
-Test(timer, refuses_one_more_than_its_cap)
+Test(timer, enforces_its_cap)
 {
     struct timer_heap h;
     timer_heap_init(&h, 2);
@@ -149,7 +149,7 @@ Test(timer, refuses_one_more_than_its_cap)
     cr_expect(timer_heap_set(&h, &records[0].timer, 1));
     cr_expect(timer_heap_set(&h, &records[1].timer, 2));
     cr_expect_not(timer_heap_set(&h, &records[2].timer, 3));
-    cr_expect(timer_heap_set(&h, &records[0].timer, 9), "moving needs no room");
+    cr_expect(timer_heap_set(&h, &records[0].timer, 9), "rescheduling needs no capacity");
     timer_heap_cancel(&h, &records[2].timer);
     timer_heap_cancel(&h, &records[1].timer);
     timer_heap_cancel(&h, &records[1].timer);

@@ -4,7 +4,7 @@
 
 #include "base/prng.h"
 
-/* By hand, from the definition. */
+/* Derived by hand from the definition. */
 static const struct {
     uint64_t number;
     size_t size;
@@ -23,7 +23,7 @@ static const struct {
     { UINT64_MAX, 10, { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01 } },
 };
 
-Test(varint, bytes_are_the_golden_ones)
+Test(varint, golden_bytes)
 {
     for (size_t i = 0; i < sizeof golden / sizeof golden[0]; i++) {
         uint8_t bytes[VARINT_BYTES_MAX];
@@ -37,8 +37,8 @@ Test(varint, bytes_are_the_golden_ones)
     }
 }
 
-/* No byte past `end` is looked at, nor one behind the number. */
-Test(varint, ends_before_the_end_or_not_at_all)
+/* Reads neither past `end` nor past the end of the number. */
+Test(varint, stays_within_bounds)
 {
     for (size_t i = 0; i < sizeof golden / sizeof golden[0]; i++) {
         const uint8_t *bytes = golden[i].bytes;
@@ -54,7 +54,7 @@ Test(varint, ends_before_the_end_or_not_at_all)
     }
 }
 
-Test(varint, refuses_what_has_another_form_or_too_many_bits)
+Test(varint, rejects_overlong_and_oversized_encodings)
 {
     static const struct {
         const char *what;
@@ -67,26 +67,26 @@ Test(varint, refuses_what_has_another_form_or_too_many_bits)
         { "65 bits", 10, { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02 } },
         { "70 bits", 10, { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f } },
         { "eleven bytes", 11, { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x81, 1 } },
-        { "without an end", 12, { [0 ... 11] = 0x80 } },
+        { "unterminated", 12, { [0 ... 11] = 0x80 } },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         uint64_t got = 77;
         cr_assert_null(varint_get(cases[i].bytes, cases[i].bytes + cases[i].size, &got), "%s",
                        cases[i].what);
-        cr_assert_null(varint_get(cases[i].bytes, cases[i].bytes + 12, &got), "%s, with more",
-                       cases[i].what);
+        cr_assert_null(varint_get(cases[i].bytes, cases[i].bytes + 12, &got),
+                       "%s, with trailing bytes", cases[i].what);
         cr_assert_eq(got, 77, "untouched");
     }
 }
 
-/* Whatever is taken, put again, is the same bytes; and whatever was put is taken. */
-Test(varint, one_number_one_form)
+/* Decoding and re-encoding yields the same bytes, and every encoded number decodes. */
+Test(varint, encoding_is_canonical)
 {
     struct prng p = prng_seeded(1);
     for (int i = 0; i < 200000; i++) {
         uint8_t bytes[VARINT_BYTES_MAX + 2];
         uint8_t again[VARINT_BYTES_MAX];
-        for (size_t j = 0; j < sizeof bytes; j++) /* ends rare, so that all lengths come */
+        for (size_t j = 0; j < sizeof bytes; j++) /* few terminators, so that all lengths occur */
             bytes[j] = (uint8_t)(prng_next(&p) | (prng_below(&p, 4) ? 0x80 : 0));
         uint64_t number;
         const uint8_t *end = varint_get(bytes, bytes + sizeof bytes, &number);

@@ -1,4 +1,4 @@
-/* What a RAFT_ENTRY_CONFIG says to the core. */
+/* Decoding a RAFT_ENTRY_CONFIG for the Raft core. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -35,25 +35,25 @@ static const struct {
 } lists[] = {
     { "three voters", 3, { { 1, RAFT_VOTER }, { 5, RAFT_VOTER }, { 9, RAFT_VOTER } }, true },
     { "a learner", 2, { { 1, RAFT_VOTER }, { 2, RAFT_LEARNER } }, true },
-    { "a joint one",
+    { "a joint configuration",
       4,
       { { 1, RAFT_VOTER | RAFT_VOTER_OUTGOING },
         { 2, RAFT_VOTER_OUTGOING },
         { 3, RAFT_VOTER_OUTGOING | RAFT_LEARNER },
         { UINT64_MAX, RAFT_VOTER } },
       true },
-    { "nobody", 0, { { 0, 0 } }, false },
+    { "no members", 0, { { 0, 0 } }, false },
     { "no voter", 1, { { 1, RAFT_LEARNER } }, false },
     { "no voter in the new half", 1, { { 1, RAFT_VOTER_OUTGOING } }, false },
     { "member 0", 1, { { 0, RAFT_VOTER } }, false },
-    { "ids that fall", 2, { { 2, RAFT_VOTER }, { 1, RAFT_VOTER } }, false },
-    { "an id twice", 2, { { 2, RAFT_VOTER }, { 2, RAFT_LEARNER } }, false },
+    { "descending IDs", 2, { { 2, RAFT_VOTER }, { 1, RAFT_VOTER } }, false },
+    { "a duplicate ID", 2, { { 2, RAFT_VOTER }, { 2, RAFT_LEARNER } }, false },
     { "no role", 2, { { 1, RAFT_VOTER }, { 2, 0 } }, false },
     { "an unknown role", 1, { { 1, RAFT_VOTER | 8 } }, false },
     { "voter and learner", 1, { { 1, RAFT_VOTER | RAFT_LEARNER } }, false },
 };
 
-Test(proto_config, what_a_payload_says)
+Test(proto_config, decodes_and_validates_a_payload)
 {
     static uint8_t bytes[BYTES_MAX];
     for (size_t i = 0; i < COUNT(lists); i++) {
@@ -73,7 +73,7 @@ Test(proto_config, what_a_payload_says)
     }
 }
 
-Test(proto_config, as_many_members_as_there_may_be)
+Test(proto_config, enforces_the_member_limit)
 {
     static uint8_t bytes[BYTES_MAX];
     struct raft_member members[MEMBERS_MAX];
@@ -84,12 +84,12 @@ Test(proto_config, as_many_members_as_there_may_be)
     cr_assert_not(config_of_payload(slice_of(bytes, pack(members, MEMBERS_MAX, bytes)), &config));
 }
 
-Test(proto_config, bytes_that_are_none)
+Test(proto_config, rejects_malformed_bytes)
 {
     static uint8_t bytes[BYTES_MAX];
     struct raft_config config;
     size_t size = pack(lists[0].members, lists[0].count, bytes);
-    cr_assert_not(config_of_payload(slice_of(bytes, size - 1), &config), "cut short");
+    cr_assert_not(config_of_payload(slice_of(bytes, size - 1), &config), "truncated");
     cr_assert_not(config_of_payload(slice_of_text("no membership"), &config));
 }
 
@@ -105,7 +105,7 @@ static struct slice entry_of(uint8_t *buffer, enum raft_entry_type type, struct 
     return slice_of(buffer, entry_size_bytes(&header));
 }
 
-Test(proto_config, out_of_an_entry)
+Test(proto_config, decodes_a_whole_entry)
 {
     static uint8_t bytes[BYTES_MAX];
     static uint8_t buffer[2 * BYTES_MAX];

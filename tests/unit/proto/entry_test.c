@@ -8,7 +8,8 @@
 
 enum { GOLDEN_BYTES = 28 + 37 + 4 + 7, BYTES_MAX = 4096 };
 
-/* Format 2. A change here is a new format: nodes of two versions share these bytes. */
+/* Format 2. Any change here needs a new format version, because mixed-version clusters exchange
+ * these bytes. */
 static const uint8_t golden[GOLDEN_BYTES] = {
     0xef, 0x0a, 0xc6, 0x42, 0x77, 0xb6, 0xab, 0x13, 0x02, 0x02, 0x45, 0x00, 0x7b, 0x8d, 0x2d, 0x5b,
     0xf0, 0x61, 0xfe, 0x32, 0x28, 0x27, 0x26, 0x25, 0x24, 0x23, 0x22, 0x21, 0x07, 0x88, 0x8e, 0x98,
@@ -19,7 +20,7 @@ static const uint8_t golden[GOLDEN_BYTES] = {
 
 static const struct slice whole = { golden, sizeof golden };
 
-static struct entry_header header_make(void)
+static struct entry_header sample_header(void)
 {
     return (struct entry_header){
         .type = RAFT_ENTRY_COMMAND,
@@ -51,7 +52,7 @@ static void bytes_expect(const uint8_t *got, struct slice want)
         cr_assert_eq(got[i], want.data[i], "byte %zu: %02x, not %02x", i, got[i], want.data[i]);
 }
 
-/* From memory of exactly that size, so that a read beyond it shows under a sanitizer. */
+/* Decodes from an allocation of exactly that size, so that a sanitizer catches any overread. */
 static enum entry_err decode(const uint8_t *bytes, size_t size)
 {
     uint8_t *copy = malloc(size ? size : 1);
@@ -67,7 +68,7 @@ static enum entry_err decode(const uint8_t *bytes, size_t size)
 Test(entry, golden_bytes)
 {
     uint8_t bytes[GOLDEN_BYTES];
-    struct entry_header header = header_make();
+    struct entry_header header = sample_header();
     cr_assert_eq(entry_size_bytes(&header), GOLDEN_BYTES);
     memcpy(bytes + entry_payload_offset(&header), "payload", 7);
     entry_seal(bytes, &header);
@@ -79,7 +80,7 @@ Test(entry, decodes_and_leaves_the_rest)
     uint8_t bytes[GOLDEN_BYTES + 9];
     memset(bytes, 0xff, sizeof bytes);
     memcpy(bytes, whole.data, whole.size);
-    struct entry_header want = header_make();
+    struct entry_header want = sample_header();
     struct entry_header header;
     struct slice payload;
     size_t size = 0;
@@ -127,7 +128,7 @@ Test(entry, the_shortest_and_the_longest_header)
     cr_assert_eq(entry_payload_offset(&header), ENTRY_HEADER_BYTES_MAX);
 }
 
-Test(entry, what_a_put_takes)
+Test(entry, header_size_of_a_typical_put)
 {
     struct entry_header header = { .type = RAFT_ENTRY_COMMAND,
                                    .pos = { .term = 5, .index = 3000000 },
@@ -137,15 +138,15 @@ Test(entry, what_a_put_takes)
     cr_assert_eq(round_trip(&header), 42);
 }
 
-Test(entry, every_prefix_is_refused)
+Test(entry, every_truncation_is_rejected)
 {
     for (size_t size = 0; size < whole.size; size++)
         cr_assert_eq(decode(whole.data, size), ENTRY_E_TRUNCATED, "%zu bytes", size);
     cr_assert_eq(decode(whole.data, whole.size), ENTRY_OK);
 }
 
-/* Nor is a flip taken for a newer version. */
-Test(entry, every_flip_is_refused)
+/* A bit flip must not be mistaken for a newer version, either. */
+Test(entry, every_bit_flip_is_rejected)
 {
     uint8_t bytes[GOLDEN_BYTES];
     memcpy(bytes, whole.data, whole.size);
@@ -164,8 +165,8 @@ static void header_reseal(uint8_t *bytes)
     put_le64(bytes, checksum(slice_of(bytes + 8, header_bytes - 8), 0));
 }
 
-/* Behind a checksum that holds: what a newer, or a hostile, node may send. */
-Test(entry, names_what_it_does_not_know)
+/* Headers with a valid checksum, as a newer or malicious node might send them. */
+Test(entry, reports_unknown_versions_and_types)
 {
     static const struct {
         const char *what;
@@ -178,7 +179,7 @@ Test(entry, names_what_it_does_not_know)
         { "format 0", 8, 0, ENTRY_E_VERSION },
         { "type 0", 9, 0, ENTRY_E_TYPE },
         { "type 4", 9, 4, ENTRY_E_TYPE },
-        { "a payload beyond the bytes", 28, 8, ENTRY_E_TRUNCATED },
+        { "payload longer than the input", 28, 8, ENTRY_E_TRUNCATED },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         uint8_t bytes[GOLDEN_BYTES];
@@ -190,7 +191,7 @@ Test(entry, names_what_it_does_not_know)
 }
 
 /* A header of a newer format may be shorter or longer than any of ours. */
-Test(entry, a_newer_format_has_a_front_at_least)
+Test(entry, a_newer_format_needs_only_the_common_prefix)
 {
     static uint8_t bytes[UINT16_MAX] = { [8] = 3, [9] = RAFT_ENTRY_NOOP };
     static const uint16_t lengths[] = { 12, 13, ENTRY_HEADER_BYTES_MAX + 1, UINT16_MAX };
@@ -216,8 +217,8 @@ Test(entry, header_lengths_out_of_bounds_are_refused)
     }
 }
 
-/* An entry of format 2 whose numbers are those bytes, before a user name, with its checksums. What
- * stands behind it is nothing to it. */
+/* Decodes a format 2 entry with these varint bytes, a user name and valid checksums. Also checks
+ * that trailing bytes make no difference. */
 static enum entry_err decode_numbers(struct slice numbers, size_t user_bytes)
 {
     static uint8_t bytes[BYTES_MAX];
@@ -237,14 +238,14 @@ static enum entry_err decode_numbers(struct slice numbers, size_t user_bytes)
 
 #define NUMBERS(...) slice_of(((const uint8_t[]){ __VA_ARGS__ }), sizeof(uint8_t[]){ __VA_ARGS__ })
 
-Test(entry, a_number_has_one_form)
+Test(entry, varints_must_be_canonical)
 {
     cr_assert_eq(decode_numbers(NUMBERS(0, 1, 1, 0, 0), 0), ENTRY_OK);
     for (size_t at = 0; at < 5; at++) {
         uint8_t numbers[6] = { 0, 1, 1, 0, 0, 0 };
         memmove(numbers + at + 1, numbers + at, 5 - at);
         numbers[at] |= 0x80;
-        numbers[at + 1] = 0; /* one byte more than it needs */
+        numbers[at + 1] = 0; /* overlong by one byte */
         cr_assert_eq(decode_numbers(slice_of(numbers, 6), 0), ENTRY_E_BOUNDS, "number %zu", at);
     }
     struct slice too_many_bits =
@@ -275,7 +276,8 @@ Test(entry, payload_sizes_out_of_bounds_are_refused)
     }
     uint8_t numbers[VARINT_BYTES_MAX + 4] = { 0 };
     size_t size = (size_t)(varint_put(numbers, ENTRY_PAYLOAD_BYTES_MAX) - numbers) + 4;
-    cr_assert_eq(decode_numbers(slice_of(numbers, size), 0), ENTRY_E_TRUNCATED, "the cap itself");
+    cr_assert_eq(decode_numbers(slice_of(numbers, size), 0), ENTRY_E_TRUNCATED,
+                 "exactly at the cap");
 }
 
 Test(entry, the_header_verifies_without_its_payload)

@@ -6,7 +6,7 @@
 
 enum { URLS = 64, URL_BYTES = 100 };
 
-/* A record with URLS long strings, packed into `a`. */
+/* Packs a record with URLS long strings into `a`. */
 static struct slice record_packed(struct arena *a)
 {
     static char url[URL_BYTES + 1];
@@ -73,7 +73,7 @@ Test(pb_arena, stops_at_the_cap_of_the_arena)
     arena_done(&packed);
 }
 
-Test(pb_arena, refuses_every_truncation_or_gives_a_message)
+Test(pb_arena, every_truncation_is_rejected_or_decodes)
 {
     struct arena a;
     arena_init(&a, 1 << 20);
@@ -95,8 +95,8 @@ Test(pb_arena, refuses_every_truncation_or_gives_a_message)
 
 enum { NEST_BYTES_MAX = 3 << 19 };
 
-/* A TxnRequest with `levels` transactions inside each other, back to front: each level is a
- * success operation (field 2 of TxnRequest) that is a transaction (field 4 of RequestOp). */
+/* Builds a TxnRequest with `levels` nested transactions, back to front. Each level is a success
+ * operation (field 2 of TxnRequest) that holds a transaction (field 4 of RequestOp). */
 static struct slice txn_nested(uint8_t *buffer, uint32_t levels)
 {
     uint8_t *at = buffer + NEST_BYTES_MAX;
@@ -115,13 +115,13 @@ static struct slice txn_nested(uint8_t *buffer, uint32_t levels)
     return slice_of(at, (size_t)(buffer + NEST_BYTES_MAX - at));
 }
 
-Test(pb_arena, refuses_what_would_take_the_stack)
+Test(pb_arena, rejects_nesting_that_would_overflow_the_stack)
 {
     static uint8_t buffer[NEST_BYTES_MAX];
     struct arena a;
     arena_init(&a, 64 << 20);
     const ProtobufCMessageDescriptor *txn = &etcdserverpb__txn_request__descriptor;
-    /* Each level is two messages, and one stands around them all. */
+    /* Each level is two messages, plus one for the outermost request. */
     static const struct {
         uint32_t levels;
         bool fits;
@@ -135,7 +135,7 @@ Test(pb_arena, refuses_what_would_take_the_stack)
     arena_done(&a);
 }
 
-Test(pb_arena, the_log_takes_a_little_more_than_clients_may_send)
+Test(pb_arena, the_log_allows_deeper_nesting_than_clients)
 {
     static uint8_t buffer[NEST_BYTES_MAX];
     struct arena a;
@@ -168,9 +168,9 @@ Test(pb_arena, depth_is_exact)
     cr_assert(pb_depth_is_within(txn, slice_of(unknown, sizeof unknown), 1));
 }
 
-/* What the depth check lets pass, and only that, reaches protobuf-c: it must not be fooled about
- * where messages begin and end. */
-Test(pb_arena, the_depth_check_is_not_fooled_about_ends)
+/* Only input that passes the depth check reaches protobuf-c, so the check must agree with it on
+ * message boundaries. */
+Test(pb_arena, depth_check_respects_message_boundaries)
 {
     static const struct {
         const char *what;
@@ -183,10 +183,10 @@ Test(pb_arena, the_depth_check_is_not_fooled_about_ends)
         { "fixed32", { 0x7d, 1, 2, 3, 4 }, 5, true },
         { "fixed64", { 0x79, 1, 2, 3, 4, 5, 6, 7, 8 }, 9, true },
         { "group", { 0x7b, 0x7c }, 2, false },
-        { "tag without an end", { 0x80, 0x80, 0x80, 0x80, 0x80, 0x01 }, 6, false },
+        { "unterminated tag", { 0x80, 0x80, 0x80, 0x80, 0x80, 0x01 }, 6, false },
         { "length past the end", { 0x12, 2, 0 }, 3, false },
         { "length of 2^32", { 0x7a, 0x80, 0x80, 0x80, 0x80, 0x10 }, 6, false },
-        { "number without an end", { 0x78, 0xff, 0xff }, 3, false },
+        { "unterminated varint", { 0x78, 0xff, 0xff }, 3, false },
         { "child past its parent", { 0x12, 2, 0x22, 1, 0 }, 5, false },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

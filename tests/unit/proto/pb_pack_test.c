@@ -73,12 +73,12 @@ Test(pb_pack, depth_does_not_multiply_the_cost)
     cr_assert_lt(least_cpu_time(response_nested(LEVELS)), 4 * flat);
 }
 
-Test(pb_pack, a_nested_response_has_the_bytes_of_protobuf_c)
+Test(pb_pack, a_nested_response_matches_protobuf_c)
 {
     expect_same_bytes(response_nested(LEVELS));
 }
 
-Test(pb_pack, a_command_has_the_bytes_of_protobuf_c)
+Test(pb_pack, a_command_matches_protobuf_c)
 {
     static const uint8_t txn[] = {
         0x0a, 3,    0x1a, 1, 'c',                            /* a compare */

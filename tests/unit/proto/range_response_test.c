@@ -19,67 +19,68 @@ static void same_as_protobuf_c(const Etcdserverpb__RangeResponse *r)
     protobuf_c_message_pack(&r->base, want);
     got[size] = 0xa5;
     cr_assert_eq(range_response_pack(r, got), size);
-    cr_assert_eq(got[size], 0xa5, "not a byte more");
+    cr_assert_eq(got[size], 0xa5, "no write past the end");
     cr_assert(size == 0 || memcmp(got, want, size) == 0);
     free(want);
     free(got);
 }
 
-/* Each length of a varint is as likely; often the default, sometimes negative. */
-static uint64_t number(struct prng *chance)
+/* All varint lengths are equally likely. Often returns the default, and sometimes a negative
+ * value. */
+static uint64_t number(struct prng *rng)
 {
-    return prng_below(chance, 4) == 0 ? 0 : prng_next(chance) >> prng_below(chance, 64);
+    return prng_below(rng, 4) == 0 ? 0 : prng_next(rng) >> prng_below(rng, 64);
 }
 
-/* Around the lengths where a length takes a byte more, too. */
-static ProtobufCBinaryData bytes(struct prng *chance)
+/* Includes sizes around those at which the length prefix grows by a byte. */
+static ProtobufCBinaryData bytes(struct prng *rng)
 {
     static const size_t sizes[] = { 0, 1, 8, 100, 127, 128, 256, 16383, 16384 };
-    size_t size = sizes[prng_below(chance, sizeof sizes / sizeof sizes[0])];
-    return (ProtobufCBinaryData){ size + prng_below(chance, 30), filler };
+    size_t size = sizes[prng_below(rng, sizeof sizes / sizeof sizes[0])];
+    return (ProtobufCBinaryData){ size + prng_below(rng, 30), filler };
 }
 
-static void random_kv(struct prng *chance, Mvccpb__KeyValue *kv)
+static void random_kv(struct prng *rng, Mvccpb__KeyValue *kv)
 {
     mvccpb__key_value__init(kv);
-    kv->key = bytes(chance);
-    if (prng_below(chance, 4) > 0)
-        kv->value = bytes(chance);
-    kv->create_revision = (int64_t)number(chance);
-    kv->mod_revision = (int64_t)number(chance);
-    kv->version = (int64_t)number(chance);
-    kv->lease = (int64_t)number(chance);
+    kv->key = bytes(rng);
+    if (prng_below(rng, 4) > 0)
+        kv->value = bytes(rng);
+    kv->create_revision = (int64_t)number(rng);
+    kv->mod_revision = (int64_t)number(rng);
+    kv->version = (int64_t)number(rng);
+    kv->lease = (int64_t)number(rng);
 }
 
-Test(range_response, bytes_are_those_of_protobuf_c)
+Test(range_response, output_matches_protobuf_c)
 {
-    struct prng chance = prng_seeded(7);
+    struct prng rng = prng_seeded(7);
     for (size_t i = 0; i < sizeof filler; i++)
-        filler[i] = (uint8_t)prng_next(&chance);
+        filler[i] = (uint8_t)prng_next(&rng);
     for (int round = 0; round < ROUNDS; round++) {
         Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-        header.cluster_id = number(&chance);
-        header.member_id = number(&chance);
-        header.revision = (int64_t)number(&chance);
-        header.raft_term = number(&chance);
+        header.cluster_id = number(&rng);
+        header.member_id = number(&rng);
+        header.revision = (int64_t)number(&rng);
+        header.raft_term = number(&rng);
         Mvccpb__KeyValue all[KVS_MAX];
         Mvccpb__KeyValue *kvs[KVS_MAX];
         Etcdserverpb__RangeResponse r = ETCDSERVERPB__RANGE_RESPONSE__INIT;
-        r.n_kvs = prng_below(&chance, KVS_MAX + 1);
+        r.n_kvs = prng_below(&rng, KVS_MAX + 1);
         for (size_t i = 0; i < r.n_kvs; i++) {
-            random_kv(&chance, &all[i]);
+            random_kv(&rng, &all[i]);
             kvs[i] = &all[i];
         }
         r.kvs = kvs;
-        r.header = prng_below(&chance, 8) > 0 ? &header : NULL;
-        r.more = prng_below(&chance, 2) == 0;
-        r.count = (int64_t)number(&chance);
+        r.header = prng_below(&rng, 8) > 0 ? &header : NULL;
+        r.more = prng_below(&rng, 2) == 0;
+        r.count = (int64_t)number(&rng);
         same_as_protobuf_c(&r);
     }
 }
 
-/* What has its default value everywhere: a record and a header that are there all the same. */
-Test(range_response, empty_messages_are_those_of_protobuf_c)
+/* A record and a header with only default values must still be present in the output. */
+Test(range_response, empty_messages_match_protobuf_c)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;

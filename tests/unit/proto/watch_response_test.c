@@ -1,4 +1,4 @@
-/* What is packed in parts has the bytes of protobuf-c. */
+/* A response that is packed in parts must match protobuf-c's output. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -30,7 +30,7 @@ static Mvccpb__KeyValue any_kv(struct prng *p)
     return kv;
 }
 
-Test(watch_response, parts_are_the_whole)
+Test(watch_response, concatenated_parts_match_protobuf_c)
 {
     struct prng p = prng_seeded(7);
     for (int round = 0; round < 5000; round++) {

@@ -1,4 +1,5 @@
-/* A leader and members that need what has left its memory, or its log store. */
+/* Replication to members that need entries that the leader has evicted from memory, or discarded
+ * from its log store. */
 #include <criterion/criterion.h>
 
 #include "tests/support/raft_rig.h"
@@ -43,13 +44,13 @@ Test(raft_fetch, fetches_entries_for_a_slow_member)
     cr_assert_eq(rig.ready.fetches[0].bytes_max, 100);
     rig_tick(&rig, 1);
     cr_assert_eq(rig.ready.fetch_count, 0, "one at a time");
-    cr_assert_eq(fetched(&rig, 6, "33"), RAFT_E_MESSAGE, "not our terms");
-    cr_assert_eq(fetched(&rig, 6, "22222"), RAFT_E_MESSAGE, "past the store");
-    struct raft_entry stray = { { 2, 8 }, RAFT_ENTRY_COMMAND, { 0 }, NULL };
-    struct raft_event event = { .type = RAFT_EV_FETCHED, .fetched = { 2, 6, &stray, 1 } };
-    cr_assert_eq(rig_step(&rig, event), RAFT_E_MESSAGE, "another index");
+    cr_assert_eq(fetched(&rig, 6, "33"), RAFT_E_MESSAGE, "terms do not match the log");
+    cr_assert_eq(fetched(&rig, 6, "22222"), RAFT_E_MESSAGE, "beyond the log store");
+    struct raft_entry misplaced = { { 2, 8 }, RAFT_ENTRY_COMMAND, { 0 }, NULL };
+    struct raft_event event = { .type = RAFT_EV_FETCHED, .fetched = { 2, 6, &misplaced, 1 } };
+    cr_assert_eq(rig_step(&rig, event), RAFT_E_MESSAGE, "wrong index");
     event.fetched.first_index = 8;
-    cr_assert_eq(rig_step(&rig, event), RAFT_OK, "not what was asked for");
+    cr_assert_eq(rig_step(&rig, event), RAFT_OK, "not the requested fetch");
     event.fetched.member = 9;
     cr_assert_eq(rig_step(&rig, event), RAFT_OK);
     cr_assert_eq(rig.ready.message_count, 0);
@@ -57,7 +58,8 @@ Test(raft_fetch, fetches_entries_for_a_slow_member)
     cr_assert(rig_append_to(&rig, 2)->prev.index == 5 && rig_append_to(&rig, 2)->entry_count == 3);
     cr_assert_eq(rig.ready.fetches[0].first_index, 9);
     cr_assert_eq(fetched(&rig, 9, "2"), RAFT_OK);
-    cr_assert_eq(rig_message_count(&rig, RAFT_MSG_APPEND), 2, "and on with what is in memory");
+    cr_assert_eq(rig_message_count(&rig, RAFT_MSG_APPEND), 2,
+                 "continues with the entries in memory");
     rig_close(&rig);
 }
 
@@ -74,17 +76,17 @@ Test(raft_fetch, a_member_past_the_log_store_needs_a_snapshot)
     rig.now_ms += 99;
     rig_alive(&rig, 2, 1);
     cr_assert_null(rig_append_to(&rig, 2));
-    cr_assert_eq(rig.ready.snapshot_count, 0, "asked for once");
+    cr_assert_eq(rig.ready.snapshot_count, 0, "requested only once");
     rig.now_ms += 1;
     rig_alive(&rig, 2, 1);
-    cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 9, "restored meanwhile?");
+    cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 9, "probes in case the member was restored");
     rig_accept(&rig, 2, 9);
-    cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 9, "it is: what follows goes out");
+    cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 9, "replication resumes");
     cr_assert_eq(rig_append_to(&rig, 2)->entry_count, 1);
     rig_close(&rig);
 }
 
-Test(raft_fetch, a_member_before_the_log_start_is_stranded)
+Test(raft_fetch, a_member_before_the_log_start_gets_no_appends)
 {
     struct rig rig = leader_of_flushed_log();
     rig_reject(&rig, 2, 9, (struct raft_pos){ 0, 0 });
@@ -93,17 +95,17 @@ Test(raft_fetch, a_member_before_the_log_start_is_stranded)
     rig_close(&rig);
 }
 
-/* The log store may hold more than the terms that are known of it. */
+/* The log store may hold entries whose terms the core no longer knows. */
 Test(raft_fetch, entries_before_the_known_terms)
 {
     struct rig rig = leader_of_flushed_log();
     cr_assert_eq(fetched(&rig, 2, "1"), RAFT_OK);
-    cr_assert_eq(rig.ready.message_count, 0, "nobody asked");
+    cr_assert_eq(rig.ready.message_count, 0, "no fetch was requested");
     rig_close(&rig);
 }
 
-/* While the entries are read, the member turns out to be somewhere else. */
-Test(raft_fetch, an_answer_that_comes_too_late)
+/* The member's progress changes while the entries are being read. */
+Test(raft_fetch, obsolete_fetch_is_dropped)
 {
     struct rig rig = leader_of_flushed_log();
     rig_reject(&rig, 2, 9, (struct raft_pos){ 1, 5 });

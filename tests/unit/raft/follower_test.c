@@ -1,4 +1,4 @@
-/* A node that does not lead: what it takes, what it owes, and when it says so. */
+/* Followers: which entries and votes they accept, and when they respond. */
 #include <criterion/criterion.h>
 
 #include "tests/support/raft_rig.h"
@@ -42,8 +42,8 @@ static struct raft_event durable(uint64_t seq)
     return (struct raft_event){ .type = RAFT_EV_DURABLE, .persist_seq = seq };
 }
 
-/* I1: nothing says "accepted" before the write that holds it is done. */
-Test(raft_follower, acknowledges_only_what_is_durable)
+/* I1: an entry is not acknowledged until its write has completed. */
+Test(raft_follower, acknowledges_only_durable_entries)
 {
     struct rig rig = open_rig("", 0);
     cr_assert_eq(rig_append(&rig, 1, none, "11", 2, 10), RAFT_OK);
@@ -52,18 +52,18 @@ Test(raft_follower, acknowledges_only_what_is_durable)
     cr_assert(rig.ready.hard_changed);
     cr_assert(rig.ready.persist.first == 1 && rig.ready.persist.last == 2);
     cr_assert_gt(rig.ready.committed.first, rig.ready.committed.last, "not durable: not applied");
-    cr_assert_eq(rig.ready.hard.commit, 0, "the disk does not hold it");
+    cr_assert_eq(rig.ready.hard.commit, 0, "the entries are not on disk yet");
     cr_assert_eq(rig_append(&rig, 1, (struct raft_pos){ 1, 2 }, "1", 2, 10), RAFT_OK);
     cr_assert_null(append_result(&rig));
     rig_step(&rig, durable(first));
-    cr_assert_eq(append_result(&rig)->match, 2, "as far as it goes");
+    cr_assert_eq(append_result(&rig)->match, 2, "only the durable prefix");
     cr_assert(rig.ready.committed.first == 1 && rig.ready.committed.last == 2);
     rig_durable(&rig);
     cr_assert_eq(append_result(&rig)->match, 3);
     rig_close(&rig);
 }
 
-/* The write of an entry that was replaced says nothing of its replacement. */
+/* Completing the write of a replaced entry does not make its replacement durable. */
 Test(raft_follower, durable_write_of_a_replaced_entry_does_not_count)
 {
     struct rig rig = open_rig("", 0);
@@ -81,7 +81,7 @@ Test(raft_follower, durable_write_of_a_replaced_entry_does_not_count)
     rig_close(&rig);
 }
 
-Test(raft_follower, grants_when_the_vote_is_durable_and_once_a_term)
+Test(raft_follower, grants_one_vote_per_term_once_durable)
 {
     struct rig rig = open_rig("", 0);
     cr_assert_eq(receive_vote(&rig, 2, 4, false, false), RAFT_OK);
@@ -92,7 +92,8 @@ Test(raft_follower, grants_when_the_vote_is_durable_and_once_a_term)
     rig_durable(&rig);
     cr_assert(rig_message(&rig, RAFT_MSG_VOTE_RESULT, 2)->vote_result.granted);
     cr_assert_eq(receive_vote(&rig, 2, 4, false, false), RAFT_OK);
-    cr_assert(rig_message(&rig, RAFT_MSG_VOTE_RESULT, 2)->vote_result.granted, "asked again");
+    cr_assert(rig_message(&rig, RAFT_MSG_VOTE_RESULT, 2)->vote_result.granted,
+              "a repeated request");
     cr_assert_eq(rig.ready.persist_seq, 0);
     rig_close(&rig);
 }
@@ -112,14 +113,15 @@ Test(raft_follower, pending_vote_ends_with_its_term)
     rig_close(&rig);
 }
 
-/* Thesis §9.6: a pre-vote changes nothing; its refusal reaches a candidate of a later term. */
+/* Thesis §9.6: a pre-vote changes no state, and its rejection reaches a candidate of a later
+ * term. */
 Test(raft_follower, pre_votes)
 {
     struct rig rig = open_rig("2", 2);
     cr_assert_eq(receive_vote(&rig, 2, 7, true, false), RAFT_OK);
     const struct raft_msg *m = rig_message(&rig, RAFT_MSG_VOTE_RESULT, 2);
     cr_assert(!m->vote_result.granted && m->vote_result.pre_vote, "its log is stale");
-    cr_assert_eq(m->term, 6, "the asker's own term");
+    cr_assert_eq(m->term, 6, "the candidate's current term");
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_VOTE,
                                          .term = 7,
                                          .vote = { .pre_vote = true, .last = { 2, 1 } } });
@@ -130,13 +132,13 @@ Test(raft_follower, pre_votes)
     rig_close(&rig);
 }
 
-/* Raft §6: while it hears a leader it takes part in no election, unless that leader is dead. */
+/* Raft §6: a follower that hears from a leader ignores elections, unless that leader is dead. */
 Test(raft_follower, sticks_to_its_leader)
 {
     static const struct {
         const char *rule;
         uint64_t after_ms;
-        bool pre_vote, dead, answered;
+        bool pre_vote, dead, handled;
     } rows[] = {
         { "vote, leader heard", 99, false, false, false },
         { "pre-vote, leader heard", 99, true, false, false },
@@ -151,16 +153,17 @@ Test(raft_follower, sticks_to_its_leader)
         rig_durable(&rig);
         rig.now_ms += rows[i].after_ms;
         receive_vote(&rig, 3, 2, rows[i].pre_vote, rows[i].dead);
-        bool is_answered = rows[i].pre_vote ? rig.ready.message_count == 1 : rig.ready.hard_changed;
-        cr_assert_eq(is_answered, rows[i].answered, "%s", rows[i].rule);
-        bool moves_on = rows[i].answered && !rows[i].pre_vote;
-        cr_assert_eq(raft_status(rig.raft).term, moves_on ? 2 : 1, "%s", rows[i].rule);
+        bool is_handled = rows[i].pre_vote ? rig.ready.message_count == 1 : rig.ready.hard_changed;
+        cr_assert_eq(is_handled, rows[i].handled, "%s", rows[i].rule);
+        bool enters_new_term = rows[i].handled && !rows[i].pre_vote;
+        cr_assert_eq(raft_status(rig.raft).term, enters_new_term ? 2 : 1, "%s", rows[i].rule);
         rig_close(&rig);
     }
 }
 
-/* etcd: raft.go, Step: with pre-votes a node that is behind in term learns it from answers only. */
-Test(raft_follower, answers_what_comes_from_an_earlier_term)
+/* With pre-vote, a node in an older term learns the new one only from responses (etcd: raft.go,
+ * Step). */
+Test(raft_follower, responds_to_requests_from_earlier_terms)
 {
     struct rig rig = open_rig("", 5);
     rig_append(&rig, 3, none, "1", 0, 10);
@@ -179,7 +182,7 @@ Test(raft_follower, answers_what_comes_from_an_earlier_term)
     rig_close(&rig);
 }
 
-Test(raft_follower, heartbeat_brings_keep_index_and_takes_the_state_hash)
+Test(raft_follower, heartbeat_exchanges_keep_index_and_state_hash)
 {
     struct rig rig = open_rig("", 0);
     rig_append(&rig, 1, none, "11", 2, 10);
@@ -197,13 +200,13 @@ Test(raft_follower, heartbeat_brings_keep_index_and_takes_the_state_hash)
 
 /* ---- the window ---- */
 
-Test(raft_follower, full_window_says_no_room_and_when_there_is_some)
+Test(raft_follower, full_window_rejects_and_later_reports_space)
 {
     struct rig rig = open_rig("", 0);
     cr_assert_eq(rig_append(&rig, 1, none, "1111", 0, 400), RAFT_OK);
     const struct raft_msg_append_result *result = append_result(&rig);
     cr_assert(result && result->rejected && result->no_room);
-    cr_assert(result->hint.index == 2 && result->hint.term == 1, "it took two");
+    cr_assert(result->hint.index == 2 && result->hint.term == 1, "two entries were appended");
     cr_assert_eq(result->room_bytes, 200);
     rig_durable(&rig);
     cr_assert_eq(append_result(&rig)->match, 2);
@@ -211,7 +214,7 @@ Test(raft_follower, full_window_says_no_room_and_when_there_is_some)
     cr_assert(append_result(&rig)->no_room);
     rig_apply(&rig);
     rig_flush(&rig, 1);
-    cr_assert_not(append_result(&rig)->rejected, "told at once");
+    cr_assert_not(append_result(&rig)->rejected, "the leader is notified immediately");
     cr_assert_eq(append_result(&rig)->room_bytes, 600);
     rig_flush(&rig, 1);
     cr_assert_null(append_result(&rig), "once");
@@ -229,15 +232,15 @@ Test(raft_follower, full_window_in_entries)
     cr_assert(append_result(&rig)->no_room);
     cr_assert_eq(append_result(&rig)->hint.index, 16);
     rig_flush(&rig, 0);
-    cr_assert_null(append_result(&rig), "there is still none");
+    cr_assert_null(append_result(&rig), "still no space");
     rig_append(&rig, 1, (struct raft_pos){ 1, 16 }, "1", 0, 10);
     cr_assert_eq(append_result(&rig)->room_bytes, 0);
     rig_close(&rig);
 }
 
-/* A new leader's first entry must get through a window that is full of bytes, or nothing would be
- * committed any more, and so nothing leave the window. */
-Test(raft_follower, noop_needs_no_bytes)
+/* A new leader's NOOP must be exempt from the byte limit. Otherwise nothing could be committed, and
+ * the window would never drain. */
+Test(raft_follower, noop_is_exempt_from_the_byte_limit)
 {
     struct rig rig = open_rig("", 0);
     rig_append(&rig, 1, none, "11", 0, 500);
@@ -257,8 +260,8 @@ Test(raft_follower, noop_needs_no_bytes)
     rig_close(&rig);
 }
 
-/* An entry larger than the window passes when it is alone there. */
-Test(raft_follower, oversized_entry_passes_alone)
+/* An entry larger than the window is accepted if it is the only one. */
+Test(raft_follower, oversized_entry_is_accepted_alone)
 {
     struct rig rig = open_rig("", 0);
     rig_append(&rig, 1, none, "1", 1, 10);
@@ -273,7 +276,7 @@ Test(raft_follower, oversized_entry_passes_alone)
     rig_close(&rig);
 }
 
-Test(raft_follower, flushed_entries_leave_memory_down_to_what_is_kept)
+Test(raft_follower, flushed_entries_are_evicted_down_to_bytes_keep)
 {
     struct rig rig = open_rig("", 0);
     rig_append(&rig, 1, none, "11111111", 8, 40);
@@ -292,10 +295,10 @@ Test(raft_follower, flushed_entries_leave_memory_down_to_what_is_kept)
     rig_close(&rig);
 }
 
-/* What a large flush makes free is not freed in one step, which would take long. */
-Test(raft_follower, flushed_entries_leave_memory_little_by_little)
+/* A large flush is evicted over several steps, because a single step would take too long. */
+Test(raft_follower, flushed_entries_are_evicted_incrementally)
 {
-    enum { COUNT = 600, BYTES = 40, A_STEP = 256 };
+    enum { COUNT = 600, BYTES = 40, PER_STEP = 256 };
     struct rig rig = rig_defaults();
     rig.options.window_entries_max = 1024;
     rig.options.window_bytes_max = COUNT * BYTES;
@@ -306,7 +309,7 @@ Test(raft_follower, flushed_entries_leave_memory_little_by_little)
     rig_apply(&rig);
     rig_flush(&rig, COUNT);
     cr_assert_not_null(raft_entry_at(rig.raft, 1), "not before the next step");
-    for (uint64_t gone = A_STEP; gone < COUNT; gone += A_STEP) {
+    for (uint64_t gone = PER_STEP; gone < COUNT; gone += PER_STEP) {
         rig_tick(&rig, 1);
         cr_assert_null(raft_entry_at(rig.raft, gone));
         cr_assert_not_null(raft_entry_at(rig.raft, gone + 1));
@@ -317,15 +320,15 @@ Test(raft_follower, flushed_entries_leave_memory_little_by_little)
     rig_close(&rig);
 }
 
-/* ---- voice ---- */
+/* ---- may_vote ---- */
 
-Test(raft_follower, without_a_voice_it_is_silent)
+Test(raft_follower, is_silent_unless_it_may_vote)
 {
     struct rig rig = open_rig("", 0);
     receive_vote(&rig, 2, 4, false, false);
     raft_set_may_vote(rig.raft, false);
     rig_durable(&rig);
-    cr_assert_eq(rig.ready.message_count, 0, "not even what it owed");
+    cr_assert_eq(rig.ready.message_count, 0, "not even the pending vote is sent");
     rig_append(&rig, 9, none, "9", 0, 10);
     cr_assert_eq(rig.ready.persist_seq, 0);
     cr_assert_eq(raft_status(rig.raft).term, 4);
@@ -334,7 +337,7 @@ Test(raft_follower, without_a_voice_it_is_silent)
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
     raft_set_may_vote(rig.raft, true);
     rig_tick(&rig, 0);
-    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "its timer begins now");
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "its timer starts now");
     rig_tick(&rig, 200);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE);
     rig_close(&rig);
@@ -356,9 +359,9 @@ Test(raft_follower, learner_never_campaigns)
     rig_close(&rig);
 }
 
-/* ---- writes in parts ---- */
+/* ---- partial writes ---- */
 
-Test(raft_follower, a_part_of_what_it_was_given_counts_when_it_is_durable)
+Test(raft_follower, acknowledges_a_partly_completed_write)
 {
     struct rig rig = open_rig("", 0);
     rig_append(&rig, 1, none, "11", 0, 10);
@@ -372,9 +375,9 @@ Test(raft_follower, a_part_of_what_it_was_given_counts_when_it_is_durable)
     rig_close(&rig);
 }
 
-/* ---- the start ---- */
+/* ---- startup ---- */
 
-Test(raft_follower, started_asks_at_once_unless_it_heard_of_a_leader)
+Test(raft_follower, started_campaigns_immediately_unless_it_had_a_leader)
 {
     struct rig rig = open_rig("", 0);
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_STARTED });
@@ -391,7 +394,7 @@ Test(raft_follower, started_asks_at_once_unless_it_heard_of_a_leader)
     rig_tick(&rig, 200);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE);
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_STARTED });
-    cr_assert_eq(rig.ready.message_count, 0, "it asks already");
+    cr_assert_eq(rig.ready.message_count, 0, "already campaigning");
     for (uint64_t from = 2; from <= 3; from++)
         rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_VOTE_RESULT,
                                              .from = from,
@@ -399,7 +402,7 @@ Test(raft_follower, started_asks_at_once_unless_it_heard_of_a_leader)
                                              .vote_result = { .pre_vote = true } });
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_STARTED });
-    cr_assert_eq(rig.ready.message_count, 0, "it has heard of a leader once");
+    cr_assert_eq(rig.ready.message_count, 0, "it has had a leader before");
     rig_close(&rig);
 }
 
@@ -419,7 +422,7 @@ Test(raft_follower, started_without_pre_vote_or_without_a_vote)
     rig_close(&rig);
 }
 
-/* Told of a commit index that its own disk does not hold yet, twice. */
+/* An append and then a heartbeat carry a commit index that is not yet durable locally. */
 Test(raft_follower, commit_ahead_of_its_disk)
 {
     struct rig rig = open_rig("", 0);
@@ -435,7 +438,7 @@ Test(raft_follower, commit_ahead_of_its_disk)
 
 /* ---- the leader is dead ---- */
 
-Test(raft_follower, last_words_do_not_bring_a_dead_leader_back)
+Test(raft_follower, delayed_messages_do_not_revive_a_dead_leader)
 {
     struct rig rig = open_rig("", 0);
     rig_append(&rig, 1, none, "1", 0, 10);
@@ -447,17 +450,17 @@ Test(raft_follower, last_words_do_not_bring_a_dead_leader_back)
     cr_assert(rig_message(&rig, RAFT_MSG_VOTE, 3)->vote.leader_is_dead);
     rig.now_ms += 34;
     rig_append(&rig, 1, (struct raft_pos){ 1, 1 }, "1", 0, 10);
-    cr_assert_eq(raft_last_pos(rig.raft).index, 2, "what it had sent is welcome");
+    cr_assert_eq(raft_last_pos(rig.raft).index, 2, "its last entries are still accepted");
     cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE);
     rig.now_ms += 1;
     receive_heartbeat(&rig, 2, 1);
-    cr_assert_eq(raft_status(rig.raft).leader, 2, "it lives after all");
+    cr_assert_eq(raft_status(rig.raft).leader, 2, "the leader is alive after all");
     rig_close(&rig);
 }
 
-/* All notice at the same moment. Of the two that are left one asks at once, and the other lets it
- * have the votes; in the next term it is the other way round. */
-Test(raft_follower, of_two_that_lose_a_leader_one_asks_first)
+/* Both survivors detect the failure at the same time. One campaigns immediately while the other
+ * waits, and in the next term the order is reversed. */
+Test(raft_follower, only_one_survivor_campaigns_immediately)
 {
     for (uint64_t term = 1; term <= 4; term++) {
         uint64_t first = 0;
@@ -469,7 +472,8 @@ Test(raft_follower, of_two_that_lose_a_leader_one_asks_first)
             receive_heartbeat(&rig, 2, term);
             rig_step(&rig, (struct raft_event){ .type = RAFT_EV_LEADER_DEAD });
             if (raft_status(rig.raft).role == RAFT_PRE_CANDIDATE) {
-                cr_assert_eq(first, 0, "both ask at once in term %lu", (unsigned long)term);
+                cr_assert_eq(first, 0, "both campaign immediately in term %lu",
+                             (unsigned long)term);
                 first = id;
             } else {
                 cr_assert_eq(rig.ready.deadline_ms, rig.now_ms + 5);
@@ -480,8 +484,8 @@ Test(raft_follower, of_two_that_lose_a_leader_one_asks_first)
     }
 }
 
-/* Nor do election timeouts of two members ever run out together, whatever the seeds. */
-Test(raft_follower, each_member_waits_in_a_slot_of_its_own)
+/* Two members' election timeouts never coincide, whatever the seeds. */
+Test(raft_follower, election_timeouts_use_disjoint_slots)
 {
     for (uint64_t term = 1; term <= 3; term++) {
         for (uint64_t id = 1; id <= 3; id++) {
@@ -503,7 +507,7 @@ Test(raft_follower, each_member_waits_in_a_slot_of_its_own)
     }
 }
 
-Test(raft_follower, asks_again_soon_while_the_leader_is_dead)
+Test(raft_follower, retries_quickly_while_the_leader_is_dead)
 {
     struct rig rig = open_rig("", 0);
     receive_heartbeat(&rig, 2, 1);
@@ -523,64 +527,65 @@ Test(raft_follower, asks_again_soon_while_the_leader_is_dead)
 
 /* ---- reads ---- */
 
-static enum raft_err ask_read(struct rig *rig, uint64_t context)
+static enum raft_err request_read(struct rig *rig, uint64_t context)
 {
     return rig_step(rig, (struct raft_event){ .type = RAFT_EV_READ, .read = { context } });
 }
 
-static uint64_t asked(const struct rig *rig)
+static uint64_t sent_context(const struct rig *rig)
 {
     return rig_message(rig, RAFT_MSG_READ_INDEX, 2)->read_index.context;
 }
 
-static enum raft_err answer(struct rig *rig, uint64_t context, uint64_t index, bool refused)
+static enum raft_err receive_read_result(struct rig *rig, uint64_t context, uint64_t index,
+                                         bool refused)
 {
     return rig_receive(rig, (struct raft_msg){ .type = RAFT_MSG_READ_INDEX_RESULT,
                                                .term = raft_status(rig->raft).term,
                                                .read_index_result = { context, index, refused } });
 }
 
-Test(raft_follower, an_answer_answers_all_reads_before_it)
+Test(raft_follower, a_read_index_response_covers_earlier_reads)
 {
     struct rig rig = open_rig("", 0);
     receive_heartbeat(&rig, 2, 1);
-    ask_read(&rig, 10);
-    uint64_t first = asked(&rig);
-    ask_read(&rig, 11);
-    uint64_t second = asked(&rig);
-    ask_read(&rig, 12);
-    uint64_t third = asked(&rig);
-    answer(&rig, third + 1, 9, false);
-    cr_assert_eq(rig.ready.read_count, 0, "never asked");
-    answer(&rig, second, 5, false);
+    request_read(&rig, 10);
+    uint64_t first = sent_context(&rig);
+    request_read(&rig, 11);
+    uint64_t second = sent_context(&rig);
+    request_read(&rig, 12);
+    uint64_t third = sent_context(&rig);
+    receive_read_result(&rig, third + 1, 9, false);
+    cr_assert_eq(rig.ready.read_count, 0, "this request was never sent");
+    receive_read_result(&rig, second, 5, false);
     cr_assert_eq(rig.ready.read_count, 2);
     cr_assert(rig.ready.reads[0].context == 10 && rig.ready.reads[0].index == 5);
     cr_assert(rig.ready.reads[1].context == 11 && rig.ready.reads[1].index == 5);
-    answer(&rig, first, 4, false);
+    receive_read_result(&rig, first, 4, false);
     cr_assert_eq(rig.ready.read_count, 0, "late");
-    answer(&rig, third, 0, true);
+    receive_read_result(&rig, third, 0, true);
     cr_assert(rig.ready.read_count == 1 && rig.ready.reads[0].refused);
     rig_close(&rig);
 }
 
-Test(raft_follower, repeats_a_question_that_was_lost)
+Test(raft_follower, retransmits_a_lost_read_index_request)
 {
     struct rig rig = open_rig("", 0);
     receive_heartbeat(&rig, 2, 1);
-    ask_read(&rig, 10);
-    uint64_t first = asked(&rig);
+    request_read(&rig, 10);
+    uint64_t first = sent_context(&rig);
     rig_tick(&rig, 19);
     cr_assert_null(rig_message(&rig, RAFT_MSG_READ_INDEX, 0));
     cr_assert_eq(rig.ready.deadline_ms, rig.now_ms + 1);
     rig_tick(&rig, 1);
-    cr_assert_eq(asked(&rig), first);
+    cr_assert_eq(sent_context(&rig), first);
     rig_close(&rig);
 }
 
 Test(raft_follower, refuses_reads_without_a_leader_after_a_timeout)
 {
     struct rig rig = open_rig("", 0);
-    ask_read(&rig, 10);
+    request_read(&rig, 10);
     cr_assert_eq(rig.ready.message_count, 0);
     rig_tick(&rig, 99);
     cr_assert_eq(rig.ready.read_count, 0);
@@ -593,14 +598,14 @@ Test(raft_follower, refuses_reads_when_the_leader_changes)
 {
     struct rig rig = open_rig("", 0);
     receive_heartbeat(&rig, 3, 1);
-    ask_read(&rig, 10);
+    request_read(&rig, 10);
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_LEADER_DEAD });
-    ask_read(&rig, 11);
+    request_read(&rig, 11);
     cr_assert_eq(rig.ready.read_count, 0);
     receive_heartbeat(&rig, 2, 2);
-    cr_assert_eq(rig.ready.read_count, 1, "asked of the dead leader");
+    cr_assert_eq(rig.ready.read_count, 1, "the read was sent to the dead leader");
     cr_assert(rig.ready.reads[0].context == 10 && rig.ready.reads[0].refused);
-    answer(&rig, asked(&rig), 6, false);
+    receive_read_result(&rig, sent_context(&rig), 6, false);
     cr_assert(rig.ready.read_count == 1 && rig.ready.reads[0].context == 11);
     rig_close(&rig);
 }
@@ -609,14 +614,14 @@ Test(raft_follower, refuses_reads_past_the_cap)
 {
     struct rig rig = open_rig("", 0);
     for (uint64_t i = 0; i < RAFT_READS_WAITING_MAX; i++) {
-        ask_read(&rig, i);
+        request_read(&rig, i);
         cr_assert_eq(rig.ready.read_count, 0);
     }
-    ask_read(&rig, 5000);
+    request_read(&rig, 5000);
     cr_assert(rig.ready.read_count == 1 && rig.ready.reads[0].context == 5000);
     cr_assert(rig.ready.reads[0].refused);
     rig_tick(&rig, 100);
-    cr_assert_eq(rig.ready.read_count, RAFT_READS_WAITING_MAX, "all at once");
+    cr_assert_eq(rig.ready.read_count, RAFT_READS_WAITING_MAX, "all are refused together");
     rig_close(&rig);
 }
 
@@ -628,7 +633,7 @@ Test(raft_follower, does_not_confirm_reads_of_others)
     rig_close(&rig);
 }
 
-Test(raft_follower, takes_no_proposals)
+Test(raft_follower, rejects_proposals)
 {
     struct rig rig = open_rig("", 1);
     cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_E_NOT_LEADER);

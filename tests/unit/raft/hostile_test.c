@@ -1,4 +1,5 @@
-/* Whatever a message's fields hold, it is refused or handled, and the invariants stand (I9). */
+/* A message with arbitrary field values is either rejected or handled, and never violates an
+ * invariant (I9). */
 #include <criterion/criterion.h>
 
 #include "base/prng.h"
@@ -10,7 +11,7 @@
 
 enum { ROUNDS = 2000, MESSAGES = 60, ENTRIES_MAX = 6 };
 
-static uint64_t odd(struct prng *p)
+static uint64_t edge_value(struct prng *p)
 {
     static const uint64_t values[] = { 0, 1, 2, 3, 4, 5, 6, 7, 99, RAFT_TERM_MAX, UINT64_MAX };
     return values[prng_below(p, COUNT(values))];
@@ -27,22 +28,22 @@ static struct raft_config random_config(struct prng *p)
                                          "4 B123", "456 O1", "45 B1 O2 D3", "L123", "" };
     struct raft_config config = cluster_config(texts[prng_below(p, COUNT(texts))]);
     if (flip(p, 10))
-        config.members[0].roles = (unsigned)odd(p);
+        config.members[0].roles = (unsigned)edge_value(p);
     if (flip(p, 10))
-        config.member_count = (uint32_t)odd(p);
+        config.member_count = (uint32_t)edge_value(p);
     return config;
 }
 
-/* Often one that a leader might send. The entries are the rig's to release. */
+/* Builds an append that is often valid. The caller must release the entries. */
 static void random_append(struct prng *p, const struct rig *rig, struct raft_msg *msg,
                           struct raft_entry entries[RIG_ENTRIES_MAX],
                           struct raft_config_at configs[ENTRIES_MAX])
 {
     struct raft_msg_append *a = &msg->append;
     uint64_t last = raft_last_pos(rig->raft).index;
-    a->prev.index = flip(p, 10) ? odd(p) : prng_below(p, last + 2);
-    a->prev.term = flip(p, 6) ? odd(p) : raft_term_at(rig->raft, a->prev.index);
-    a->commit = flip(p, 4) ? odd(p) : prng_below(p, last + 2);
+    a->prev.index = flip(p, 10) ? edge_value(p) : prng_below(p, last + 2);
+    a->prev.term = flip(p, 6) ? edge_value(p) : raft_term_at(rig->raft, a->prev.index);
+    a->commit = flip(p, 4) ? edge_value(p) : prng_below(p, last + 2);
     char terms[ENTRIES_MAX + 1] = "";
     uint32_t count = (uint32_t)prng_below(p, ENTRIES_MAX + 1);
     uint64_t term = a->prev.term < 8 ? a->prev.term : 1;
@@ -58,7 +59,7 @@ static void random_append(struct prng *p, const struct rig *rig, struct raft_msg
             continue;
         entries[i].type = RAFT_ENTRY_CONFIG;
         configs[a->config_count++] = (struct raft_config_at){
-            .index = flip(p, 20) ? odd(p) : entries[i].pos.index,
+            .index = flip(p, 20) ? edge_value(p) : entries[i].pos.index,
             .config = random_config(p),
         };
     }
@@ -73,29 +74,37 @@ static void random_fields(struct prng *p, struct raft_msg *msg)
     bool b = flip(p, 2);
     switch (msg->type) {
     case RAFT_MSG_VOTE:
-        msg->vote = (struct raft_msg_vote){ a, b, flip(p, 2), { odd(p), odd(p) } };
+        msg->vote = (struct raft_msg_vote){ a, b, flip(p, 2), { edge_value(p), edge_value(p) } };
         return;
     case RAFT_MSG_VOTE_RESULT:
         msg->vote_result = (struct raft_msg_vote_result){ a, b };
         return;
     case RAFT_MSG_APPEND_RESULT:
-        msg->append_result =
-            (struct raft_msg_append_result){ a,      b,     odd(p), odd(p), { odd(p), odd(p) },
-                                             odd(p), odd(p) };
+        msg->append_result = (struct raft_msg_append_result){ a,
+                                                              b,
+                                                              edge_value(p),
+                                                              edge_value(p),
+                                                              { edge_value(p), edge_value(p) },
+                                                              edge_value(p),
+                                                              edge_value(p) };
         return;
     case RAFT_MSG_HEARTBEAT:
-        msg->heartbeat = (struct raft_msg_heartbeat){ odd(p), odd(p), odd(p), { odd(p), odd(p) },
-                                                      odd(p), odd(p) };
+        msg->heartbeat =
+            (struct raft_msg_heartbeat){ edge_value(p), edge_value(p),
+                                         edge_value(p), { edge_value(p), edge_value(p) },
+                                         edge_value(p), edge_value(p) };
         return;
     case RAFT_MSG_HEARTBEAT_RESULT:
-        msg->heartbeat_result =
-            (struct raft_msg_heartbeat_result){ odd(p), { odd(p), odd(p) }, odd(p), odd(p) };
+        msg->heartbeat_result = (struct raft_msg_heartbeat_result){
+            edge_value(p), { edge_value(p), edge_value(p) }, edge_value(p), edge_value(p)
+        };
         return;
     case RAFT_MSG_READ_INDEX:
-        msg->read_index.context = odd(p);
+        msg->read_index.context = edge_value(p);
         return;
     case RAFT_MSG_READ_INDEX_RESULT:
-        msg->read_index_result = (struct raft_msg_read_index_result){ odd(p), odd(p), a };
+        msg->read_index_result =
+            (struct raft_msg_read_index_result){ edge_value(p), edge_value(p), a };
         return;
     case RAFT_MSG_APPEND:
     case RAFT_MSG_TIMEOUT_NOW:
@@ -103,7 +112,7 @@ static void random_fields(struct prng *p, struct raft_msg *msg)
     }
 }
 
-/* True when it was taken. */
+/* Returns true if the message was accepted. */
 static bool receive_one(struct prng *p, struct rig *rig)
 {
     struct raft_entry entries[RIG_ENTRIES_MAX];
@@ -113,7 +122,7 @@ static bool receive_one(struct prng *p, struct rig *rig)
     msg.type = flip(p, 3) ? RAFT_MSG_APPEND : (enum raft_msg_type)(1 + prng_below(p, 10));
     msg.from = flip(p, 10) ? 9 : 2 + prng_below(p, 2);
     uint64_t term = raft_status(rig->raft).term;
-    msg.term = flip(p, 4) ? odd(p) : term + flip(p, 20);
+    msg.term = flip(p, 4) ? edge_value(p) : term + flip(p, 20);
     if (msg.type == RAFT_MSG_APPEND)
         random_append(p, rig, &msg, entries, configs);
     else
@@ -129,7 +138,7 @@ static struct rig rig_of_round(int round)
 {
     struct rig rig = rig_defaults();
     switch (round % 4) {
-    case 0: /* a leader, maybe one that is handing over */
+    case 0: /* a leader, possibly transferring leadership */
         rig_open(&rig, "");
         rig_elect(&rig);
         return rig;
@@ -151,12 +160,12 @@ static struct rig rig_of_round(int round)
 Test(raft_hostile, random_contents_break_nothing)
 {
     struct prng p = prng_seeded(3);
-    uint64_t taken = 0;
+    uint64_t accepted = 0;
     for (int round = 0; round < ROUNDS; round++) {
         struct rig rig = rig_of_round(round);
         for (int i = 0; i < MESSAGES; i++) {
             rig.now_ms += prng_below(&p, 30);
-            taken += receive_one(&p, &rig);
+            accepted += receive_one(&p, &rig);
             if (rig.seq > 0 && flip(&p, 4))
                 rig_durable(&rig);
             if (flip(&p, 8))
@@ -174,5 +183,5 @@ Test(raft_hostile, random_contents_break_nothing)
         }
         rig_close(&rig);
     }
-    cr_assert_gt(taken, (uint64_t)ROUNDS * MESSAGES / 4, "most of it was refused at the door");
+    cr_assert_gt(accepted, (uint64_t)ROUNDS * MESSAGES / 4, "too many messages failed validation");
 }

@@ -1,4 +1,4 @@
-/* A leader: what it sends to whom, what it counts, and when it gives up. */
+/* Leaders: replication, the commit rule, reads, and stepping down. */
 #include <criterion/criterion.h>
 #include <signal.h>
 
@@ -29,7 +29,7 @@ static uint64_t round_now(struct rig *rig)
     return rig_message(rig, RAFT_MSG_HEARTBEAT, 2)->heartbeat.round;
 }
 
-Test(raft_leader, lone_voter_commits_by_its_own_disk)
+Test(raft_leader, lone_voter_commits_once_durable)
 {
     struct rig rig = rig_defaults();
     rig.start.config.member_count = 1;
@@ -45,7 +45,7 @@ Test(raft_leader, lone_voter_commits_by_its_own_disk)
     rig_close(&rig);
 }
 
-/* A single-voter cluster is one although learners follow. */
+/* Learners do not affect the quorum of a single voter. */
 Test(raft_leader, lone_voter_with_learners)
 {
     struct rig rig = rig_defaults();
@@ -61,7 +61,8 @@ Test(raft_leader, lone_voter_with_learners)
     rig_close(&rig);
 }
 
-/* I1: its own copy counts when it is durable; committed by two others it is, but not applied. */
+/* I1: the leader's own copy counts only once it is durable. Two followers can commit the entry
+ * without it, but the leader does not apply it yet. */
 Test(raft_leader, own_match_waits_for_the_disk)
 {
     struct rig rig = leader("", 0);
@@ -69,9 +70,9 @@ Test(raft_leader, own_match_waits_for_the_disk)
     cr_assert_eq(raft_commit_index(rig.raft), 1);
     rig_propose(&rig, RAFT_ENTRY_COMMAND, 10);
     rig_accept(&rig, 2, 2);
-    cr_assert_eq(raft_commit_index(rig.raft), 1, "one other, and a disk that is not done");
+    cr_assert_eq(raft_commit_index(rig.raft), 1, "one follower, and the local write is pending");
     rig_accept(&rig, 3, 2);
-    cr_assert_eq(raft_commit_index(rig.raft), 2, "two others");
+    cr_assert_eq(raft_commit_index(rig.raft), 2, "two followers");
     cr_assert_gt(rig.ready.committed.first, rig.ready.committed.last, "I3");
     cr_assert_eq(rig.ready.hard.commit, 1);
     rig_durable(&rig);
@@ -91,7 +92,7 @@ Test(raft_leader, does_not_count_entries_of_earlier_terms)
     rig_close(&rig);
 }
 
-Test(raft_leader, votes_are_asked_for_when_the_own_is_durable)
+Test(raft_leader, requests_votes_after_its_own_is_durable)
 {
     struct rig rig = rig_defaults();
     rig.options.pre_vote = false;
@@ -105,7 +106,7 @@ Test(raft_leader, votes_are_asked_for_when_the_own_is_durable)
     rig_close(&rig);
 }
 
-Test(raft_leader, counts_pre_votes_of_the_term_it_asked_for)
+Test(raft_leader, counts_only_pre_votes_for_the_requested_term)
 {
     struct rig rig = rig_defaults();
     rig.start.hard.term = 4;
@@ -117,7 +118,7 @@ Test(raft_leader, counts_pre_votes_of_the_term_it_asked_for)
         rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_VOTE_RESULT,
                                              .term = term,
                                              .vote_result = { true, true } });
-        cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE, "another term's");
+        cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE, "pre-vote for another term");
     }
     rig_receive(&rig, (struct raft_msg){
                           .type = RAFT_MSG_VOTE_RESULT, .term = 5, .vote_result = { true, true } });
@@ -153,7 +154,8 @@ Test(raft_leader, counts_late_heartbeats)
     rig_close(&rig);
 }
 
-/* A request from an earlier leader's victim does not depose one that has its quorum. */
+/* A vote request does not depose a leader that has a quorum, even if it claims that the leader is
+ * dead. */
 Test(raft_leader, ignores_elections)
 {
     struct rig rig = leader("", 0);
@@ -166,7 +168,8 @@ Test(raft_leader, ignores_elections)
         cr_assert_eq(rig.ready.message_count, 0);
     }
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT_RESULT, .term = 9 });
-    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "but a later term does");
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER,
+                 "but a response from a later term does");
     cr_assert_eq(raft_status(rig.raft).term, 9);
     rig_close(&rig);
 }
@@ -189,9 +192,9 @@ Test(raft_leader, proposals_wait_past_the_limits)
         const char *limit;
         uint32_t size_bytes, accepted;
     } rows[] = {
-        { "uncommitted_bytes_max", 100, 5 },    /* with the NOOP's 10 */
-        { "half the window's entries", 10, 7 }, /* beside the NOOP */
-        { "larger than all, not alone", 700, 0 },
+        { "uncommitted_bytes_max", 100, 5 },    /* plus the NOOP's 10 bytes */
+        { "half the window's entries", 10, 7 }, /* plus the NOOP */
+        { "oversized, and not alone", 700, 0 },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct rig rig = leader("", 0);
@@ -206,7 +209,7 @@ Test(raft_leader, proposals_wait_past_the_limits)
     }
 }
 
-/* Committed entries that nobody flushes hold proposals back too. */
+/* Committed entries also block proposals until they are flushed. */
 Test(raft_leader, proposals_wait_for_the_window)
 {
     struct rig rig = leader("", 0);
@@ -216,14 +219,14 @@ Test(raft_leader, proposals_wait_for_the_window)
         rig_durable(&rig);
         rig_accept(&rig, 2, raft_last_pos(rig.raft).index);
     }
-    cr_assert_eq(accepted, 9, "1000 bytes with the NOOP's 10");
+    cr_assert_eq(accepted, 9, "1000 bytes, including the NOOP's 10");
     rig_apply(&rig);
     rig_flush(&rig, 2);
     cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 100), RAFT_OK);
     rig_close(&rig);
 }
 
-Test(raft_leader, oversized_proposal_passes_alone)
+Test(raft_leader, oversized_proposal_is_accepted_alone)
 {
     struct rig rig = leader("", 0);
     rig_accept(&rig, 2, 1);
@@ -242,19 +245,18 @@ Test(raft_leader, probes_then_pipelines_within_the_limits)
     struct rig rig = leader("", 0);
     for (int i = 0; i < 5; i++) {
         rig_propose(&rig, RAFT_ENTRY_COMMAND, 60);
-        cr_assert_null(rig_append_to(&rig, 2), "the NOOP probes");
+        cr_assert_null(rig_append_to(&rig, 2), "the probe with the NOOP is still in flight");
     }
     rig_accept(&rig, 2, 1);
     cr_assert_eq(rig_message_count(&rig, RAFT_MSG_APPEND), 3, "inflight_max");
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 1);
     cr_assert_eq(rig_append_to(&rig, 2)->entry_count, 1, "append_bytes_max");
     rig_accept(&rig, 2, 3);
-    cr_assert_eq(rig_message_count(&rig, RAFT_MSG_APPEND), 2, "two are out of the way");
+    cr_assert_eq(rig_message_count(&rig, RAFT_MSG_APPEND), 2, "two were acknowledged");
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 4);
     rig_close(&rig);
 }
 
-/* After one lost append everything behind it is refused: the first refusal starts the probe. */
 Test(raft_leader, pipelines_within_the_limit_in_bytes)
 {
     struct rig rig = rig_defaults();
@@ -264,14 +266,14 @@ Test(raft_leader, pipelines_within_the_limit_in_bytes)
     rig_accept(&rig, 2, 1);
     for (int i = 0; i < 3; i++)
         rig_propose(&rig, RAFT_ENTRY_COMMAND, 60);
-    cr_assert_eq(rig.raft->members[1].inflight_count, 2, "and no third");
+    cr_assert_eq(rig.raft->members[1].inflight_count, 2, "the third must wait");
     rig_accept(&rig, 2, 2);
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 3);
     rig_close(&rig);
 }
 
-/* A rejection for want of room that names more than was sent since is of an earlier pipeline. */
-Test(raft_leader, no_room_below_what_it_holds)
+/* A no_room rejection whose hint is below the match index must not move `next` back that far. */
+Test(raft_leader, no_room_hint_below_match)
 {
     struct rig rig = leader("", 0);
     rig_accept(&rig, 2, 1);
@@ -282,11 +284,11 @@ Test(raft_leader, no_room_below_what_it_holds)
                                                             .no_room = true,
                                                             .rejected_prev = 2,
                                                             .hint = { 1, 0 } } });
-    cr_assert_eq(rig.raft->members[1].next, 2, "never at or below what is acknowledged");
+    cr_assert_eq(rig.raft->members[1].next, 2, "next stays above match");
     rig_close(&rig);
 }
 
-Test(raft_leader, sends_so_many_appends_a_step)
+Test(raft_leader, limits_appends_per_step)
 {
     struct rig rig = rig_defaults();
     rig.options.window_entries_max = 64;
@@ -303,7 +305,7 @@ Test(raft_leader, sends_so_many_appends_a_step)
     rig_close(&rig);
 }
 
-/* One entry may exceed a limit alone; several may not, alone or not. */
+/* A single entry may exceed a limit, but a batch may not, even in an empty window. */
 Test(raft_leader, an_oversized_batch_waits)
 {
     struct rig rig = leader("", 0);
@@ -321,7 +323,7 @@ Test(raft_leader, an_oversized_batch_waits)
     rig_close(&rig);
 }
 
-Test(raft_leader, an_empty_proposal_is_nothing)
+Test(raft_leader, an_empty_proposal_has_no_effect)
 {
     struct rig rig = leader("", 0);
     cr_assert_eq(rig_step(&rig, (struct raft_event){ .type = RAFT_EV_PROPOSE }), RAFT_OK);
@@ -329,7 +331,7 @@ Test(raft_leader, an_empty_proposal_is_nothing)
     rig_close(&rig);
 }
 
-Test(raft_leader, indexes_end_somewhere)
+Test(raft_leader, rejects_proposals_at_the_maximum_index)
 {
     struct rig rig = rig_defaults();
     rig.start.hard.term = 1;
@@ -341,7 +343,7 @@ Test(raft_leader, indexes_end_somewhere)
     rig_close(&rig);
 }
 
-Test(raft_leader, how_far_members_are)
+Test(raft_leader, reports_member_progress)
 {
     struct rig rig = leader("", 0);
     struct raft_member_progress progress;
@@ -356,7 +358,7 @@ Test(raft_leader, how_far_members_are)
     rig_close(&rig);
 }
 
-Test(raft_leader, without_a_voice_it_hands_nothing_over)
+Test(raft_leader, rejects_a_transfer_unless_it_may_vote)
 {
     struct rig rig = leader("", 0);
     rig_accept(&rig, 2, 1);
@@ -366,7 +368,8 @@ Test(raft_leader, without_a_voice_it_hands_nothing_over)
     rig_close(&rig);
 }
 
-Test(raft_leader, goes_back_once_for_one_gap)
+/* After a lost append all later ones are rejected, but only the first rejection starts a probe. */
+Test(raft_leader, probes_once_per_gap)
 {
     struct rig rig = leader("", 0);
     rig_accept(&rig, 2, 1);
@@ -383,7 +386,7 @@ Test(raft_leader, goes_back_once_for_one_gap)
     rig_close(&rig);
 }
 
-/* The last append was lost and nothing follows that would show it. */
+/* The last append is lost, so no later one reveals the gap. */
 Test(raft_leader, notices_a_lost_tail_by_heartbeats)
 {
     struct rig rig = leader("", 0);
@@ -392,9 +395,10 @@ Test(raft_leader, notices_a_lost_tail_by_heartbeats)
     uint64_t round = round_now(&rig);
     alive(&rig, 2, round, 900);
     const struct raft_msg_append *check = rig_append_to(&rig, 2);
-    cr_assert(check && check->prev.index == 2 && check->entry_count == 0, "is there a gap?");
+    cr_assert(check && check->prev.index == 2 && check->entry_count == 0,
+              "an empty append checks for a gap");
     alive(&rig, 2, round, 900);
-    cr_assert_null(rig_append_to(&rig, 2), "once an interval");
+    cr_assert_null(rig_append_to(&rig, 2), "once per interval");
     rig_reject(&rig, 2, 2, (struct raft_pos){ 1, 1 });
     cr_assert(rig_append_to(&rig, 2)->prev.index == 1 && rig_append_to(&rig, 2)->entry_count == 1);
     round = round_now(&rig);
@@ -423,7 +427,7 @@ Test(raft_leader, waits_for_a_member_without_room)
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 1, "after a heartbeat interval");
     rig_receive(&rig, full);
     alive(&rig, 2, 1, 500);
-    cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 1, "or when it has room");
+    cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 1, "or when it reports space");
     rig_receive(&rig, full);
     rig_accept(&rig, 2, 1);
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 1);
@@ -449,7 +453,7 @@ Test(raft_leader, probes_again_when_the_link_is_back)
 
 /* ---- reads ---- */
 
-static uint64_t ask_read(struct rig *rig, uint64_t context)
+static uint64_t request_read(struct rig *rig, uint64_t context)
 {
     rig_step(rig, (struct raft_event){ .type = RAFT_EV_READ, .read = { context } });
     const struct raft_msg *m = rig_message(rig, RAFT_MSG_HEARTBEAT, 2);
@@ -459,7 +463,7 @@ static uint64_t ask_read(struct rig *rig, uint64_t context)
 Test(raft_leader, reads_wait_for_an_entry_of_its_term)
 {
     struct rig rig = leader("12", 2);
-    uint64_t round = ask_read(&rig, 7);
+    uint64_t round = request_read(&rig, 7);
     alive(&rig, 2, round, 0);
     cr_assert_eq(rig.ready.read_count, 0);
     rig_accept(&rig, 2, 3);
@@ -467,13 +471,13 @@ Test(raft_leader, reads_wait_for_an_entry_of_its_term)
     rig_close(&rig);
 }
 
-/* An answer to a heartbeat sent before the read was asked proves nothing. */
+/* A response to a heartbeat that was sent before the read arrived proves nothing. */
 Test(raft_leader, reads_need_a_later_round)
 {
     struct rig rig = leader("", 0);
     rig_accept(&rig, 2, 1);
     uint64_t before = round_now(&rig);
-    uint64_t round = ask_read(&rig, 7);
+    uint64_t round = request_read(&rig, 7);
     cr_assert_gt(round, before);
     alive(&rig, 2, before, 0);
     cr_assert_eq(rig.ready.read_count, 0);
@@ -483,8 +487,8 @@ Test(raft_leader, reads_need_a_later_round)
     rig_close(&rig);
 }
 
-/* Rounds are pipelined up to a few; further reads share the next one, which begins with the next
- * answer or heartbeat. */
+/* Only a few rounds are pipelined. Further reads share the next round, which starts with the next
+ * response or heartbeat. */
 Test(raft_leader, reads_share_rounds)
 {
     struct rig rig = leader("", 0);
@@ -494,7 +498,7 @@ Test(raft_leader, reads_share_rounds)
     uint64_t last = 0;
     uint32_t rounds = 0;
     for (uint64_t context = 0; context < 20; context++) {
-        uint64_t round = ask_read(&rig, context);
+        uint64_t round = request_read(&rig, context);
         rounds += round != 0;
         last = round != 0 ? round : last;
     }
@@ -502,21 +506,21 @@ Test(raft_leader, reads_share_rounds)
     alive(&rig, 2, last, 0);
     cr_assert_eq(rig.ready.read_count, 4);
     alive(&rig, 3, rig_message(&rig, RAFT_MSG_HEARTBEAT, 3)->heartbeat.round, 0);
-    cr_assert_eq(rig.ready.read_count, 16, "all the others by one");
+    cr_assert_eq(rig.ready.read_count, 16, "one round confirms all the rest");
     rig_close(&rig);
 }
 
-Test(raft_leader, answers_members_reads_once)
+Test(raft_leader, responds_once_to_a_repeated_read_index_request)
 {
     struct rig rig = leader("", 0);
     rig_accept(&rig, 2, 1);
-    struct raft_msg question = {
+    struct raft_msg request = {
         .type = RAFT_MSG_READ_INDEX, .from = 3, .term = 1, .read_index = { .context = 77 }
     };
-    rig_receive(&rig, question);
+    rig_receive(&rig, request);
     uint64_t round = rig_message(&rig, RAFT_MSG_HEARTBEAT, 2)->heartbeat.round;
-    rig_receive(&rig, question);
-    cr_assert_eq(rig.ready.message_count, 0, "it is queued already");
+    rig_receive(&rig, request);
+    cr_assert_eq(rig.ready.message_count, 0, "it is already queued");
     alive(&rig, 2, round, 0);
     cr_assert_eq(rig_message_count(&rig, RAFT_MSG_READ_INDEX_RESULT), 1);
     const struct raft_msg *m = rig_message(&rig, RAFT_MSG_READ_INDEX_RESULT, 3);
@@ -528,7 +532,7 @@ Test(raft_leader, answers_members_reads_once)
 Test(raft_leader, refuses_all_reads_when_deposed)
 {
     struct rig rig = leader("", 0);
-    ask_read(&rig, 7);
+    request_read(&rig, 7);
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_READ_INDEX,
                                          .from = 3,
                                          .term = 1,
@@ -539,15 +543,15 @@ Test(raft_leader, refuses_all_reads_when_deposed)
     rig_close(&rig);
 }
 
-/* Asked while there was no leader, and then this node becomes it. */
-Test(raft_leader, answers_reads_asked_before_its_election)
+/* The read arrives while there is no leader, and this node then wins the election. */
+Test(raft_leader, serves_reads_from_before_its_election)
 {
     struct rig rig = rig_defaults();
     rig.options.pre_vote = false;
     rig_open(&rig, "");
     rig_tick(&rig, 0);
     rig_tick(&rig, 200);
-    ask_read(&rig, 7);
+    request_read(&rig, 7);
     rig_durable(&rig);
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_VOTE_RESULT,
                                          .term = 1,
@@ -556,16 +560,16 @@ Test(raft_leader, answers_reads_asked_before_its_election)
     rig_propose(&rig, RAFT_ENTRY_NOOP, 10);
     rig_durable(&rig);
     rig_accept(&rig, 2, 1);
-    cr_assert_eq(rig.ready.read_count, 0, "no answer to a heartbeat yet");
+    cr_assert_eq(rig.ready.read_count, 0, "no heartbeat response yet");
     alive(&rig, 2, 1, 0);
     cr_assert(rig.ready.read_count == 1 && rig.ready.reads[0].index == 1);
     rig_close(&rig);
 }
 
-Test(raft_leader, loses_its_voice)
+Test(raft_leader, steps_down_when_it_may_no_longer_vote)
 {
     struct rig rig = leader("", 0);
-    ask_read(&rig, 7);
+    request_read(&rig, 7);
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_READ_INDEX,
                                          .from = 3,
                                          .term = 1,
@@ -593,8 +597,8 @@ Test(raft_leader, heartbeats_carry_commit_keep_and_state)
     const struct raft_msg_heartbeat *two = &rig_message(&rig, RAFT_MSG_HEARTBEAT, 2)->heartbeat;
     const struct raft_msg_heartbeat *three = &rig_message(&rig, RAFT_MSG_HEARTBEAT, 3)->heartbeat;
     cr_assert_eq(two->commit, 2);
-    cr_assert_eq(three->commit, 1, "only what it is known to hold");
-    cr_assert_eq(two->keep_index, 2, "the least match, and one");
+    cr_assert_eq(three->commit, 1, "capped at its match index");
+    cr_assert_eq(two->keep_index, 2, "the lowest match index plus one");
     cr_assert(two->state.index == 2 && two->state.hash == 22);
     cr_assert_eq(raft_keep_index(rig.raft), 2);
     rig_close(&rig);

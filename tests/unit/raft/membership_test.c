@@ -1,4 +1,4 @@
-/* Configurations: which may follow which, and which one counts when. */
+/* Membership changes: which transitions are valid, and when a configuration takes effect. */
 #include <criterion/criterion.h>
 
 #include "raft/raft_internal.h"
@@ -7,60 +7,60 @@
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-/* As cluster_config reads them. */
+/* Configurations are in the syntax of cluster_config. */
 static const struct {
     const char *rule;
-    const char *present;
+    const char *current;
     const char *next;
-    bool may;
+    bool is_allowed;
 } changes[] = {
-    { "the same again: URLs", "123", "123", true },
-    { "one voter more", "123", "1234", true },
-    { "one voter less", "123", "12", true },
-    { "a learner", "123", "123 L4", true },
+    { "unchanged, as for a URL update", "123", "123", true },
+    { "add one voter", "123", "1234", true },
+    { "remove one voter", "123", "12", true },
+    { "add a learner", "123", "123 L4", true },
     { "several learners at once", "123 L4", "123 L567", true },
     { "a learner becomes a voter", "123 L4", "1234", true },
     { "a voter becomes a learner", "123", "12 L3", true },
-    { "two voters more", "123", "12345", false },
-    { "one for another", "123", "124", false },
+    { "add two voters", "123", "12345", false },
+    { "replace a voter", "123", "124", false },
     { "two promotions", "123 L45", "12345", false },
     { "no voter is left", "1", "L1", false },
-    { "nobody is left", "1", "", false },
-    { "joint: two more", "123", "45 B123", true },
-    { "joint: one for another", "123", "4 B12 O3", true },
-    { "joint: all others", "123", "456 O123", true },
+    { "no member is left", "1", "", false },
+    { "joint: add two voters", "123", "45 B123", true },
+    { "joint: replace a voter", "123", "4 B12 O3", true },
+    { "joint: replace all voters", "123", "456 O123", true },
     { "joint: demotion and promotion", "123 L4", "4 B12 D3", true },
-    { "joint, though a simple one would do", "123", "4 B123", true },
+    { "joint, although a simple change would do", "123", "4 B123", true },
     { "joint without a change", "123", "B123", true },
-    { "joint: an old half without a voter", "123", "4 B12", false },
-    { "joint: an old half with another", "123", "B1234", false },
-    { "joint: an old half with a learner", "123 L4", "B123 D4", false },
+    { "joint: the old half lacks a voter", "123", "4 B12", false },
+    { "joint: the old half has an extra voter", "123", "B1234", false },
+    { "joint: the old half includes a learner", "123 L4", "B123 D4", false },
     { "joint: no new half", "123", "O123", false },
-    { "out of a joint one", "45 B12 O3", "1245", true },
-    { "out of a joint one, with a learner to be", "4 B12 D3", "124 L3", true },
-    { "out of a joint one, learners stay", "4 B12 O3 L5", "124 L5", true },
-    { "a joint one stays", "45 B12 O3", "45 B12 O3", false },
-    { "back out of a joint one", "45 B12 O3", "123", false },
-    { "out of a joint one, and something else", "45 B12 O3", "1245 L6", false },
-    { "out of a joint one, the demoted is gone", "4 B12 D3", "124", false },
+    { "leave joint", "45 B12 O3", "1245", true },
+    { "leave joint, with a demotion", "4 B12 D3", "124 L3", true },
+    { "leave joint, keeping learners", "4 B12 O3 L5", "124 L5", true },
+    { "stay joint", "45 B12 O3", "45 B12 O3", false },
+    { "revert to the old half", "45 B12 O3", "123", false },
+    { "leave joint with an extra change", "45 B12 O3", "1245 L6", false },
+    { "leave joint, dropping the demoted member", "4 B12 D3", "124", false },
 };
 
-Test(raft_membership, which_may_follow)
+Test(raft_membership, valid_transitions)
 {
     for (size_t i = 0; i < COUNT(changes); i++) {
-        struct raft_config present = cluster_config(changes[i].present);
+        struct raft_config current = cluster_config(changes[i].current);
         struct raft_config next = cluster_config(changes[i].next);
-        cr_assert_eq(raft_config_may_follow(&present, &next),
-                     changes[i].may ? RAFT_OK : RAFT_E_CONFIG, "%s", changes[i].rule);
+        cr_assert_eq(raft_config_may_follow(&current, &next),
+                     changes[i].is_allowed ? RAFT_OK : RAFT_E_CONFIG, "%s", changes[i].rule);
     }
-    struct raft_config present = cluster_config("123");
+    struct raft_config current = cluster_config("123");
     struct raft_config bad = cluster_config("123");
     bad.members[2].id = 2;
-    cr_assert_eq(raft_config_may_follow(&present, &bad), RAFT_E_CONFIG, "an id twice");
+    cr_assert_eq(raft_config_may_follow(&current, &bad), RAFT_E_CONFIG, "a duplicate ID");
 }
 
-/* All configurations of four nodes that the rules let follow each other have quorums that meet. */
-Test(raft_membership, quorums_of_neighbours_meet)
+/* Exhaustive check over four nodes: the quorums of any two consecutive configurations intersect. */
+Test(raft_membership, consecutive_quorums_intersect)
 {
     enum { NODES = 4, KINDS = 6, ALL = 1296 };
     static const unsigned kinds[KINDS] = { 0,
@@ -125,7 +125,7 @@ Test(raft_membership, a_change_waits_for_the_leaders_own_entry)
     cr_assert_eq(raft_config_committed(rig.raft).index, 2);
     cr_assert_eq(raft_config_in_force(rig.raft).index, 3);
     rig_durable(&rig);
-    cr_assert_eq(raft_commit_index(rig.raft), 3, "it is a quorum by itself from the append on");
+    cr_assert_eq(raft_commit_index(rig.raft), 3, "it is a quorum on its own from the append on");
     cr_assert_eq(raft_config_committed(rig.raft).index, 3);
     rig_close(&rig);
 }
@@ -160,13 +160,13 @@ Test(raft_membership, a_configuration_among_commands)
     cr_assert_eq(rig.ready.config.index, 3);
     const struct raft_msg *m = rig_message(&rig, RAFT_MSG_APPEND, 2);
     cr_assert(m && m->append.entry_count == 1, "a probe with the newest entry");
-    cr_assert_null(m->append.configs, "whoever receives it decodes it");
+    cr_assert_null(m->append.configs, "the receiver decodes the configurations");
     rig_entries_done(entries, "111");
     rig_close(&rig);
 }
 
-/* The new voter has an election timeout's time; only then is it missed. */
-Test(raft_membership, a_new_voter_is_not_missed_at_once)
+/* A new voter gets one election timeout before check-quorum counts it as unreachable. */
+Test(raft_membership, a_new_voter_gets_a_grace_period)
 {
     struct rig rig = leader_of("1 L2");
     rig_durable(&rig);
@@ -181,7 +181,7 @@ Test(raft_membership, a_new_voter_is_not_missed_at_once)
 }
 
 /* Commit, reads and check-quorum need both halves. */
-Test(raft_membership, a_joint_configuration_counts_twice)
+Test(raft_membership, a_joint_configuration_needs_both_majorities)
 {
     struct rig rig = leader_of("123");
     rig_accept(&rig, 2, 1);
@@ -196,7 +196,7 @@ Test(raft_membership, a_joint_configuration_counts_twice)
     cr_assert_eq(raft_commit_index(rig.raft), 2);
     cr_assert(rig.ready.leave_joint_due);
     rig_tick(&rig, 1);
-    cr_assert(rig.ready.leave_joint_due, "until it is done");
+    cr_assert(rig.ready.leave_joint_due, "repeated until it is done");
 
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_READ, .read = { 7 } });
     uint64_t round = rig_message(&rig, RAFT_MSG_HEARTBEAT, 2)->heartbeat.round;
@@ -223,8 +223,8 @@ Test(raft_membership, a_joint_configuration_counts_twice)
     rig_close(&rig);
 }
 
-/* Full of commands, and the change gets through. */
-Test(raft_membership, no_limit_in_bytes_holds_up_a_configuration)
+/* A configuration is accepted even if commands have used up the byte limits. */
+Test(raft_membership, a_configuration_is_exempt_from_the_byte_limits)
 {
     struct rig rig = leader_of("123");
     rig_accept(&rig, 2, 1);
@@ -235,7 +235,8 @@ Test(raft_membership, no_limit_in_bytes_holds_up_a_configuration)
     rig_close(&rig);
 }
 
-/* Thesis §4.2.2: it goes on without counting itself, then hands over and steps down. */
+/* Thesis §4.2.2: it keeps leading without counting itself, then transfers leadership and steps
+ * down. */
 Test(raft_membership, a_leader_removes_itself)
 {
     struct rig rig = leader_of("123");
@@ -244,12 +245,12 @@ Test(raft_membership, a_leader_removes_itself)
     cr_assert_eq(propose(&rig, "23"), RAFT_OK);
     rig_durable(&rig);
     rig_accept(&rig, 2, 2);
-    cr_assert_eq(raft_commit_index(rig.raft), 1, "1 and 2 are no quorum of {2,3}");
-    cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_OK, "it still leads");
+    cr_assert_eq(raft_commit_index(rig.raft), 1, "1 and 2 are not a quorum of {2,3}");
+    cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_OK, "it is still the leader");
     rig_durable(&rig);
     rig_accept(&rig, 3, 2);
     cr_assert_eq(raft_commit_index(rig.raft), 2);
-    cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER, "nobody has all of its log yet");
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER, "no follower has caught up yet");
     cr_assert_null(rig_message(&rig, RAFT_MSG_TIMEOUT_NOW, 0));
     cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_E_FULL);
     rig_accept(&rig, 2, 3);
@@ -261,7 +262,7 @@ Test(raft_membership, a_leader_removes_itself)
     rig_close(&rig);
 }
 
-Test(raft_membership, a_removed_leader_does_not_wait_for_ever)
+Test(raft_membership, a_removed_leader_steps_down_after_a_timeout)
 {
     struct rig rig = leader_of("123");
     rig_accept(&rig, 2, 1);
@@ -282,9 +283,9 @@ Test(raft_membership, a_removed_leader_does_not_wait_for_ever)
     rig_close(&rig);
 }
 
-/* ---- the others ---- */
+/* ---- followers ---- */
 
-Test(raft_membership, in_force_on_append_and_back_on_truncation)
+Test(raft_membership, takes_effect_on_append_and_reverts_on_truncation)
 {
     struct rig rig = rig_defaults();
     rig_open(&rig, "");
@@ -295,7 +296,8 @@ Test(raft_membership, in_force_on_append_and_back_on_truncation)
     rig_tick(&rig, 1);
     cr_assert_not(rig.ready.config_changed);
     cr_assert_eq(rig_append(&rig, 2, (struct raft_pos){ 1, 2 }, "2", 0, 10), RAFT_OK);
-    cr_assert(rig.ready.config_changed && rig.ready.config.index == 2, "the one before");
+    cr_assert(rig.ready.config_changed && rig.ready.config.index == 2,
+              "the previous configuration");
     cr_assert_eq(raft_config_in_force(rig.raft).config.member_count, 4);
     cr_assert_eq(rig_append(&rig, 3, (struct raft_pos){ 1, 1 }, "3", 0, 10), RAFT_E_MESSAGE,
                  "2 was committed, or 3 would not have followed it");
@@ -303,7 +305,7 @@ Test(raft_membership, in_force_on_append_and_back_on_truncation)
     rig_close(&rig);
 }
 
-Test(raft_membership, an_entry_that_is_there_already_changes_nothing)
+Test(raft_membership, a_duplicate_entry_changes_nothing)
 {
     struct rig rig = rig_defaults();
     rig_open(&rig, "");
@@ -315,8 +317,8 @@ Test(raft_membership, an_entry_that_is_there_already_changes_nothing)
     rig_close(&rig);
 }
 
-/* What does not fit in the window is not in the log, and not in force. */
-Test(raft_membership, a_configuration_that_found_no_room)
+/* An entry that does not fit in the window is not in the log, so it does not take effect. */
+Test(raft_membership, a_configuration_that_does_not_fit_has_no_effect)
 {
     struct rig rig = rig_defaults();
     rig.options.window_entries_max = 4;
@@ -344,7 +346,7 @@ Test(raft_membership, entries_without_their_configurations_are_refused)
     cr_assert_eq(rig_receive(&rig, msg), RAFT_E_MESSAGE, "one too many");
     msg.append.config_count = 1;
     at[0].index = 1;
-    cr_assert_eq(rig_receive(&rig, msg), RAFT_E_MESSAGE, "of another entry");
+    cr_assert_eq(rig_receive(&rig, msg), RAFT_E_MESSAGE, "wrong index");
     at[0].index = 2;
     at[0].config.members[0].roles = 8;
     cr_assert_eq(rig_receive(&rig, msg), RAFT_E_MESSAGE, "with an unknown role");
@@ -374,8 +376,8 @@ Test(raft_membership, restored_configurations_are_in_force)
     rig_close(&rig);
 }
 
-/* Thesis §4.2.2, figure 4.6: {1,2}; 1 has appended {2}, alone, and is still needed. */
-Test(raft_membership, who_is_removed_campaigns_until_that_is_committed)
+/* Thesis §4.2.2, figure 4.6: in {1,2}, only 1 has appended {2}, so it is still needed. */
+Test(raft_membership, a_removed_member_campaigns_until_its_removal_commits)
 {
     struct rig rig = rig_defaults();
     rig.start.config = cluster_config("12");
@@ -407,9 +409,9 @@ Test(raft_membership, who_is_removed_campaigns_until_that_is_committed)
     rig_close(&rig);
 }
 
-/* ---- who is no member ---- */
+/* ---- non-members ---- */
 
-Test(raft_membership, requests_of_strangers_count_and_answers_do_not)
+Test(raft_membership, accepts_requests_but_not_responses_from_non_members)
 {
     struct rig rig = rig_defaults();
     rig_open(&rig, "");
@@ -419,20 +421,19 @@ Test(raft_membership, requests_of_strangers_count_and_answers_do_not)
                                                       .vote = { .pre_vote = true } }),
                  RAFT_OK);
     cr_assert(rig_message(&rig, RAFT_MSG_VOTE_RESULT, 9)->vote_result.granted);
-    static const enum raft_msg_type answers[] = { RAFT_MSG_VOTE_RESULT, RAFT_MSG_APPEND_RESULT,
-                                                  RAFT_MSG_HEARTBEAT_RESULT, RAFT_MSG_READ_INDEX,
-                                                  RAFT_MSG_READ_INDEX_RESULT };
-    for (size_t i = 0; i < COUNT(answers); i++) {
-        cr_assert_eq(
-            rig_receive(&rig, (struct raft_msg){ .type = answers[i], .from = 9, .term = 7 }),
-            RAFT_OK);
-        cr_assert_eq(raft_status(rig.raft).term, 0, "its term deposes nobody");
+    static const enum raft_msg_type types[] = { RAFT_MSG_VOTE_RESULT, RAFT_MSG_APPEND_RESULT,
+                                                RAFT_MSG_HEARTBEAT_RESULT, RAFT_MSG_READ_INDEX,
+                                                RAFT_MSG_READ_INDEX_RESULT };
+    for (size_t i = 0; i < COUNT(types); i++) {
+        cr_assert_eq(rig_receive(&rig, (struct raft_msg){ .type = types[i], .from = 9, .term = 7 }),
+                     RAFT_OK);
+        cr_assert_eq(raft_status(rig.raft).term, 0, "its term is ignored");
         cr_assert_eq(rig.ready.message_count, 0);
     }
     cr_assert_eq(
         rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT, .from = 9, .term = 2 }),
         RAFT_OK);
-    cr_assert_eq(raft_status(rig.raft).leader, 9, "our configuration is old");
+    cr_assert_eq(raft_status(rig.raft).leader, 9, "our configuration may be stale");
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_READ, .read = { 5 } });
     uint64_t context = rig_message(&rig, RAFT_MSG_READ_INDEX, 9)->read_index.context;
     cr_assert_eq(
@@ -441,11 +442,11 @@ Test(raft_membership, requests_of_strangers_count_and_answers_do_not)
                                              .term = 2,
                                              .read_index_result = { .context = context } }),
         RAFT_OK);
-    cr_assert_eq(rig.ready.read_count, 1, "it was asked");
+    cr_assert_eq(rig.ready.read_count, 1, "the request was sent to it");
     rig_close(&rig);
 }
 
-Test(raft_membership, a_leader_refuses_the_reads_of_strangers)
+Test(raft_membership, a_leader_refuses_reads_from_non_members)
 {
     struct rig rig = leader_of("123");
     cr_assert_eq(rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_READ_INDEX,
@@ -457,7 +458,7 @@ Test(raft_membership, a_leader_refuses_the_reads_of_strangers)
     rig_close(&rig);
 }
 
-/* A learner that loses its leader lets go of it, and its reads are refused. */
+/* A learner forgets a leader that has timed out, and refuses its pending reads. */
 Test(raft_membership, a_learner_forgets_a_leader_that_is_gone)
 {
     struct rig rig = rig_defaults();

@@ -1,4 +1,4 @@
-/* Impossible messages are refused and change nothing: not a byte of the core's memory. */
+/* Invalid messages are rejected without changing a single byte of the core's memory. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -7,8 +7,8 @@
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-/* What is wrong in a message to a follower of term 5 with log 1 1 4 5 5, committed up to 3, that
- * has taken 4 and 5 from its leader, member 2. */
+/* Invalid messages to a follower in term 5. Its log has the terms 1 1 4 5 5 and is committed up to
+ * 3. Entries 4 and 5 came from its leader, member 2. */
 static const struct {
     const char *what;
     struct raft_msg msg;
@@ -16,15 +16,14 @@ static const struct {
     { "unknown sender", { .type = RAFT_MSG_HEARTBEAT, .from = 9, .term = 5 } },
     { "from itself", { .type = RAFT_MSG_HEARTBEAT, .from = 1, .term = 5 } },
     { "no term", { .type = RAFT_MSG_HEARTBEAT, .from = 2, .term = 0 } },
-    { "a term past all bounds",
-      { .type = RAFT_MSG_HEARTBEAT, .from = 2, .term = RAFT_TERM_MAX + 1 } },
+    { "term out of range", { .type = RAFT_MSG_HEARTBEAT, .from = 2, .term = RAFT_TERM_MAX + 1 } },
     { "unknown type", { .type = (enum raft_msg_type)99, .from = 2, .term = 5 } },
     { "second leader's append",
       { .type = RAFT_MSG_APPEND, .from = 3, .term = 5, .append = { .prev = { 5, 5 } } } },
     { "second leader's heartbeat", { .type = RAFT_MSG_HEARTBEAT, .from = 3, .term = 5 } },
-    { "commit past what it acknowledged",
+    { "commit beyond the acknowledged index",
       { .type = RAFT_MSG_HEARTBEAT, .from = 2, .term = 5, .heartbeat = { .commit = 6 } } },
-    { "commit of a term that it never acknowledged anything in",
+    { "commit in a term with no acknowledgements",
       { .type = RAFT_MSG_HEARTBEAT, .from = 3, .term = 6, .heartbeat = { .commit = 4 } } },
     { "prev with index and no term",
       { .type = RAFT_MSG_APPEND, .from = 2, .term = 5, .append = { .prev = { 0, 5 } } } },
@@ -32,23 +31,23 @@ static const struct {
       { .type = RAFT_MSG_APPEND, .from = 2, .term = 5, .append = { .prev = { 5, 0 } } } },
     { "prev of a later term",
       { .type = RAFT_MSG_APPEND, .from = 2, .term = 5, .append = { .prev = { 6, 5 } } } },
-    { "prev contradicts what is committed",
+    { "prev conflicts with a committed entry",
       { .type = RAFT_MSG_APPEND, .from = 2, .term = 5, .append = { .prev = { 2, 3 } } } },
-    { "prev contradicts what the same leader said",
+    { "prev conflicts with the same leader's entry",
       { .type = RAFT_MSG_APPEND, .from = 2, .term = 5, .append = { .prev = { 4, 5 } } } },
-    { "prev contradicts what is committed, later term",
+    { "prev conflicts with a committed entry, later term",
       { .type = RAFT_MSG_APPEND, .from = 3, .term = 6, .append = { .prev = { 2, 3 } } } },
     { "index overflow",
       { .type = RAFT_MSG_APPEND,
         .from = 2,
         .term = 5,
         .append = { .prev = { 5, RAFT_INDEX_MAX }, .entry_count = 1 } } },
-    { "entries that are not there",
+    { "missing entries",
       { .type = RAFT_MSG_APPEND,
         .from = 2,
         .term = 5,
         .append = { .prev = { 5, 5 }, .entry_count = 1 } } },
-    { "candidate whose log is as late as its term",
+    { "candidate's log has an entry of the new term",
       { .type = RAFT_MSG_VOTE, .from = 3, .term = 6, .vote = { .last = { 6, 9 } } } },
     { "candidate with index and no term",
       { .type = RAFT_MSG_VOTE, .from = 3, .term = 6, .vote = { .last = { 0, 9 } } } },
@@ -65,7 +64,7 @@ static struct rig follower(void)
     return rig;
 }
 
-static void expect_refused(struct rig *rig, struct raft_msg msg, const char *what)
+static void expect_rejected(struct rig *rig, struct raft_msg msg, const char *what)
 {
     size_t bytes = raft_memory_bytes(&rig->options);
     void *before = malloc(bytes);
@@ -79,11 +78,11 @@ static void expect_refused(struct rig *rig, struct raft_msg msg, const char *wha
     free(before);
 }
 
-Test(raft_message, impossible_for_a_follower)
+Test(raft_message, invalid_for_a_follower)
 {
     struct rig rig = follower();
     for (size_t i = 0; i < COUNT(for_follower); i++)
-        expect_refused(&rig, for_follower[i].msg, for_follower[i].what);
+        expect_rejected(&rig, for_follower[i].msg, for_follower[i].what);
     rig_close(&rig);
 }
 
@@ -93,16 +92,16 @@ static const struct {
     struct raft_pos prev;
     const char *terms;
 } bad_entries[] = {
-    { "terms fall", 5, { 5, 5 }, "54" },
-    { "below the term before them", 5, { 5, 5 }, "4" },
-    { "above the message's term", 5, { 5, 5 }, "56" },
-    { "replace what is committed", 5, { 1, 1 }, "24" },
-    { "replace what is committed, later term", 6, { 1, 1 }, "26" },
-    { "replace what the same leader sent", 5, { 4, 3 }, "45" },
+    { "decreasing terms", 5, { 5, 5 }, "54" },
+    { "term below the previous entry's", 5, { 5, 5 }, "4" },
+    { "term above the message's", 5, { 5, 5 }, "56" },
+    { "replaces committed entries", 5, { 1, 1 }, "24" },
+    { "replaces committed entries, later term", 6, { 1, 1 }, "26" },
+    { "replaces the same leader's entries", 5, { 4, 3 }, "45" },
     { "without a term", 5, { 0, 0 }, "0" },
 };
 
-Test(raft_message, impossible_entries)
+Test(raft_message, invalid_entries)
 {
     struct rig rig = follower();
     struct raft_entry entries[RIG_ENTRIES_MAX];
@@ -114,37 +113,37 @@ Test(raft_message, impossible_entries)
                                             .entries = entries,
                                             .entry_count =
                                                 (uint32_t)strlen(bad_entries[i].terms) } };
-        expect_refused(&rig, msg, bad_entries[i].what);
+        expect_rejected(&rig, msg, bad_entries[i].what);
         rig_entries_done(entries, bad_entries[i].terms);
     }
     struct raft_entry bare = { .pos = { 5, 6 }, .type = RAFT_ENTRY_COMMAND };
-    expect_refused(
+    expect_rejected(
         &rig,
         (struct raft_msg){ .type = RAFT_MSG_APPEND,
                            .term = 5,
                            .append = { .prev = { 5, 5 }, .entries = &bare, .entry_count = 1 } },
         "without bytes");
     rig_entries(entries, 7, "5", 10);
-    expect_refused(&rig,
-                   (struct raft_msg){
-                       .type = RAFT_MSG_APPEND, .term = 5, .append = { { 5, 5 }, 0, entries, 1 } },
-                   "not consecutive");
+    expect_rejected(&rig,
+                    (struct raft_msg){
+                        .type = RAFT_MSG_APPEND, .term = 5, .append = { { 5, 5 }, 0, entries, 1 } },
+                    "not consecutive");
     rig_entries_done(entries, "5");
     rig_close(&rig);
 }
 
-/* To the leader of term 1 whose log ends at 1. */
+/* Invalid messages to the leader of term 1, whose log ends at 1. */
 static const struct {
     const char *what;
     struct raft_msg msg;
 } for_leader[] = {
-    { "match past our last",
+    { "match beyond our last index",
       { .type = RAFT_MSG_APPEND_RESULT, .term = 1, .append_result = { .match = 2 } } },
-    { "rejected what we never sent",
+    { "rejects an append that was never sent",
       { .type = RAFT_MSG_APPEND_RESULT,
         .term = 1,
         .append_result = { .rejected = true, .rejected_prev = 2 } } },
-    { "hint above what it rejects",
+    { "hint above the rejected index",
       { .type = RAFT_MSG_APPEND_RESULT,
         .term = 1,
         .append_result = { .rejected = true, .rejected_prev = 1, .hint = { 1, 2 } } } },
@@ -152,14 +151,14 @@ static const struct {
       { .type = RAFT_MSG_APPEND_RESULT,
         .term = 1,
         .append_result = { .rejected = true, .rejected_prev = 1, .hint = { 2, 1 } } } },
-    { "a round that never began",
+    { "a round that never started",
       { .type = RAFT_MSG_HEARTBEAT_RESULT, .term = 1, .heartbeat_result = { .round = 99 } } },
     { "another leader in our term",
       { .type = RAFT_MSG_APPEND, .term = 1, .append = { .prev = { 1, 1 } } } },
     { "another leader's heartbeat in our term", { .type = RAFT_MSG_HEARTBEAT, .term = 1 } },
 };
 
-Test(raft_message, impossible_for_a_leader)
+Test(raft_message, invalid_for_a_leader)
 {
     struct rig rig = rig_defaults();
     rig_open(&rig, "");
@@ -167,36 +166,37 @@ Test(raft_message, impossible_for_a_leader)
     for (size_t i = 0; i < COUNT(for_leader); i++) {
         struct raft_msg msg = for_leader[i].msg;
         msg.from = 2;
-        expect_refused(&rig, msg, for_leader[i].what);
+        expect_rejected(&rig, msg, for_leader[i].what);
     }
     rig_close(&rig);
 }
 
-/* It has asked nobody: its own vote is not on the disk yet. Two such answers would be a quorum. */
-Test(raft_message, votes_that_nobody_asked_for)
+/* The candidate has not sent its requests, because its own vote is not durable yet. Two such grants
+ * would be a quorum. */
+Test(raft_message, unsolicited_votes)
 {
     struct rig rig = rig_defaults();
     rig_open(&rig, "");
     rig_tick(&rig, 0);
     rig_tick(&rig, 3ull * rig.options.election_timeout_ms);
-    struct raft_msg answer = { .type = RAFT_MSG_VOTE_RESULT,
-                               .from = 2,
-                               .term = 1,
-                               .vote_result = { .pre_vote = true, .granted = true } };
-    cr_assert_eq(rig_receive(&rig, answer), RAFT_OK);
+    struct raft_msg response = { .type = RAFT_MSG_VOTE_RESULT,
+                                 .from = 2,
+                                 .term = 1,
+                                 .vote_result = { .pre_vote = true, .granted = true } };
+    cr_assert_eq(rig_receive(&rig, response), RAFT_OK);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_CANDIDATE);
-    answer.vote_result.pre_vote = false;
-    for (answer.from = 2; answer.from <= 3; answer.from++)
-        expect_refused(&rig, answer, "a vote before it was asked for");
-    /* A refusal may answer what was asked in an earlier term: it says nothing of this election. */
-    answer.vote_result.granted = false;
-    for (answer.from = 2; answer.from <= 3; answer.from++)
-        cr_assert_eq(rig_receive(&rig, answer), RAFT_OK);
+    response.vote_result.pre_vote = false;
+    for (response.from = 2; response.from <= 3; response.from++)
+        expect_rejected(&rig, response, "a vote that was not requested yet");
+    /* A rejection may respond to a request from an earlier term, so it is valid but ignored. */
+    response.vote_result.granted = false;
+    for (response.from = 2; response.from <= 3; response.from++)
+        cr_assert_eq(rig_receive(&rig, response), RAFT_OK);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_CANDIDATE);
-    answer.vote_result.granted = true;
+    response.vote_result.granted = true;
     rig_durable(&rig);
-    answer.from = 3;
-    cr_assert_eq(rig_receive(&rig, answer), RAFT_OK);
+    response.from = 3;
+    cr_assert_eq(rig_receive(&rig, response), RAFT_OK);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER);
     rig_close(&rig);
 }
@@ -206,9 +206,9 @@ Test(raft_message, misdirected)
     struct rig rig = follower();
     struct raft_msg msg = { .type = RAFT_MSG_HEARTBEAT, .from = 2, .to = 3, .term = 5 };
     struct raft_event event = { .type = RAFT_EV_MESSAGE, .message = msg };
-    cr_assert_eq(rig_step(&rig, event), RAFT_E_MESSAGE, "to another");
+    cr_assert_eq(rig_step(&rig, event), RAFT_E_MESSAGE, "wrong recipient");
     event.message.to = 1;
     event.message.from = 0;
-    cr_assert_eq(rig_step(&rig, event), RAFT_E_MESSAGE, "from nobody");
+    cr_assert_eq(rig_step(&rig, event), RAFT_E_MESSAGE, "no sender");
     rig_close(&rig);
 }

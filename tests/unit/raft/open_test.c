@@ -1,4 +1,4 @@
-/* Options and persisted state: what is refused, and what a start brings back. */
+/* Validation of options and persisted state, and what a restart restores. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -40,7 +40,7 @@ static const struct knob bad_knobs[] = {
     KNOB(inflight_bytes_max, 0),
 };
 
-Test(raft_open, refuses_options_out_of_bounds)
+Test(raft_open, rejects_options_out_of_range)
 {
     for (size_t i = 0; i < COUNT(bad_knobs); i++) {
         struct rig rig = rig_defaults();
@@ -65,7 +65,7 @@ static const struct raft_term_start starts_past[] = { { 2, 4 }, { 3, 8 } };
 
 static const struct {
     const char *what;
-    struct raft_start start; /* config: as in rig_defaults when it has no members */
+    struct raft_start start; /* an empty config defaults to that of rig_defaults */
     enum raft_err err;
 } starts[] = {
     { "blank", { .hard = { 0 } }, RAFT_OK },
@@ -78,30 +78,32 @@ static const struct {
       RAFT_E_STATE },
     { "index without a term", { .hard = { 3 }, .flushed = { 0, 7 } }, RAFT_E_STATE },
     { "term without an index", { .hard = { 3 }, .flushed = { 3, 0 } }, RAFT_E_STATE },
-    { "an index past all bounds",
+    { "index out of range",
       { .hard = { 3 }, .log_start = { 3, MAX + 1 }, .flushed = { 3, MAX + 1 } },
       RAFT_E_STATE },
-    { "a term past all bounds",
+    { "term out of range",
       { .hard = { MAX + 1 }, .log_start = { MAX + 1, 3 }, .flushed = { MAX + 1, 3 } },
       RAFT_E_STATE },
-    { "a hard term past all bounds", { .hard = { MAX + 1 } }, RAFT_E_STATE },
-    { "the start alone", { .hard = { 3 }, .log_start = { 3, 7 }, .flushed = { 3, 7 } }, RAFT_OK },
-    { "the start, of two terms",
+    { "hard state term out of range", { .hard = { MAX + 1 } }, RAFT_E_STATE },
+    { "an empty log store",
+      { .hard = { 3 }, .log_start = { 3, 7 }, .flushed = { 3, 7 } },
+      RAFT_OK },
+    { "an empty log store with mismatched terms",
       { .hard = { 3 }, .log_start = { 2, 7 }, .flushed = { 3, 7 } },
       RAFT_E_STATE },
-    { "the start, and term starts behind it",
+    { "an empty log store with term starts",
       { .hard = { 3 }, .log_start = { 3, 3 }, .flushed = { 3, 3 }, STARTS(starts_3_5) },
       RAFT_E_STATE },
-    { "a count of term starts that are not there",
+    { "a term start count without an array",
       { .hard = { 3 }, .log_start = { 1, 3 }, .flushed = { 3, 7 }, .term_start_count = 2 },
       RAFT_E_STATE },
-    { "term starts before the start's term",
+    { "a term start below log_start's term",
       { .hard = { 3 }, .log_start = { 3, 3 }, .flushed = { 3, 7 }, STARTS(starts_3_5) },
       RAFT_E_STATE },
-    { "a term start of no term",
+    { "a term start with term 0",
       { .hard = { 3 }, .flushed = { 3, 7 }, STARTS(starts_none) },
       RAFT_E_STATE },
-    { "a start without a flushed index",
+    { "log_start with an index but no term",
       { .hard = { 3 }, .log_start = { 0, 3 }, .flushed = { 3, 7 }, STARTS(starts_3_5) },
       RAFT_E_STATE },
     { "flushed before the start",
@@ -110,10 +112,10 @@ static const struct {
     { "no term starts",
       { .hard = { 3 }, .log_start = { 1, 3 }, .flushed = { 3, 7 } },
       RAFT_E_STATE },
-    { "term starts begin late",
+    { "first term start is too late",
       { .hard = { 3 }, .log_start = { 1, 3 }, .flushed = { 3, 7 }, STARTS(starts_late) },
       RAFT_E_STATE },
-    { "term starts fall",
+    { "decreasing term starts",
       { .hard = { 3 }, .log_start = { 1, 3 }, .flushed = { 2, 7 }, STARTS(starts_fall) },
       RAFT_E_STATE },
     { "two terms at one index",
@@ -122,26 +124,26 @@ static const struct {
     { "a term starts past the log",
       { .hard = { 3 }, .log_start = { 1, 3 }, .flushed = { 3, 7 }, STARTS(starts_past) },
       RAFT_E_STATE },
-    { "the last term is another",
+    { "last term does not match flushed",
       { .hard = { 4 }, .log_start = { 1, 3 }, .flushed = { 4, 7 }, STARTS(starts_3_5) },
       RAFT_E_STATE },
     { "members out of order",
       { .config = { 2, { { 2, RAFT_VOTER }, { 1, RAFT_VOTER } } } },
       RAFT_E_STATE },
-    { "a member twice",
+    { "a duplicate member",
       { .config = { 2, { { 1, RAFT_VOTER }, { 1, RAFT_VOTER } } } },
       RAFT_E_STATE },
     { "member 0", { .config = { 1, { { 0, RAFT_VOTER } } } }, RAFT_E_STATE },
     { "a member without a role", { .config = { 1, { { 1, 0 } } } }, RAFT_E_STATE },
     { "an unknown role", { .config = { 1, { { 1, RAFT_VOTER | 8 } } } }, RAFT_E_STATE },
-    { "voter and learner at once",
+    { "both voter and learner",
       { .config = { 1, { { 1, RAFT_VOTER | RAFT_LEARNER } } } },
       RAFT_E_STATE },
     { "no voter", { .config = { 1, { { 1, RAFT_LEARNER } } } }, RAFT_E_STATE },
     { "too many members", { .config = { RAFT_MEMBERS_MAX + 1, { { 1, 1 } } } }, RAFT_E_STATE },
 };
 
-Test(raft_open, refuses_contradicting_state)
+Test(raft_open, rejects_inconsistent_state)
 {
     for (size_t i = 0; i < COUNT(starts); i++) {
         struct rig rig = rig_defaults();
@@ -157,7 +159,7 @@ Test(raft_open, refuses_contradicting_state)
     }
 }
 
-Test(raft_open, restore_refuses_what_does_not_follow)
+Test(raft_open, restore_rejects_entries_out_of_sequence)
 {
     static const struct {
         const char *what;
@@ -168,8 +170,8 @@ Test(raft_open, restore_refuses_what_does_not_follow)
         { "the same index", { 2, 2 }, RAFT_E_STATE },
         { "an earlier term", { 1, 3 }, RAFT_E_STATE },
         { "no term", { 0, 3 }, RAFT_E_STATE },
-        { "past the hard state", { 4, 3 }, RAFT_E_STATE },
-        { "the next", { 3, 3 }, RAFT_OK },
+        { "a term above the hard state's", { 4, 3 }, RAFT_E_STATE },
+        { "the next entry", { 3, 3 }, RAFT_OK },
     };
     struct rig rig = rig_defaults();
     rig.start.hard.term = 3;
@@ -183,7 +185,7 @@ Test(raft_open, restore_refuses_what_does_not_follow)
     rig_close(&rig);
 }
 
-Test(raft_open, restore_refuses_an_entry_of_no_term)
+Test(raft_open, restore_rejects_term_0)
 {
     struct rig rig = rig_defaults();
     rig_open(&rig, "");
@@ -192,7 +194,7 @@ Test(raft_open, restore_refuses_an_entry_of_no_term)
     rig_close(&rig);
 }
 
-Test(raft_open, restore_refuses_what_is_past_all_bounds)
+Test(raft_open, restore_rejects_an_index_out_of_range)
 {
     struct rig rig = rig_defaults();
     rig.start.hard.term = 1;
@@ -204,7 +206,7 @@ Test(raft_open, restore_refuses_what_is_past_all_bounds)
     rig_close(&rig);
 }
 
-Test(raft_open, restore_refuses_more_than_the_window)
+Test(raft_open, restore_rejects_more_than_the_window)
 {
     struct rig rig = rig_defaults();
     rig.start.hard.term = 1;
@@ -217,8 +219,8 @@ Test(raft_open, restore_refuses_more_than_the_window)
     rig_close(&rig);
 }
 
-/* The commit index on the disk may be ahead of a tail that a crash took. */
-Test(raft_open, hands_out_what_was_committed)
+/* The persisted commit index may be ahead of a log that lost its tail in a crash. */
+Test(raft_open, emits_restored_committed_entries)
 {
     static const struct {
         uint64_t commit, first, last;
@@ -265,7 +267,7 @@ Test(raft_open, terms_of_indexes_that_are_not_in_memory)
     rig_close(&rig);
 }
 
-/* More terms than there is room for: the oldest are forgotten, and the log begins later. */
+/* If there are more terms than fit, the oldest are discarded and the start of the log advances. */
 Test(raft_open, forgets_the_oldest_terms)
 {
     enum { TERMS = 3000 };
@@ -284,7 +286,7 @@ Test(raft_open, forgets_the_oldest_terms)
     rig_close(&rig);
 }
 
-Test(raft_open, close_takes_null)
+Test(raft_open, close_accepts_null)
 {
     raft_close(NULL);
 }
@@ -298,8 +300,8 @@ Test(raft_open, errors_have_texts)
     cr_assert_str_eq(raft_strerror((enum raft_err)99), "unknown error");
 }
 
-/* A member that was added begins with nothing, and learns from the log who the others are. */
-Test(raft_open, a_member_that_joins_knows_nobody)
+/* An added member starts with an empty configuration, and learns the membership from the log. */
+Test(raft_open, a_joining_member_starts_without_a_configuration)
 {
     struct rig rig = rig_defaults();
     rig.start.config.member_count = 0;
@@ -310,12 +312,13 @@ Test(raft_open, a_member_that_joins_knows_nobody)
     struct raft_msg heartbeat = { .type = RAFT_MSG_HEARTBEAT, .term = 4 };
     cr_assert_eq(rig_receive(&rig, heartbeat), RAFT_OK);
     rig_tick(&rig, 1);
-    cr_assert_eq(raft_status(rig.raft).leader, 2, "a stranger may lead it");
+    cr_assert_eq(raft_status(rig.raft).leader, 2,
+                 "it follows a leader that is not in its configuration");
     rig_durable(&rig);
     cr_assert_eq(rig_append(&rig, 4, (struct raft_pos){ 0 }, "44", 0, 10), RAFT_OK);
     rig_durable(&rig);
-    const struct raft_msg *answer = rig_message(&rig, RAFT_MSG_APPEND_RESULT, 2);
-    cr_assert_not_null(answer);
-    cr_assert_eq(answer->append_result.match, 2);
+    const struct raft_msg *response = rig_message(&rig, RAFT_MSG_APPEND_RESULT, 2);
+    cr_assert_not_null(response);
+    cr_assert_eq(response->append_result.match, 2);
     rig_close(&rig);
 }

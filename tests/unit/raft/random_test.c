@@ -1,7 +1,8 @@
-/* RAFT_SEED=n replays one of them with its trace on stderr; RAFT_SEEDS=n runs so many in each test.
+/* Randomized runs that inject every kind of fault the protocol must tolerate, under the checkers of
+ * tests/support/raft_cluster_check.c. Afterwards all faults are healed, and the cluster must make
+ * progress.
  *
- * Random histories: faults of all kinds that the protocol promises to survive, under the checkers
- * of tests/support/raft_cluster_check.c; then everything heals, and progress is demanded. */
+ * RAFT_SEED=n replays one seed with its trace on stderr. RAFT_SEEDS=n runs n seeds per test. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -15,7 +16,7 @@ static uint64_t pick_node(struct cluster *c)
     return 1 + prng_below(&c->prng, c->options.node_count);
 }
 
-/* Disks lose something in some runs; there, a quorum can do without any one voter. */
+/* Disks lose data in some runs. Those runs keep enough voters to tolerate the loss of any one. */
 static bool are_disks_bad(uint64_t seed)
 {
     return seed % 3 == 0;
@@ -108,10 +109,10 @@ static struct raft_config random_config(struct cluster *c)
     }
 }
 
-/* One member more, less or changed. */
-static struct raft_config nearby_config(struct cluster *c, const struct raft_config *present)
+/* Returns a configuration with one member removed or changed, or else a random one. */
+static struct raft_config nearby_config(struct cluster *c, const struct raft_config *current)
 {
-    struct raft_config to = raft_config_left(present);
+    struct raft_config to = raft_config_left(current);
     uint32_t i = (uint32_t)prng_below(&c->prng, to.member_count);
     switch (prng_below(&c->prng, 3)) {
     case 0:
@@ -139,14 +140,14 @@ static void change_members(struct cluster *c)
     uint64_t leader = cluster_leader(c);
     if (leader == 0)
         return;
-    struct raft_config_at present = raft_config_in_force(cluster_node(c, leader)->raft);
-    struct raft_config to = nearby_config(c, &present.config);
+    struct raft_config_at current = raft_config_in_force(cluster_node(c, leader)->raft);
+    struct raft_config to = nearby_config(c, &current.config);
     if (voter_count(&to) < voters_min(c))
         return;
-    if (raft_config_is_joint(&present.config))
-        to = raft_config_left(&present.config);
-    else if (prng_below(&c->prng, 8) != 0) /* else maybe one that may not follow */
-        to = cluster_config_towards(&present.config, &to);
+    if (raft_config_is_joint(&current.config))
+        to = raft_config_left(&current.config);
+    else if (prng_below(&c->prng, 8) != 0) /* otherwise possibly an invalid transition */
+        to = cluster_config_towards(&current.config, &to);
     if (prng_below(&c->prng, 8) == 0) /* likewise */
         to.members[prng_below(&c->prng, to.member_count)].roles ^= RAFT_VOTER_OUTGOING;
     enum raft_err err = cluster_propose_config(c, leader, &to);
@@ -163,12 +164,11 @@ static void transfer(struct cluster *c)
     ASSERT(err == RAFT_OK || err == RAFT_E_TRANSFEREE);
 }
 
-/* One disk at a time loses something, and no change of members is half done: with a voter less
- * that may stand still for good.
- *   1. {3,4,5} and the learner 2; 4 appends that 2 is a voter, alone, and is deposed
- *   2. 5 leads the next term, and brings an entry to 2 alone; then its disk loses it
- *   3. 4 needs 2's vote, who refuses a log older than its own, and as a learner cannot win itself.
- */
+/* Only one disk at a time may lose data, and never during a membership change, because that can
+ * block the cluster forever:
+ *   1. in {3,4,5} with learner 2, leader 4 appends 2's promotion only locally, and is deposed
+ *   2. 5 becomes leader and replicates an entry only to 2, then its own disk loses that entry
+ *   3. 4 needs 2's vote, but 2 rejects an older log and, as a learner, cannot win either. */
 static bool may_damage(struct cluster *c, uint64_t id)
 {
     for (uint32_t i = 0; i < c->options.node_count; i++) {
@@ -196,20 +196,20 @@ static void damage(struct cluster *c, uint64_t id)
 
 /* ---- faults ---- */
 
-static void use(struct cluster *c, uint64_t id)
+static void send_requests(struct cluster *c, uint64_t id)
 {
     if (!cluster_node(c, id)->is_up)
         return;
     if (prng_below(&c->prng, 3) == 0)
         cluster_read(c, id);
-    /* Deposed leaders that do not know it yet take proposals too. */
+    /* Deposed leaders that have not noticed yet accept proposals too. */
     for (id = 1; id <= c->options.node_count; id++)
         if (cluster_node(c, id)->is_up && prng_below(&c->prng, 2) == 0 &&
             raft_status(cluster_node(c, id)->raft).role == RAFT_LEADER)
-            IGNORE(cluster_propose(c, id, 8 + (uint32_t)prng_below(&c->prng, 120)), "full is fine");
+            IGNORE(cluster_propose(c, id, 8 + (uint32_t)prng_below(&c->prng, 120)), "may be full");
 }
 
-static void disturb(struct cluster *c)
+static void random_action(struct cluster *c)
 {
     uint64_t id = pick_node(c);
     bool is_up = cluster_node(c, id)->is_up;
@@ -232,7 +232,7 @@ static void disturb(struct cluster *c)
         if (is_up)
             cluster_link(c, id, pick_node(c), prng_below(&c->prng, 2) == 0);
         return;
-    case 7: /* a false report now and then */
+    case 7: /* an occasional false report */
         if (is_up && prng_below(&c->prng, 8) == 0)
             cluster_leader_dead(c, id);
         return;
@@ -241,7 +241,7 @@ static void disturb(struct cluster *c)
         if (is_up)
             cluster_flush(c, id);
         return;
-    case 10: /* met nobody yet, or has */
+    case 10: /* as before and after bootstrap */
         if (is_up)
             cluster_set_voice(c, id, prng_below(&c->prng, 4) != 0);
         return;
@@ -262,12 +262,12 @@ static void disturb(struct cluster *c)
         return;
     default:
         if (prng_below(&c->prng, 2) == 0)
-            use(c, id);
+            send_requests(c, id);
         return;
     }
 }
 
-/* On every member; there is none that is not in sight. */
+/* Returns whether every member of the leader's configuration has applied `index`. */
 static bool all_applied(struct cluster *c, uint64_t index)
 {
     uint64_t leader = cluster_leader(c);
@@ -280,8 +280,8 @@ static bool all_applied(struct cluster *c, uint64_t index)
     return true;
 }
 
-/* No more faults: a leader, a new entry on every node and every read answered within some election
- * timeouts. */
+/* Heals all faults. Within a bounded number of election timeouts, there must be a leader, a new
+ * entry on every node and a result for every read. */
 static void heal_and_demand_progress(struct cluster *c)
 {
     for (uint64_t id = 1; id <= c->options.node_count; id++)
@@ -300,7 +300,7 @@ static void heal_and_demand_progress(struct cluster *c)
         cluster_set_voice(c, id, true);
     uint64_t until_ms = c->now_ms + 30ull * c->options.core.election_timeout_ms;
     uint64_t target = 0;
-    uint64_t proposer = 0; /* its successor may drop what it proposed */
+    uint64_t proposer = 0; /* a successor may truncate its proposal */
     while (cluster_step(c, until_ms)) {
         uint64_t leader = cluster_leader(c);
         if (leader != proposer && leader != 0 && cluster_propose(c, leader, 8) == RAFT_OK) {
@@ -315,7 +315,7 @@ static void heal_and_demand_progress(struct cluster *c)
     cluster_run(c, 5ull * c->options.core.election_timeout_ms);
     for (uint64_t i = 0; i < c->read_count; i++)
         cr_assert(c->reads[i].done || c->reads[i].life != cluster_node(c, c->reads[i].node)->life,
-                  "seed %lu: read %lu is never answered", (unsigned long)c->options.seed,
+                  "seed %lu: read %lu never completes", (unsigned long)c->options.seed,
                   (unsigned long)i);
 }
 
@@ -333,9 +333,9 @@ static void run_seed(uint64_t seed, struct totals *t)
     cluster_start_all(c);
     while (c->steps < STEPS) {
         if (!cluster_step(c, c->now_ms + 10))
-            disturb(c);
+            random_action(c);
         if (prng_below(&c->prng, 3) == 0)
-            disturb(c);
+            random_action(c);
     }
     heal_and_demand_progress(c);
     t->steps += c->steps;
@@ -387,12 +387,12 @@ static void run_seeds(uint64_t first, uint64_t count)
     cr_assert_gt(t.transfers, count / 4);
 }
 
-Test(raft_random, slow_keeps_its_promises_a)
+Test(raft_random, slow_safety_and_liveness_a)
 {
     run_seeds(1, 300);
 }
 
-Test(raft_random, slow_keeps_its_promises_b)
+Test(raft_random, slow_safety_and_liveness_b)
 {
     run_seeds(1000001, 300);
 }

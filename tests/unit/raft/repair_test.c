@@ -1,13 +1,14 @@
-/* A node whose disk has lost something: what it must not say, and when it is whole again (I7). */
+/* Repair of a node that has lost durable data: what it must not do, and when it has caught up
+ * (I7). */
 #include <criterion/criterion.h>
 
 #include "raft/raft_internal.h"
 #include "tests/support/raft_cluster.h"
 #include "tests/support/raft_rig.h"
 
-/* ---- the node ---- */
+/* ---- the node under repair ---- */
 
-/* Term 3; of its log 1 1 1 is left. */
+/* A node in term 3 with three surviving entries, all of term 1. */
 static struct rig damaged(void)
 {
     struct rig rig = rig_defaults();
@@ -32,24 +33,24 @@ static uint64_t repair_id_of(const struct rig *rig)
     return rig_message(rig, RAFT_MSG_HEARTBEAT_RESULT, 2)->heartbeat_result.repair_id;
 }
 
-Test(raft_repair, it_has_no_say)
+Test(raft_repair, node_neither_votes_nor_campaigns)
 {
     struct rig rig = damaged();
     cr_assert(raft_awaits_repair(rig.raft));
-    cr_assert_eq(raft_commit_index(rig.raft), 0, "the commit index may be another log's");
+    cr_assert_eq(raft_commit_index(rig.raft), 0, "the persisted commit index cannot be trusted");
     rig_tick(&rig, 1000);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "no campaign");
     for (int pre = 0; pre < 2; pre++) {
         rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_VOTE,
                                              .term = 4,
                                              .vote = { .pre_vote = pre, .last = { 3, 99 } } });
-        cr_assert_eq(rig.ready.message_count, 0, "no vote, and no refusal");
+        cr_assert_eq(rig.ready.message_count, 0, "neither a vote nor a rejection");
     }
-    cr_assert_eq(raft_status(rig.raft).term, 4, "but the term counts");
+    cr_assert_eq(raft_status(rig.raft).term, 4, "but it adopts the term");
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_TIMEOUT_NOW, .term = 4 });
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT, .term = 3 });
-    cr_assert_neq(repair_id_of(&rig), 0, "not even to a leader of old");
+    cr_assert_neq(repair_id_of(&rig), 0, "even a stale leader gets the repair_id");
     rig_append(&rig, 3, (struct raft_pos){ 1, 3 }, "", 0, 10);
     cr_assert_neq(rig_message(&rig, RAFT_MSG_APPEND_RESULT, 2)->append_result.repair_id, 0);
     rig_append(&rig, 4, (struct raft_pos){ 3, 8 }, "", 0, 10);
@@ -57,7 +58,7 @@ Test(raft_repair, it_has_no_say)
     rig_close(&rig);
 }
 
-/* In the term of its start only a heartbeat that echoes its number is new enough. */
+/* In the term of the restart, only a heartbeat that echoes the repair_id is recent enough. */
 Test(raft_repair, an_old_heartbeat_sets_no_target)
 {
     struct rig rig = damaged();
@@ -67,7 +68,7 @@ Test(raft_repair, an_old_heartbeat_sets_no_target)
     rig_append(&rig, 3, (struct raft_pos){ 1, 3 }, "", 0, 10);
     cr_assert(raft_awaits_repair(rig.raft));
     heartbeat(&rig, 3, 3, id + 1);
-    cr_assert(raft_awaits_repair(rig.raft), "another start's");
+    cr_assert(raft_awaits_repair(rig.raft), "a repair_id from another restart");
     heartbeat(&rig, 3, 5, id);
     cr_assert(raft_awaits_repair(rig.raft), "4 and 5 are missing");
     heartbeat(&rig, 3, 7, id);
@@ -76,8 +77,8 @@ Test(raft_repair, an_old_heartbeat_sets_no_target)
     rig_durable(&rig);
     cr_assert(rig.ready.whole, "the first target counts");
     rig_tick(&rig, 1);
-    cr_assert_not(rig.ready.whole, "told once");
-    cr_assert(raft_awaits_repair(rig.raft), "what was set aside may still be used");
+    cr_assert_not(rig.ready.whole, "reported once");
+    cr_assert(raft_awaits_repair(rig.raft), "the data that was set aside may still be used");
     heartbeat(&rig, 3, 7, id);
     cr_assert_eq(repair_id_of(&rig), id);
     cr_assert_eq(rig_step(&rig, (struct raft_event){ .type = RAFT_EV_REPAIRED }), RAFT_OK);
@@ -89,7 +90,7 @@ Test(raft_repair, an_old_heartbeat_sets_no_target)
     rig_close(&rig);
 }
 
-Test(raft_repair, it_is_not_over_before_it_is_whole)
+Test(raft_repair, repair_cannot_finish_before_catching_up)
 {
     struct rig rig = damaged();
     cr_assert_eq(rig_step(&rig, (struct raft_event){ .type = RAFT_EV_REPAIRED }), RAFT_OK);
@@ -97,7 +98,7 @@ Test(raft_repair, it_is_not_over_before_it_is_whole)
     rig_close(&rig);
 }
 
-Test(raft_repair, any_heartbeat_of_a_later_term_will_do)
+Test(raft_repair, any_heartbeat_of_a_later_term_sets_the_target)
 {
     struct rig rig = damaged();
     heartbeat(&rig, 4, 4, 0);
@@ -107,7 +108,7 @@ Test(raft_repair, any_heartbeat_of_a_later_term_will_do)
     rig_close(&rig);
 }
 
-Test(raft_repair, a_new_term_sets_it_anew)
+Test(raft_repair, a_new_term_resets_the_target)
 {
     struct rig rig = damaged();
     heartbeat(&rig, 4, 50, 0);
@@ -123,15 +124,15 @@ Test(raft_repair, a_new_term_sets_it_anew)
     rig_close(&rig);
 }
 
-/* The leader has heard it acknowledge more than it still has, or something else. */
-Test(raft_repair, a_commit_index_of_what_is_lost)
+/* The leader's commit index covers entries that the node acknowledged but has since lost. */
+Test(raft_repair, commit_index_covering_lost_entries)
 {
     struct rig rig = damaged();
     struct raft_msg m = { .type = RAFT_MSG_HEARTBEAT,
                           .term = 3,
                           .heartbeat = { .commit = 7, .last_index = 9 } };
     cr_assert_eq(rig_receive(&rig, m), RAFT_OK);
-    cr_assert_eq(raft_commit_index(rig.raft), 0, "1 to 3 may be a past that was overwritten");
+    cr_assert_eq(raft_commit_index(rig.raft), 0, "1 to 3 may be entries that were overwritten");
     rig_append(&rig, 3, (struct raft_pos){ 1, 1 }, "2", 0, 10);
     cr_assert_eq(rig_receive(&rig, m), RAFT_OK);
     cr_assert_eq(raft_commit_index(rig.raft), 2);
@@ -152,7 +153,7 @@ Test(raft_repair, a_snapshot_repairs_too)
     rig_close(&rig);
 }
 
-Test(raft_repair, it_reads_like_the_others)
+Test(raft_repair, node_still_requests_read_indexes)
 {
     struct rig rig = damaged();
     heartbeat(&rig, 3, 9, 0);
@@ -161,7 +162,7 @@ Test(raft_repair, it_reads_like_the_others)
     rig_close(&rig);
 }
 
-/* ---- its leader ---- */
+/* ---- the leader ---- */
 
 static struct rig leader(void)
 {
@@ -190,13 +191,13 @@ static void alive_repairing(struct rig *rig, uint64_t round, uint64_t repair_id)
                                 .heartbeat_result = { .round = round, .repair_id = repair_id } });
 }
 
-Test(raft_repair, it_counts_for_no_commit)
+Test(raft_repair, node_does_not_count_toward_commit)
 {
     struct rig rig = leader();
     rig_accept(&rig, 2, 1);
     cr_assert_eq(raft_commit_index(rig.raft), 1);
     alive_repairing(&rig, 0, 5);
-    cr_assert_eq(rig.raft->members[1].match, 0, "what it had acknowledged may be lost");
+    cr_assert_eq(rig.raft->members[1].match, 0, "its acknowledged entries may be lost");
     const struct raft_msg *m = rig_message(&rig, RAFT_MSG_APPEND, 2);
     cr_assert(m && m->append.prev.index == 2, "a probe");
     struct raft_member_progress progress;
@@ -207,13 +208,13 @@ Test(raft_repair, it_counts_for_no_commit)
     cr_assert_eq(raft_commit_index(rig.raft), 1);
     rig_tick(&rig, 20);
     m = rig_message(&rig, RAFT_MSG_HEARTBEAT, 2);
-    cr_assert(m->heartbeat.repair_id == 5 && m->heartbeat.last_index == 3, "the echo");
+    cr_assert(m->heartbeat.repair_id == 5 && m->heartbeat.last_index == 3, "echoes the repair_id");
     rig_accept(&rig, 2, 3);
-    cr_assert_eq(raft_commit_index(rig.raft), 3, "it is whole");
+    cr_assert_eq(raft_commit_index(rig.raft), 3, "it is repaired");
     rig_close(&rig);
 }
 
-Test(raft_repair, another_start_forgets_again)
+Test(raft_repair, another_restart_resets_match_again)
 {
     struct rig rig = leader();
     accept_repairing(&rig, 3, 5);
@@ -223,7 +224,7 @@ Test(raft_repair, another_start_forgets_again)
     rig_close(&rig);
 }
 
-Test(raft_repair, it_confirms_no_read)
+Test(raft_repair, node_does_not_confirm_reads)
 {
     struct rig rig = leader();
     rig_durable(&rig);
@@ -237,8 +238,8 @@ Test(raft_repair, it_confirms_no_read)
     rig_close(&rig);
 }
 
-/* Neither answers nor questions are contact. */
-Test(raft_repair, it_keeps_no_leader_in_place)
+/* Neither its responses nor its requests count for check-quorum. */
+Test(raft_repair, node_does_not_count_for_check_quorum)
 {
     struct rig rig = leader();
     rig_durable(&rig);
@@ -255,7 +256,7 @@ Test(raft_repair, it_keeps_no_leader_in_place)
     rig_close(&rig);
 }
 
-Test(raft_repair, leadership_is_not_handed_to_it)
+Test(raft_repair, leadership_is_not_transferred_to_the_node)
 {
     struct rig rig = leader();
     rig_durable(&rig);
@@ -263,13 +264,14 @@ Test(raft_repair, leadership_is_not_handed_to_it)
     accept_repairing(&rig, 3, 5);
     struct raft_event to_2 = { .type = RAFT_EV_TRANSFER, .transfer = { 2 } };
     cr_assert_eq(rig_step(&rig, to_2), RAFT_OK);
-    cr_assert_null(rig_message(&rig, RAFT_MSG_TIMEOUT_NOW, 0), "not while it awaits repair");
+    cr_assert_null(rig_message(&rig, RAFT_MSG_TIMEOUT_NOW, 0), "not while it is awaiting repair");
     rig_accept(&rig, 2, 3);
     cr_assert_not_null(rig_message(&rig, RAFT_MSG_TIMEOUT_NOW, 2));
     rig_close(&rig);
 }
 
-/* Unlike a damaged node, a standby that has set its data aside has confirmed nothing. */
+/* Unlike a node under repair, a standby that has set its data aside has never acknowledged any of
+ * it. */
 Test(raft_repair, below_the_campaign_floor_a_node_only_votes)
 {
     struct rig rig = rig_defaults();

@@ -1,4 +1,4 @@
-/* The rules that decide, as tables. */
+/* Table-driven tests of the voting, quorum and log-conflict rules. */
 #include <criterion/criterion.h>
 
 #include "raft/raft_internal.h"
@@ -10,22 +10,22 @@
 static const struct {
     const char *rule;
     struct raft_pos ours, theirs;
-    bool fresh;
-} freshness[] = {
+    bool is_up_to_date;
+} log_comparisons[] = {
     { "later last term beats a longer log", { 2, 9 }, { 3, 1 }, true },
     { "earlier last term loses with a longer log", { 3, 1 }, { 2, 9 }, false },
     { "same term, longer log", { 2, 8 }, { 2, 9 }, true },
     { "same term, shorter log loses", { 2, 9 }, { 2, 8 }, false },
     { "an equal log is good enough", { 2, 9 }, { 2, 9 }, true },
     { "two empty logs", { 0, 0 }, { 0, 0 }, true },
-    { "an empty log loses against any", { 1, 1 }, { 0, 0 }, false },
+    { "an empty log loses to any other", { 1, 1 }, { 0, 0 }, false },
 };
 
-Test(raft_rules, vote_needs_a_fresh_log)
+Test(raft_rules, vote_needs_an_up_to_date_log)
 {
-    for (size_t i = 0; i < COUNT(freshness); i++)
-        cr_assert_eq(raft_pos_is_fresh(freshness[i].ours, freshness[i].theirs), freshness[i].fresh,
-                     "%s", freshness[i].rule);
+    for (size_t i = 0; i < COUNT(log_comparisons); i++)
+        cr_assert_eq(raft_pos_is_fresh(log_comparisons[i].ours, log_comparisons[i].theirs),
+                     log_comparisons[i].is_up_to_date, "%s", log_comparisons[i].rule);
 }
 
 enum {
@@ -51,11 +51,11 @@ static const struct {
     { "equal values", 3, { V, V, V }, { 4, 4, 4 }, 4 },
     { "a learner does not count", 4, { V, V, V, L }, { 7, 3, 5, 99 }, 5 },
     { "one voter and learners", 3, { V, L, L }, { 2, 9, 9 }, 2 },
-    { "joint: the old half holds back", 4, { V, V, O, O }, { 9, 9, 1, 4 }, 1 },
-    { "joint: the new half holds back", 4, { V, V, O, O }, { 2, 9, 8, 8 }, 2 },
+    { "joint: limited by the old half", 4, { V, V, O, O }, { 9, 9, 1, 4 }, 1 },
+    { "joint: limited by the new half", 4, { V, V, O, O }, { 2, 9, 8, 8 }, 2 },
     { "joint: members of both", 4, { B, B, V, O }, { 5, 6, 9, 1 }, 5 },
     { "joint: one replaces another", 4, { B, B, O, V }, { 8, 3, 8, 1 }, 3 },
-    { "joint: the demoted counts in the old half", 4, { B, B, D, V }, { 8, 1, 7, 6 }, 6 },
+    { "joint: a demoted member counts in the old half", 4, { B, B, D, V }, { 8, 1, 7, 6 }, 6 },
 };
 
 static struct raft *with_members(struct rig *rig, const unsigned *roles, uint32_t count)
@@ -88,16 +88,16 @@ static const struct {
     uint64_t dead;
     enum raft_quorum_vote outcome;
 } votes[] = {
-    { "nobody yet", 3, { V, V, V }, "NNN", 0, RAFT_QUORUM_PENDING },
-    { "own alone", 3, { V, V, V }, "GNN", 0, RAFT_QUORUM_PENDING },
+    { "no votes yet", 3, { V, V, V }, "NNN", 0, RAFT_QUORUM_PENDING },
+    { "only its own vote", 3, { V, V, V }, "GNN", 0, RAFT_QUORUM_PENDING },
     { "two of three", 3, { V, V, V }, "GGN", 0, RAFT_QUORUM_WON },
-    { "one refusal of three", 3, { V, V, V }, "GRN", 0, RAFT_QUORUM_PENDING },
-    { "two refusals of three", 3, { V, V, V }, "GRR", 0, RAFT_QUORUM_LOST },
-    { "a refusal, and the third is dead", 3, { V, V, V }, "GRN", 3, RAFT_QUORUM_LOST },
-    { "no refusal: the dead may be back", 3, { V, V, V }, "GNN", 3, RAFT_QUORUM_PENDING },
-    { "the dead is back and grants", 3, { V, V, V }, "GRG", 3, RAFT_QUORUM_WON },
-    { "of two, one dead", 2, { V, V }, "GN", 2, RAFT_QUORUM_PENDING },
-    { "a learner's ballot is void", 4, { V, V, V, L }, "GNNG", 0, RAFT_QUORUM_PENDING },
+    { "one rejection of three", 3, { V, V, V }, "GRN", 0, RAFT_QUORUM_PENDING },
+    { "two rejections of three", 3, { V, V, V }, "GRR", 0, RAFT_QUORUM_LOST },
+    { "a rejection, and the third is dead", 3, { V, V, V }, "GRN", 3, RAFT_QUORUM_LOST },
+    { "no rejection: the dead leader may restart", 3, { V, V, V }, "GNN", 3, RAFT_QUORUM_PENDING },
+    { "the dead leader restarts and grants", 3, { V, V, V }, "GRG", 3, RAFT_QUORUM_WON },
+    { "one of two is dead", 2, { V, V }, "GN", 2, RAFT_QUORUM_PENDING },
+    { "a learner's vote does not count", 4, { V, V, V, L }, "GNNG", 0, RAFT_QUORUM_PENDING },
     { "joint: one half is not enough", 4, { V, V, O, O }, "GGGN", 0, RAFT_QUORUM_PENDING },
     { "joint: both", 4, { V, V, O, O }, "GGGG", 0, RAFT_QUORUM_WON },
     { "joint: lost in one half", 4, { V, V, O, O }, "GGRG", 0, RAFT_QUORUM_LOST },
@@ -118,19 +118,19 @@ Test(raft_rules, elections)
     }
 }
 
-/* Raft §5.3, end; the two sides of the conflict hint use the same search. */
+/* End of Raft §5.3. The leader and the follower use the same search for conflict hints. */
 static const struct {
     const char *rule;
     const char *terms;
     uint64_t index, term;
-    struct raft_pos found; /* index UINT64_MAX: nothing */
+    struct raft_pos found;
 } searches[] = {
     { "the index itself", "1144", 3, 4, { 4, 3 } },
     { "past the end: the last", "1144", 9, 4, { 4, 4 } },
     { "skips a later term", "1144", 4, 3, { 1, 2 } },
     { "skips several terms at once", "112233", 6, 1, { 1, 2 } },
     { "a term between ours", "1133", 4, 2, { 1, 2 } },
-    { "nothing as old: before the first", "3344", 4, 2, { 0, 0 } },
+    { "no term as old: before the first entry", "3344", 4, 2, { 0, 0 } },
     { "empty log", "", 5, 2, { 0, 0 } },
 };
 
@@ -150,7 +150,7 @@ Test(raft_rules, last_of_term)
     }
 }
 
-/* The hint of a follower that refuses an append at `prev`. */
+/* The hint that a follower returns when it rejects an append at `prev`. */
 static const struct {
     const char *rule;
     const char *terms;
@@ -158,15 +158,15 @@ static const struct {
     struct raft_pos prev;
     struct raft_pos hint;
 } hints[] = {
-    { "gap: its last", "11", 0, { 5, 8 }, { 1, 2 } },
-    { "mismatch: last with a term as old", "1122333", 0, { 1, 6 }, { 1, 2 } },
-    { "mismatch with an older own term", "1111", 0, { 3, 3 }, { 1, 3 } },
-    { "not below what is committed", "1122", 3, { 1, 4 }, { 2, 3 } },
+    { "gap: its last entry", "11", 0, { 5, 8 }, { 1, 2 } },
+    { "mismatch: the last entry with a term as old", "1122333", 0, { 1, 6 }, { 1, 2 } },
+    { "mismatch: its own term is older", "1111", 0, { 3, 3 }, { 1, 3 } },
+    { "never below the commit index", "1122", 3, { 1, 4 }, { 2, 3 } },
     { "nothing in common: before the first", "2222", 0, { 1, 3 }, { 0, 0 } },
     { "empty log", "", 0, { 4, 9 }, { 0, 0 } },
 };
 
-/* A term from before our log's start at an index behind it: no leader has that. */
+/* prev is after the start of our log but has an older term, which no correct leader sends. */
 Test(raft_rules, conflict_hint_before_the_start)
 {
     struct rig rig = rig_defaults();

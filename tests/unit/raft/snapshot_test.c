@@ -1,4 +1,4 @@
-/* Snapshots: when a leader has one sent, and what is left of a log when one is installed. */
+/* Snapshots: when a leader requests one, and what remains of the log after one is installed. */
 #include <criterion/criterion.h>
 
 #include "raft/raft_internal.h"
@@ -9,7 +9,7 @@
 
 /* ---- the leader ---- */
 
-/* Of term 4, with 4..9 of term 3 in the log store only from 8 on, and 10 its own. */
+/* A leader in term 4. Its log store has only entries 8 and 9, of term 3, and 10 is its NOOP. */
 static struct rig leader(void)
 {
     static const struct raft_term_start starts[] = { { 3, 8 } };
@@ -36,26 +36,27 @@ Test(raft_snapshot, a_member_before_the_log_start_needs_one)
 {
     struct rig rig = leader();
     rig_accept(&rig, 3, 10);
-    cr_assert_eq(raft_keep_index(rig.raft), 1, "2 is not heard of yet");
+    cr_assert_eq(raft_keep_index(rig.raft), 1, "2 has not responded yet");
     rig_reject(&rig, 2, 9, (struct raft_pos){ 1, 2 });
     cr_assert(rig.ready.snapshot_count == 1 && rig.ready.snapshots[0].member == 2);
     cr_assert_null(rig_message(&rig, RAFT_MSG_APPEND, 2));
-    cr_assert_eq(raft_keep_index(rig.raft), 11, "the log is not kept for it");
+    cr_assert_eq(raft_keep_index(rig.raft), 11, "the log is not retained for it");
     struct raft_member_progress progress;
     cr_assert(raft_member_progress(rig.raft, 2, &progress) && progress.needs_snapshot);
     rig_reject(&rig, 2, 9, (struct raft_pos){ 1, 2 });
-    cr_assert_eq(rig.ready.snapshot_count, 0, "asked for once");
+    cr_assert_eq(rig.ready.snapshot_count, 0, "requested only once");
     rig_apply(&rig);
     rig_alive(&rig, 2, 1);
     sent(&rig, (struct raft_pos){ 3, 9 }, true);
     const struct raft_msg *m = rig_message(&rig, RAFT_MSG_APPEND, 2);
-    cr_assert(m && m->append.prev.index == 9 && m->append.entry_count == 1, "goes on behind it");
+    cr_assert(m && m->append.prev.index == 9 && m->append.entry_count == 1,
+              "replication resumes after it");
     rig_accept(&rig, 2, 10);
     cr_assert(raft_member_progress(rig.raft, 2, &progress) && !progress.needs_snapshot);
     rig_close(&rig);
 }
 
-Test(raft_snapshot, a_failure_is_tried_again_after_a_while)
+Test(raft_snapshot, a_failure_is_retried_with_backoff)
 {
     struct rig rig = leader();
     rig_accept(&rig, 3, 10);
@@ -80,7 +81,8 @@ Test(raft_snapshot, a_failure_is_tried_again_after_a_while)
     rig_close(&rig);
 }
 
-/* It says that it has it, and refuses what follows: no faster than one that fails. */
+/* A member that installs a snapshot but rejects the next append must wait as long as after a
+ * failure. */
 Test(raft_snapshot, a_member_that_needs_another_waits)
 {
     struct rig rig = leader();
@@ -103,7 +105,7 @@ Test(raft_snapshot, a_member_that_needs_another_waits)
     rig_close(&rig);
 }
 
-Test(raft_snapshot, a_member_that_is_not_heard_gets_none)
+Test(raft_snapshot, an_inactive_member_gets_no_snapshot)
 {
     struct rig rig = leader();
     rig_accept(&rig, 3, 10);
@@ -119,15 +121,15 @@ Test(raft_snapshot, a_member_that_is_not_heard_gets_none)
     rig_close(&rig);
 }
 
-/* Its disk may have been restored: an empty append an election timeout shows it. What it says of
- * older appends moves nothing. */
-Test(raft_snapshot, a_member_may_come_back_by_other_means)
+/* The member may have been restored from a backup, which one empty append per election timeout
+ * detects. Its responses to older appends have no effect. */
+Test(raft_snapshot, a_member_may_be_restored_by_other_means)
 {
     struct rig rig = leader();
     rig_accept(&rig, 3, 10);
     rig_reject(&rig, 2, 9, (struct raft_pos){ 1, 2 });
     rig_accept(&rig, 2, 3);
-    cr_assert_eq(rig.ready.message_count, 0, "not within reach");
+    cr_assert_eq(rig.ready.message_count, 0, "still before the start of the log");
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_APPEND_RESULT,
                                          .term = 4,
                                          .append_result = { .rejected = true,
@@ -147,11 +149,11 @@ Test(raft_snapshot, a_member_may_come_back_by_other_means)
     m = rig_message(&rig, RAFT_MSG_APPEND, 2);
     cr_assert(m && m->append.prev.index == 9 && m->append.entry_count == 1, "yes");
     sent(&rig, (struct raft_pos){ 3, 9 }, true);
-    cr_assert_eq(rig.raft->members[1].state, RAFT_PROGRESS_REPLICATE, "it is past that");
+    cr_assert_eq(rig.raft->members[1].state, RAFT_PROGRESS_REPLICATE, "the snapshot is obsolete");
     rig_close(&rig);
 }
 
-Test(raft_snapshot, answers_that_nobody_waits_for)
+Test(raft_snapshot, unexpected_results_are_ignored)
 {
     struct rig rig = leader();
     sent(&rig, (struct raft_pos){ 3, 9 }, true);
@@ -181,7 +183,7 @@ static enum raft_err install(struct rig *rig, struct raft_pos pos, const char *c
     return err;
 }
 
-/* Log 1 1 2 2 2, committed up to `commit`, in term 5. */
+/* A follower in term 5 whose log has the terms 1 1 2 2 2, committed up to `commit`. */
 static struct rig follower(uint64_t commit)
 {
     struct rig rig = rig_defaults();
@@ -199,12 +201,12 @@ static const struct {
 } installs[] = {
     { "past the log", 1, { 4, 9 }, 9 },
     { "at the end of the log", 1, { 2, 5 }, 5 },
-    { "in the log: the rest stays", 1, { 2, 3 }, 5 },
-    { "in the log at another term: the rest goes", 1, { 4, 4 }, 4 },
-    { "just past what is committed", 2, { 2, 3 }, 5 },
+    { "in the log: the rest is kept", 1, { 2, 3 }, 5 },
+    { "in the log with another term: the rest is discarded", 1, { 4, 4 }, 4 },
+    { "just after the commit index", 2, { 2, 3 }, 5 },
 };
 
-Test(raft_snapshot, what_stays_of_the_log)
+Test(raft_snapshot, retained_log_suffix)
 {
     for (size_t i = 0; i < COUNT(installs); i++) {
         const char *what = installs[i].what;
@@ -224,12 +226,12 @@ Test(raft_snapshot, what_stays_of_the_log)
         prev.term = raft_term_at(rig.raft, prev.index);
         cr_assert_eq(rig_append(&rig, 5, prev, "5", 99, 10), RAFT_OK, "%s", what);
         rig_durable(&rig);
-        cr_assert_eq(rig.commit_seen, installs[i].last + 1, "%s: and it goes on", what);
+        cr_assert_eq(rig.commit_seen, installs[i].last + 1, "%s: replication continues", what);
         rig_close(&rig);
     }
 }
 
-Test(raft_snapshot, terms_behind_it_are_known)
+Test(raft_snapshot, terms_after_the_snapshot_are_known)
 {
     struct rig rig = follower(0);
     rig_append(&rig, 5, (struct raft_pos){ 2, 5 }, "355", 0, 10);
@@ -244,9 +246,9 @@ Test(raft_snapshot, terms_behind_it_are_known)
     rig_close(&rig);
 }
 
-/* 1. 2 is applied, 5 is committed. 2. A snapshot of 4 takes the place of the state at 2. 3. Only 5
- * is left to be applied. */
-Test(raft_snapshot, what_is_committed_and_not_applied)
+/* Entry 2 is applied and 5 is committed when a snapshot at 4 replaces the state. Only 5 remains to
+ * be applied. */
+Test(raft_snapshot, snapshot_between_applied_and_commit)
 {
     struct rig rig = follower(2);
     rig_apply(&rig);
@@ -260,20 +262,21 @@ Test(raft_snapshot, what_is_committed_and_not_applied)
     rig_close(&rig);
 }
 
-/* It says another thing than a leader did: what is committed, or what this term's leader has. */
-Test(raft_snapshot, what_contradicts_the_log_is_refused)
+/* The snapshot conflicts with a committed entry, or with one from this term's leader. */
+Test(raft_snapshot, a_conflicting_snapshot_is_rejected)
 {
     struct rig rig = follower(3);
     cr_assert_eq(install(&rig, (struct raft_pos){ 4, 3 }, "12"), RAFT_E_STATE);
     cr_assert_eq(rig_append(&rig, 5, (struct raft_pos){ 2, 4 }, "5", 3, 10), RAFT_OK);
     cr_assert_eq(install(&rig, (struct raft_pos){ 4, 5 }, "12"), RAFT_E_STATE);
     cr_assert_eq(raft_last_pos(rig.raft).term, 5);
-    cr_assert_eq(install(&rig, (struct raft_pos){ 4, 6 }, "12"), RAFT_OK, "it may be newer");
+    cr_assert_eq(install(&rig, (struct raft_pos){ 4, 6 }, "12"), RAFT_OK,
+                 "beyond the log, so no conflict");
     rig_close(&rig);
 }
 
-/* An older one than the state: the caller should have dropped it. */
-Test(raft_snapshot, nothing_goes_back)
+/* A snapshot that is no newer than the state, which the caller should have discarded. */
+Test(raft_snapshot, a_stale_snapshot_is_ignored)
 {
     struct rig rig = follower(3);
     rig_apply(&rig);
@@ -288,15 +291,15 @@ static const struct {
     struct raft_pos pos;
     const char *config;
 } bad[] = {
-    { "of a later term than ours", { 6, 9 }, "12" },
-    { "of no term", { 0, 9 }, "12" },
-    { "of nothing", { 0, 0 }, "12" },
-    { "past all bounds", { 5, RAFT_INDEX_MAX + 1 }, "12" },
-    { "nobody votes", { 5, 9 }, "L1" },
-    { "before its configuration", { 1, 1 }, "12" },
+    { "a later term than ours", { 6, 9 }, "12" },
+    { "term 0", { 0, 9 }, "12" },
+    { "index 0", { 0, 0 }, "12" },
+    { "index out of range", { 5, RAFT_INDEX_MAX + 1 }, "12" },
+    { "no voters", { 5, 9 }, "L1" },
+    { "older than its configuration", { 1, 1 }, "12" },
 };
 
-Test(raft_snapshot, impossible_ones_are_refused)
+Test(raft_snapshot, invalid_snapshots_are_rejected)
 {
     for (size_t i = 0; i < COUNT(bad); i++) {
         struct rig rig = follower(0);
@@ -306,8 +309,8 @@ Test(raft_snapshot, impossible_ones_are_refused)
     }
 }
 
-/* The configuration of an entry that stays is still in force; the one before it now is the
- * snapshot's. */
+/* A configuration in a retained entry stays in force, and the snapshot's becomes its
+ * predecessor. */
 Test(raft_snapshot, a_newer_configuration_stays)
 {
     struct rig rig = rig_defaults();
@@ -323,7 +326,7 @@ Test(raft_snapshot, a_newer_configuration_stays)
     rig_close(&rig);
 }
 
-Test(raft_snapshot, the_one_before_the_newest_stays_too)
+Test(raft_snapshot, the_previous_configuration_stays_too)
 {
     struct rig rig = rig_defaults();
     rig_open(&rig, "");
@@ -352,8 +355,8 @@ Test(raft_snapshot, a_leader_and_a_candidate_step_down)
     rig_close(&rig);
 }
 
-/* What was owed for entries that are now part of the snapshot is answered. */
-Test(raft_snapshot, an_owed_answer_goes_out)
+/* A pending acknowledgement is sent once the snapshot covers its entries. */
+Test(raft_snapshot, a_pending_acknowledgement_is_sent)
 {
     struct rig rig = follower(0);
     rig_append(&rig, 5, (struct raft_pos){ 2, 5 }, "5", 0, 10);

@@ -1,4 +1,4 @@
-/* Leadership that goes from one to another, or stays, as golden traces (trace_test.c). */
+/* Golden traces of leadership transfers and stalled disks (see trace_test.c). */
 #include <criterion/criterion.h>
 
 #include "base/assert.h"
@@ -55,8 +55,8 @@ static const char trace_transfer[] = "126ms n1 persist 2-2\n"
                                      "138ms n1 apply 3-3\n"
                                      "138ms n2 apply 3-3\n";
 
-/* Thesis §3.10: no more proposals, the target gets what it lacks, and campaigns at once; the others
- * vote for it though they have just heard from the leader. */
+/* Thesis §3.10: the leader stops accepting proposals, and the target catches up and campaigns
+ * immediately. The others vote for it although they have just heard from the leader. */
 Test(raft_trace_handover, transfer)
 {
     struct cluster *c = golden_started(cluster_defaults(3, 1));
@@ -71,7 +71,7 @@ Test(raft_trace_handover, transfer)
     cluster_free(c);
 }
 
-static const char trace_transfer_is_given_up[] =
+static const char trace_transfer_times_out[] =
     "126ms n1 persist 2-2\n"
     "126ms n1 append term=1 prev=1.1 count=1 commit=1 to=n2\n"
     "126ms n1 append term=1 prev=1.1 count=1 commit=1 to=n3\n"
@@ -99,8 +99,8 @@ static const char trace_transfer_is_given_up[] =
     "234ms n1 append term=1 prev=1.3 count=0 commit=3 to=n3\n"
     "235ms n2 apply 3-3\n";
 
-/* Thesis §3.10: the target is away; after an election timeout the leader goes on. */
-Test(raft_trace_handover, transfer_is_given_up)
+/* Thesis §3.10: the target is unreachable, so the leader resumes after an election timeout. */
+Test(raft_trace_handover, transfer_times_out)
 {
     struct cluster *c = golden_started(cluster_defaults(3, 1));
     cr_assert_eq(cluster_leader(c), 1);
@@ -113,12 +113,12 @@ Test(raft_trace_handover, transfer_is_given_up)
     cluster_run(c, 10);
     cr_assert_eq(cluster_propose(c, 1, 8), RAFT_OK);
     cluster_run(c, 5);
-    golden_expect(c, trace_transfer_is_given_up);
+    golden_expect(c, trace_transfer_times_out);
     cr_assert_eq(cluster_leader(c), 1);
     cluster_free(c);
 }
 
-/* The times of a real cluster. */
+/* Uses the timeouts of a real cluster. */
 static struct cluster *slow_cluster(void)
 {
     struct cluster_options options = cluster_defaults(3, 1);
@@ -146,8 +146,8 @@ static const char trace_a_short_stall_of_a_disk[] =
     "1349ms n1 durable\n"
     "1349ms n1 apply 2-2\n";
 
-/* Thesis §10.2.1: the leader's own disk is one of a majority. When it stops for 200 ms the others
- * commit without it, and nothing else happens; its own state machine waits for its disk. */
+/* Thesis §10.2.1: the leader's disk is just one member of a majority. If it stalls for 200 ms, the
+ * others commit without it and there is no election. Only the leader's own state machine waits. */
 Test(raft_trace_handover, a_short_stall_of_a_disk)
 {
     struct cluster *c = slow_cluster();
@@ -221,8 +221,8 @@ static const char trace_a_long_stall_of_the_leaders_disk[] =
     "2650ms n1 grant term=2 to=n2\n"
     "2650ms n1 accept term=2 match=3 to=n2\n";
 
-/* Thesis §3.10: a leader that does not hear its disk for an election timeout hands over. With its
- * disk stalled it neither votes nor campaigns, and follows when it is back. */
+/* Thesis §3.10: a leader whose disk stalls for an election timeout transfers leadership. During the
+ * stall it neither votes nor campaigns, and afterwards it is a follower. */
 Test(raft_trace_handover, a_long_stall_of_the_leaders_disk)
 {
     struct cluster *c = slow_cluster();

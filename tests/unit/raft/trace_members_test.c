@@ -1,4 +1,4 @@
-/* Changes of membership as golden traces (trace_test.c). */
+/* Golden traces of membership changes (see trace_test.c). */
 #include <criterion/criterion.h>
 
 #include "base/assert.h"
@@ -67,9 +67,9 @@ static const char trace_joint_change_with_a_failing_majority[] =
     "181ms n1 append term=1 prev=1.4 count=0 commit=4 to=n4\n"
     "182ms n4 apply 4-4\n";
 
-/* Raft §6, thesis §4.3: {1,2,3} becomes {1,4,5}. While 4 and 5 are away the new half has no
- * majority, so the joint configuration is not committed, though all of the old half has it, and
- * nothing else is. 4 comes back: both halves have one. */
+/* Raft §6, thesis §4.3: {1,2,3} becomes {1,4,5}. While 4 and 5 are down, the new half has no
+ * majority, so neither the joint configuration nor any later entry commits, although the whole old
+ * half has them. Once 4 is back, both halves have a majority. */
 Test(raft_trace_members, joint_change_with_a_failing_majority)
 {
     struct cluster_options options = cluster_defaults(5, 1);
@@ -91,7 +91,7 @@ Test(raft_trace_members, joint_change_with_a_failing_majority)
     cluster_free(c);
 }
 
-static const char trace_joint_change_falls_back_with_its_leader[] =
+static const char trace_joint_change_reverts_when_its_leader_dies[] =
     "126ms n1 persist 2-2\n"
     "126ms n1 config index=2 45 B1 O23\n"
     "126ms n1 append term=1 prev=1.1 count=1 commit=1 to=n2\n"
@@ -140,9 +140,10 @@ static const char trace_joint_change_falls_back_with_its_leader[] =
     "163ms n1 apply 2-2\n"
     "163ms n1 accept term=2 match=2 to=n2\n";
 
-/* Raft §6, §5.3: the leader dies with a joint configuration that only it has. Its successor goes by
- * the old one, and the entry, and the configuration with it, give way when it comes back. */
-Test(raft_trace_members, joint_change_falls_back_with_its_leader)
+/* Raft §6, §5.3: the leader dies with a joint configuration that only it has. Its successor uses
+ * the old one. When the old leader returns, its entry is truncated and its configuration
+ * reverts. */
+Test(raft_trace_members, joint_change_reverts_when_its_leader_dies)
 {
     struct cluster_options options = cluster_defaults(5, 1);
     options.spare_count = 2;
@@ -159,7 +160,7 @@ Test(raft_trace_members, joint_change_falls_back_with_its_leader)
     cluster_cut_off(c, 1, false);
     cluster_start(c, 1);
     cluster_run(c, 40);
-    golden_expect(c, trace_joint_change_falls_back_with_its_leader);
+    golden_expect(c, trace_joint_change_reverts_when_its_leader_dies);
     cr_assert_eq(raft_config_in_force(cluster_node(c, 1)->raft).index, 0);
     cluster_free(c);
 }
@@ -283,9 +284,9 @@ static const char trace_a_configuration_is_in_force_when_it_is_in_the_log[] =
     "220ms n3 apply 3-4\n"
     "220ms n4 apply 3-4\n";
 
-/* Raft §6 (etcd 7625): {1,2,3} gets 4 and then 5 while 3 is away, and the leader dies when the
- * second entry has just reached 2, who can apply it only much later. It goes by it all the same:
- * with 3 it would be two of three, but it needs three of five. */
+/* Raft §6 (etcd issue 7625): {1,2,3} adds 4 and then 5 while 3 is unreachable. The leader dies just
+ * after the second entry reaches 2, which cannot apply it until much later. 2 uses it anyway: it
+ * and 3 would be two of three, but it needs three of five. */
 Test(raft_trace_members, a_configuration_is_in_force_when_it_is_in_the_log)
 {
     struct cluster_options options = cluster_defaults(5, 1);
@@ -363,8 +364,8 @@ static const char trace_a_promotion_is_persisted[] =
     "253ms n3 append term=2 prev=2.3 count=0 commit=3 to=n2\n"
     "254ms n2 apply 3-3\n";
 
-/* Thesis §4.2.1 (etcd 19557, 20793): a learner is made a voter, and every node restarts. It is one
- * still, by the log; here it is the vote that decides. */
+/* Thesis §4.2.1 (etcd issues 19557, 20793): a learner is promoted and every node crashes. After the
+ * restart it is still a voter, and the election depends on its vote. */
 Test(raft_trace_members, a_promotion_is_persisted)
 {
     struct cluster_options options = cluster_defaults(3, 1);
@@ -375,7 +376,7 @@ Test(raft_trace_members, a_promotion_is_persisted)
     cluster_run(c, 10);
     for (uint64_t id = 1; id <= 3; id++) {
         if (id != 2)
-            cluster_flush(c, id); /* 2 has it from its journal, the others from their stores */
+            cluster_flush(c, id); /* 2 recovers it from its journal, the others from the store */
         cluster_crash(c, id);
     }
     for (uint64_t id = 2; id <= 3; id++)
@@ -428,9 +429,9 @@ static const char trace_a_leader_removes_itself[] =
     "137ms n2 append term=2 prev=2.3 count=0 commit=3 to=n3\n"
     "138ms n3 apply 3-3\n";
 
-/* Thesis §4.2.2: it leads on without counting itself until its removal is committed, hands over to
- * the one that is furthest, and steps down. Nobody waits for an election timeout, and what it does
- * later disturbs nobody. */
+/* Thesis §4.2.2: the leader continues without counting itself until its removal is committed,
+ * transfers leadership to the most up-to-date voter, and steps down. No member waits for an
+ * election timeout, and the removed member causes no disruption later. */
 Test(raft_trace_members, a_leader_removes_itself)
 {
     struct cluster *c = golden_started(cluster_defaults(3, 1));
@@ -444,7 +445,7 @@ Test(raft_trace_members, a_leader_removes_itself)
     cluster_free(c);
 }
 
-static const char trace_who_is_removed_may_still_be_needed[] =
+static const char trace_a_removed_member_may_still_be_needed[] =
     "129ms n1 persist 2-2\n"
     "129ms n1 config index=2 2\n"
     "129ms n1 append term=1 prev=1.1 count=1 commit=1 to=n2\n"
@@ -492,9 +493,9 @@ static const char trace_who_is_removed_may_still_be_needed[] =
     "275ms n2 durable\n"
     "275ms n2 apply 4-4\n";
 
-/* Thesis §4.2.2, figure 4.6: {1,2}; the leader removes itself and restarts before 2 has that entry.
- * 2 needs its vote and cannot get it, so 1 campaigns once more, for 2's vote alone. */
-Test(raft_trace_members, who_is_removed_may_still_be_needed)
+/* Thesis §4.2.2, figure 4.6: in {1,2}, leader 1 removes itself and restarts before 2 has that
+ * entry. 2 needs 1's vote and cannot get it, so 1 campaigns once more, needing only 2's vote. */
+Test(raft_trace_members, a_removed_member_may_still_be_needed)
 {
     struct cluster *c = golden_started(cluster_defaults(2, 3));
     uint64_t leader = cluster_leader(c);
@@ -506,7 +507,7 @@ Test(raft_trace_members, who_is_removed_may_still_be_needed)
     cluster_cut_off(c, leader, false);
     cluster_start(c, leader);
     cluster_run(c, 300);
-    golden_expect(c, trace_who_is_removed_may_still_be_needed);
+    golden_expect(c, trace_a_removed_member_may_still_be_needed);
     cr_assert_eq(cluster_leader(c), 3 - leader);
     cluster_free(c);
 }

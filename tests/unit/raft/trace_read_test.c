@@ -1,4 +1,4 @@
-/* Reads as golden traces (trace_test.c). */
+/* Golden traces of linearizable reads (see trace_test.c). */
 #include <criterion/criterion.h>
 
 #include "base/assert.h"
@@ -31,11 +31,11 @@ static const char trace_read_index_at_a_new_leader[] =
     "114ms n3 alive term=1 round=3 to=n1\n"
     "115ms n2 apply 1-1\n"
     "115ms n3 apply 1-1\n"
-    "115ms n1 readindex-answer term=1 index=1 to=n2\n"
+    "115ms n1 readindex-result term=1 index=1 to=n2\n"
     "116ms n2 read index=1\n";
 
-/* Reads asked of a leader before it has committed an entry of its own term wait for that (thesis
- * §6.4; etcd 7331), its own and a follower's. */
+/* Both local and forwarded reads wait until a new leader has committed an entry of its own term
+ * (thesis §6.4; etcd issue 7331). */
 Test(raft_trace_read, read_index_at_a_new_leader)
 {
     struct cluster_options options = cluster_defaults(3, 1);
@@ -76,19 +76,19 @@ static const char trace_stale_reads_at_a_deposed_leader[] =
     "485ms n1 apply 2-3\n"
     "485ms n1 accept term=2 match=3 to=n3\n";
 
-/* Raft §8, thesis §6.4 (etcd 741): a leader that is cut off still takes itself for one, while the
- * others elect another and go on. A read that it is asked then gets no quorum for its round: it is
- * refused when the leader steps down, and not answered with what it has. */
+/* Raft §8, thesis §6.4 (etcd issue 741): a partitioned leader still believes that it is the leader
+ * while the others elect a new one. A read at the old leader gets no quorum for its round, so it is
+ * refused when that leader steps down rather than served from stale state. */
 Test(raft_trace_read, stale_reads_at_a_deposed_leader)
 {
     struct cluster_options options = cluster_defaults(3, 5);
-    options.core.election_timeout_ms = 200; /* of the old leader: it gives up late */
+    options.core.election_timeout_ms = 200; /* so that the old leader steps down late */
     struct cluster *c = golden_started(options);
     uint64_t old = cluster_leader(c);
     cluster_cut_off(c, old, true);
     for (uint64_t id = 1; id <= 3; id++)
         if (id != old)
-            cluster_leader_dead(c, id); /* so they are quick */
+            cluster_leader_dead(c, id); /* so that they elect quickly */
     while (cluster_leader(c) == old)
         cluster_step(c, c->now_ms + 100);
     cluster_run(c, 5);

@@ -1,5 +1,4 @@
-/* Members that lack what nobody's log has any more, or what their own had, as golden traces
- * (trace_test.c). */
+/* Golden traces of snapshots and repair (see trace_test.c). */
 #include <criterion/criterion.h>
 
 #include "base/assert.h"
@@ -16,7 +15,7 @@ static void propose(struct cluster *c, uint32_t count)
 static void flush_and_trim(struct cluster *c)
 {
     c->options.trim_permille = 1000;
-    for (int i = 0; i < 16; i++) /* whether a flush trims is chance */
+    for (int i = 0; i < 16; i++) /* a flush trims only at random */
         for (uint64_t id = 1; id <= c->options.node_count; id++)
             if (cluster_node(c, id)->is_up)
                 cluster_flush(c, id);
@@ -51,8 +50,8 @@ static const char trace_snapshot_to_a_far_behind_node[] =
     "358ms n1 append term=1 prev=1.12 count=0 commit=12 to=n3\n"
     "359ms n3 accept term=1 match=12 to=n1\n";
 
-/* Raft §7: while 3 is away the others' logs lose what it needs. It gets a snapshot; one fails on
- * the way, and is sent again after a while. Then it goes on with the log. */
+/* Raft §7: while 3 is down, the others discard the entries that it needs. The first snapshot fails
+ * and is retried after a backoff. Log replication then resumes. */
 Test(raft_trace_snapshot, snapshot_to_a_far_behind_node)
 {
     struct cluster_options options = cluster_defaults(3, 1);
@@ -92,7 +91,7 @@ static const char trace_repair_of_a_lost_tail[] =
     "210ms n3 accept term=1 match=7 to=n1\n"
     "211ms n1 heartbeat term=1 round=6 commit=6 to=n2\n"
     "211ms n1 heartbeat term=1 round=6 commit=6 to=n3\n"
-    "212ms n3 whole\n"
+    "212ms n3 caught-up\n"
     "212ms n3 alive term=1 round=6 to=n1\n"
     "215ms n3 accept term=1 match=7 to=n1\n"
     "216ms n1 apply 7-7\n"
@@ -105,9 +104,9 @@ static const char trace_repair_of_a_lost_tail[] =
     "251ms n1 heartbeat term=1 round=8 commit=6 to=n2\n"
     "251ms n1 heartbeat term=1 round=8 commit=7 to=n3\n";
 
-/* Raft §5.3 brings back what a disk has lost; until that is done the node does not count
- * (raft/repair.c, I7). 3 has lost 4 to 6, and 2 is away: nothing is committed, for the leader had
- * counted 3's lost answers and does not count the new ones until 3 is whole. */
+/* Log replication (Raft §5.3) restores what a disk has lost, and until then the node does not count
+ * toward quorums (raft/repair.c, I7). 3 has lost entries 4 to 6 and 2 is down, so nothing new is
+ * committed until 3 is repaired. */
 Test(raft_trace_snapshot, repair_of_a_lost_tail)
 {
     struct cluster_options options = cluster_defaults(3, 1);
@@ -129,7 +128,7 @@ Test(raft_trace_snapshot, repair_of_a_lost_tail)
     cluster_free(c);
 }
 
-static const char trace_a_node_that_lost_its_tail_elects_nobody[] =
+static const char trace_a_node_that_lost_its_tail_does_not_vote[] =
     "176ms n3 start term=1 last=4 awaits repair\n"
     "292ms n2 precandidate term=1 leader=n0\n"
     "292ms n2 prevote term=2 last=1.4 to=n1\n"
@@ -177,7 +176,7 @@ static const char trace_a_node_that_lost_its_tail_elects_nobody[] =
     "563ms n2 apply 5-5\n"
     "563ms n2 accept term=2 match=7 to=n1\n"
     "563ms n3 durable\n"
-    "563ms n3 whole\n"
+    "563ms n3 caught-up\n"
     "563ms n3 apply 5-5\n"
     "563ms n3 accept term=2 match=7 to=n1\n"
     "564ms n1 apply 6-7\n"
@@ -187,10 +186,11 @@ static const char trace_a_node_that_lost_its_tail_elects_nobody[] =
     "565ms n3 apply 6-7\n"
     "566ms n3 accept term=2 match=7 to=n1\n";
 
-/* Why (Raft §5.4.1): 5 and 6 were committed by 1 and 3, and 3 has lost them. 2 has never had them
- * and asks for votes while the leader is away; with 3's vote it would be elected, and they would be
- * gone. The leader comes back, 3 is repaired by it, and all have them. */
-Test(raft_trace_snapshot, a_node_that_lost_its_tail_elects_nobody)
+/* Why a node under repair must not vote (Raft §5.4.1): 1 and 3 committed entries 5 and 6, and 3 has
+ * lost them. 2 never had them, and campaigns while the leader is down. With 3's vote it would win,
+ * and the entries would be gone. Instead, the leader returns and repairs 3, and all nodes get
+ * them. */
+Test(raft_trace_snapshot, a_node_that_lost_its_tail_does_not_vote)
 {
     struct cluster_options options = cluster_defaults(3, 1);
     options.flush_permille = 0;
@@ -211,7 +211,7 @@ Test(raft_trace_snapshot, a_node_that_lost_its_tail_elects_nobody)
     cluster_start(c, 1);
     golden_run_until_leader(c);
     cluster_run(c, 60);
-    golden_expect(c, trace_a_node_that_lost_its_tail_elects_nobody);
+    golden_expect(c, trace_a_node_that_lost_its_tail_does_not_vote);
     for (uint64_t id = 1; id <= 3; id++)
         cr_assert_eq(cluster_node(c, id)->applied, 7);
     cluster_free(c);

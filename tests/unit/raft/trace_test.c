@@ -1,5 +1,6 @@
-/* Set pieces as golden traces: what each node does, in order, in virtual time. Links and disks take
- * 1 ms. Heartbeats are left out but where they matter. Each names the passage that it shows. */
+/* Scenarios as golden traces of what each node does, in order and in virtual time. Links and disks
+ * take 1 ms. Heartbeats are omitted except where they matter. Each test cites the passage of the
+ * paper or thesis that it illustrates. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -46,7 +47,7 @@ static const char trace_election[] = "0ms n1 start term=0 last=0\n"
                                      "115ms n2 apply 1-1\n"
                                      "115ms n3 apply 1-1\n";
 
-/* Raft §5.2, with pre-vote (thesis §9.6) before it; Raft §8: the leader's first entry. */
+/* Pre-vote (thesis §9.6), the election (Raft §5.2), and the leader's first entry (Raft §8). */
 Test(raft_trace, election)
 {
     struct cluster_options options = cluster_defaults(3, 1);
@@ -88,7 +89,7 @@ Test(raft_trace, lone_voter_elects_itself_at_its_first_tick)
     cluster_free(c);
 }
 
-static const char trace_partitioned_node_disturbs_nobody[] =
+static const char trace_partitioned_node_is_not_disruptive[] =
     "256ms n2 precandidate term=1 leader=n0\n"
     "256ms n2 prevote term=2 last=1.1 to=n1\n"
     "256ms n2 prevote term=2 last=1.1 to=n3\n"
@@ -96,20 +97,20 @@ static const char trace_partitioned_node_disturbs_nobody[] =
     "397ms n2 prevote term=2 last=1.1 to=n3\n"
     "532ms n2 follower term=1 leader=n1\n";
 
-/* A node without contact asks for pre-votes, but its term stays, and when it is back nobody has
- * to step down (thesis §9.6). */
-Test(raft_trace, partitioned_node_disturbs_nobody)
+/* A partitioned node requests pre-votes without incrementing its term, so the leader does not have
+ * to step down when it rejoins (thesis §9.6). */
+Test(raft_trace, partitioned_node_is_not_disruptive)
 {
     struct cluster *c = golden_started(cluster_defaults(3, 1));
     uint64_t leader = cluster_leader(c);
-    uint64_t away = leader == 1 ? 2 : 1;
+    uint64_t partitioned = leader == 1 ? 2 : 1;
     cluster_trace_begin(c);
-    cluster_cut_off(c, away, true);
+    cluster_cut_off(c, partitioned, true);
     cluster_run(c, 400);
-    cluster_cut_off(c, away, false);
+    cluster_cut_off(c, partitioned, false);
     cluster_run(c, 100);
     cr_assert_eq(cluster_leader(c), leader);
-    golden_expect(c, trace_partitioned_node_disturbs_nobody);
+    golden_expect(c, trace_partitioned_node_is_not_disruptive);
     cluster_free(c);
 }
 
@@ -199,8 +200,8 @@ static const char trace_figure_8_old_terms_are_not_counted[] =
     "151ms n2 apply 1-3\n"
     "151ms n3 apply 1-3\n";
 
-/* Raft figure 8: index 2 of term 2 is on three of five nodes, and yet not committed until an entry
- * of the leader's own term 4 is (§5.4.2). One entry a message, so that it shows. */
+/* Raft figure 8: index 2 of term 2 is on three of five nodes, but is not committed until an entry
+ * of the leader's own term 4 is (§5.4.2). Each message carries one entry, to make that visible. */
 Test(raft_trace, figure_8_old_terms_are_not_counted)
 {
     struct cluster_options options = cluster_defaults(5, 1);
@@ -253,9 +254,9 @@ static const char trace_dead_leader_is_replaced_at_once[] =
     "135ms n3 append term=2 prev=2.2 count=0 commit=2 to=n2\n"
     "136ms n2 apply 2-2\n";
 
-/* Thesis §4.2.3 says why followers stick to a leader; here its process dies and both others see it
- * at once, so they need not wait: it is n3's turn, n2 lets it have the votes, and there is a leader
- * long before the election timeout. */
+/* Thesis §4.2.3 explains leader stickiness. Here the leader's process dies and both followers
+ * detect it, so they need not wait. n3 ranks first, n2 holds back, and there is a new leader long
+ * before the election timeout. */
 Test(raft_trace, dead_leader_is_replaced_at_once)
 {
     struct cluster *c = golden_started(cluster_defaults(3, 1));
@@ -273,8 +274,8 @@ Test(raft_trace, dead_leader_is_replaced_at_once)
     cluster_free(c);
 }
 
-/* Fail-over after a crash, over many seeds: the worst stays within tens of milliseconds. */
-Test(raft_trace, slow_dead_leader_fail_over_times)
+/* Failover after a crash, over many seeds. The worst case stays within tens of milliseconds. */
+Test(raft_trace, slow_dead_leader_failover_times)
 {
     uint64_t sum_ms = 0;
     uint64_t worst_ms = 0;
@@ -294,7 +295,7 @@ Test(raft_trace, slow_dead_leader_fail_over_times)
         cluster_free(c);
     }
     if (getenv("RAFT_TRACE"))
-        fprintf(stderr, "fail-over: mean %lu ms, worst %lu ms\n", (unsigned long)(sum_ms / SEEDS),
+        fprintf(stderr, "failover: mean %lu ms, worst %lu ms\n", (unsigned long)(sum_ms / SEEDS),
                 (unsigned long)worst_ms);
     cr_assert_lt(sum_ms / SEEDS, 10);
     cr_assert_lt(worst_ms, 50);
@@ -345,8 +346,8 @@ static const char trace_lost_append_is_sent_again[] =
     "177ms n2 apply 4-4\n"
     "177ms n2 accept term=1 match=4 to=n1\n";
 
-/* Thesis §10.2.1: appends are pipelined. The link drops one of them without a word: the gap shows
- * at once when others follow it, and by the next heartbeats when it was the last. */
+/* Thesis §10.2.1: appends are pipelined, and the link silently drops one. The gap is detected
+ * immediately if another append follows, and otherwise by the next heartbeats. */
 Test(raft_trace, lost_append_is_sent_again)
 {
     struct cluster *c = golden_started(cluster_defaults(3, 1));

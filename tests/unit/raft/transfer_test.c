@@ -1,4 +1,4 @@
-/* Leadership handed over: on request, and by a leader whose disk has stalled. */
+/* Leadership transfer, on request and when the leader's disk has stalled. */
 #include <criterion/criterion.h>
 
 #include "raft/raft_internal.h"
@@ -14,7 +14,7 @@ static struct rig leader_of(const char *config)
     return rig;
 }
 
-/* 2 and 3 have all of the log. */
+/* Members 2 and 3 are caught up. */
 static struct rig leader(void)
 {
     struct rig rig = leader_of("123");
@@ -28,22 +28,22 @@ static enum raft_err transfer(struct rig *rig, uint64_t to)
     return rig_step(rig, (struct raft_event){ .type = RAFT_EV_TRANSFER, .transfer = { to } });
 }
 
-static const struct raft_msg *told(const struct rig *rig, uint64_t to)
+static const struct raft_msg *timeout_now(const struct rig *rig, uint64_t to)
 {
     return rig_message(rig, RAFT_MSG_TIMEOUT_NOW, to);
 }
 
 /* ---- the leader ---- */
 
-Test(raft_transfer, to_one_that_has_everything)
+Test(raft_transfer, to_a_caught_up_member)
 {
     struct rig rig = leader();
     cr_assert_eq(transfer(&rig, 3), RAFT_OK);
-    cr_assert(told(&rig, 3) && told(&rig, 3)->term == 1);
+    cr_assert(timeout_now(&rig, 3) && timeout_now(&rig, 3)->term == 1);
     cr_assert_eq(raft_transferee(rig.raft), 3);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER);
     rig_tick(&rig, 1);
-    cr_assert_null(told(&rig, 3), "once");
+    cr_assert_null(timeout_now(&rig, 3), "once");
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_VOTE,
                                          .from = 3,
                                          .term = 2,
@@ -55,18 +55,18 @@ Test(raft_transfer, to_one_that_has_everything)
     rig_close(&rig);
 }
 
-Test(raft_transfer, takes_no_proposals_until_its_target_has_everything)
+Test(raft_transfer, blocks_proposals_while_the_target_catches_up)
 {
     struct rig rig = leader();
     cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_OK);
     cr_assert_eq(transfer(&rig, 2), RAFT_OK);
-    cr_assert_null(told(&rig, 2));
+    cr_assert_null(timeout_now(&rig, 2));
     cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_E_FULL);
     rig_durable(&rig);
     rig_accept(&rig, 3, 2);
-    cr_assert_null(told(&rig, 0), "not to just anyone");
+    cr_assert_null(timeout_now(&rig, 0), "only the target gets TIMEOUT_NOW");
     rig_accept(&rig, 2, 2);
-    cr_assert_not_null(told(&rig, 2));
+    cr_assert_not_null(timeout_now(&rig, 2));
     rig_close(&rig);
 }
 
@@ -88,11 +88,11 @@ Test(raft_transfer, gives_up_after_an_election_timeout)
     cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER);
     cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_OK);
     rig_accept(&rig, 2, 3);
-    cr_assert_null(told(&rig, 2), "too late");
+    cr_assert_null(timeout_now(&rig, 2), "too late");
     rig_close(&rig);
 }
 
-Test(raft_transfer, its_first_entry_may_still_be_proposed)
+Test(raft_transfer, the_noop_may_still_be_proposed)
 {
     struct rig rig = rig_defaults();
     rig_open(&rig, "");
@@ -105,13 +105,13 @@ Test(raft_transfer, its_first_entry_may_still_be_proposed)
                                          .term = 1,
                                          .vote_result = { false, true } });
     cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER);
-    cr_assert_eq(transfer(&rig, 0), RAFT_E_TRANSFEREE, "nobody was heard yet");
+    cr_assert_eq(transfer(&rig, 0), RAFT_E_TRANSFEREE, "no member has responded yet");
     cr_assert_eq(transfer(&rig, 2), RAFT_OK);
     cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_NOOP, 10), RAFT_OK);
     rig_close(&rig);
 }
 
-Test(raft_transfer, to_the_voter_that_is_furthest)
+Test(raft_transfer, to_the_most_up_to_date_voter)
 {
     struct rig rig = leader_of("1234 L5");
     for (uint64_t id = 2; id <= 5; id++)
@@ -125,19 +125,19 @@ Test(raft_transfer, to_the_voter_that_is_furthest)
     cr_assert_eq(raft_transferee(rig.raft), 3);
     rig_accept(&rig, 4, 3);
     cr_assert_eq(transfer(&rig, 0), RAFT_OK);
-    cr_assert_eq(raft_transferee(rig.raft), 3, "one is under way");
+    cr_assert_eq(raft_transferee(rig.raft), 3, "a transfer is already in progress");
     cr_assert_eq(transfer(&rig, 2), RAFT_OK);
-    cr_assert_eq(raft_transferee(rig.raft), 2, "another is wanted");
+    cr_assert_eq(raft_transferee(rig.raft), 2, "an explicit target overrides it");
     rig_close(&rig);
 }
 
-Test(raft_transfer, to_nobody)
+Test(raft_transfer, rejects_ineligible_targets)
 {
     struct rig rig = leader_of("12 L3");
     cr_assert_eq(transfer(&rig, 1), RAFT_E_TRANSFEREE, "itself");
     cr_assert_eq(transfer(&rig, 3), RAFT_E_TRANSFEREE, "a learner");
-    cr_assert_eq(transfer(&rig, 9), RAFT_E_TRANSFEREE, "a stranger");
-    cr_assert_eq(transfer(&rig, 0), RAFT_E_TRANSFEREE, "2 has not answered yet");
+    cr_assert_eq(transfer(&rig, 9), RAFT_E_TRANSFEREE, "a non-member");
+    cr_assert_eq(transfer(&rig, 0), RAFT_E_TRANSFEREE, "2 has not responded yet");
     cr_assert_eq(raft_transferee(rig.raft), 0);
     rig_accept(&rig, 2, 1);
     rig.now_ms += 90;
@@ -150,25 +150,25 @@ Test(raft_transfer, to_nobody)
     rig_close(&rig);
 }
 
-/* The leader gives way to whom it told, and to nobody else. */
-Test(raft_transfer, others_do_not_profit)
+/* The leader yields only to the member to which it sent TIMEOUT_NOW. */
+Test(raft_transfer, the_leader_yields_only_to_its_target)
 {
     struct rig rig = leader();
     struct raft_msg vote = {
         .type = RAFT_MSG_VOTE, .from = 2, .term = 2, .vote = { .transfer = true, .last = { 1, 1 } }
     };
     rig_receive(&rig, vote);
-    cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER, "nobody was told");
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER, "no TIMEOUT_NOW was sent");
     transfer(&rig, 3);
     rig_receive(&rig, vote);
-    cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER, "another was told");
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER, "TIMEOUT_NOW went to another member");
     vote.from = 3;
     rig_receive(&rig, vote);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
     rig_close(&rig);
 }
 
-/* ---- the target, and who votes for it ---- */
+/* ---- the target and its voters ---- */
 
 static struct rig follower_of(const char *config)
 {
@@ -190,45 +190,45 @@ Test(raft_transfer, the_target_campaigns_at_once)
     cr_assert(m && m->vote.transfer && !m->vote.pre_vote && m->term == 2);
     rig_tick(&rig, 200);
     m = rig_message(&rig, RAFT_MSG_VOTE, 3);
-    cr_assert(m && m->vote.pre_vote && !m->vote.transfer, "later ones are its own");
+    cr_assert(m && m->vote.pre_vote && !m->vote.transfer, "a later pre-vote is not a transfer");
     rig_receive(&rig, (struct raft_msg){
                           .type = RAFT_MSG_VOTE_RESULT, .term = 3, .vote_result = { true, true } });
     rig_durable(&rig);
     m = rig_message(&rig, RAFT_MSG_VOTE, 3);
-    cr_assert(m && !m->vote.pre_vote && !m->vote.transfer, "to the last step");
+    cr_assert(m && !m->vote.pre_vote && !m->vote.transfer, "nor is the vote that follows it");
     rig_close(&rig);
 }
 
-Test(raft_transfer, stale_or_misdirected_orders_are_ignored)
+Test(raft_transfer, stale_or_misdirected_timeout_now_is_ignored)
 {
     struct rig rig = follower_of("23 L1");
-    struct raft_msg order = { .type = RAFT_MSG_TIMEOUT_NOW, .term = 1 };
-    rig_receive(&rig, order);
+    struct raft_msg request = { .type = RAFT_MSG_TIMEOUT_NOW, .term = 1 };
+    rig_receive(&rig, request);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "a learner");
     rig_close(&rig);
     rig = follower_of("123");
-    order.from = 3;
-    cr_assert_eq(rig_receive(&rig, order), RAFT_E_MESSAGE, "2 leads term 1");
-    order.term = 2;
-    rig_receive(&rig, order);
-    cr_assert_eq(raft_status(rig.raft).term, 1, "of a term that we do not know");
+    request.from = 3;
+    cr_assert_eq(rig_receive(&rig, request), RAFT_E_MESSAGE, "2 is the leader of term 1");
+    request.term = 2;
+    rig_receive(&rig, request);
+    cr_assert_eq(raft_status(rig.raft).term, 1, "from a future term");
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT, .from = 3, .term = 3 });
-    order.from = 2;
-    order.term = 1;
-    cr_assert_eq(rig_receive(&rig, order), RAFT_OK);
-    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "of an old one");
+    request.from = 2;
+    request.term = 1;
+    cr_assert_eq(rig_receive(&rig, request), RAFT_OK);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "from a past term");
     rig_durable(&rig);
     rig_tick(&rig, 300);
     rig_receive(&rig, (struct raft_msg){
                           .type = RAFT_MSG_VOTE_RESULT, .term = 4, .vote_result = { true, true } });
     cr_assert_eq(raft_status(rig.raft).role, RAFT_CANDIDATE);
-    order.term = 4;
-    rig_receive(&rig, order);
-    cr_assert_eq(raft_status(rig.raft).term, 4, "a candidate does not begin again");
+    request.term = 4;
+    rig_receive(&rig, request);
+    cr_assert_eq(raft_status(rig.raft).term, 4, "a candidate does not restart its election");
     rig_close(&rig);
 }
 
-Test(raft_transfer, stickiness_yields_to_it)
+Test(raft_transfer, overrides_leader_stickiness)
 {
     struct rig rig = follower_of("123");
     struct raft_msg vote = { .type = RAFT_MSG_VOTE, .from = 3, .term = 2, .vote.last = { 1, 1 } };
@@ -242,9 +242,9 @@ Test(raft_transfer, stickiness_yields_to_it)
     rig_close(&rig);
 }
 
-/* ---- disks that stall ---- */
+/* ---- stalled disks ---- */
 
-static void keep_in_touch(struct rig *rig, uint64_t for_ms)
+static void exchange_heartbeats(struct rig *rig, uint64_t for_ms)
 {
     for (uint64_t ms = 0; ms < for_ms; ms += 10) {
         rig_tick(rig, 10);
@@ -262,23 +262,23 @@ Test(raft_transfer, a_leader_whose_disk_stalls_hands_over)
     struct rig rig = leader();
     rig_propose(&rig, RAFT_ENTRY_COMMAND, 10);
     rig_accept(&rig, 2, 2);
-    keep_in_touch(&rig, 90);
+    exchange_heartbeats(&rig, 90);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER);
     cr_assert_eq(raft_transferee(rig.raft), 0);
     cr_assert_leq(rig.ready.deadline_ms, rig.now_ms + 10);
     rig_tick(&rig, 10);
-    cr_assert_not_null(told(&rig, 2), "it has the entry that the disk does not");
+    cr_assert_not_null(timeout_now(&rig, 2), "2 has the entry that is stuck on the leader's disk");
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
     rig_tick(&rig, 500);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "and it does not campaign");
     cr_assert_eq(rig.ready.message_count, 0);
     rig_durable(&rig);
     rig_tick(&rig, 0);
-    cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE, "until its disk is back");
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE, "until its disk recovers");
     rig_close(&rig);
 }
 
-Test(raft_transfer, a_stalled_leader_with_nobody_to_hand_over_to)
+Test(raft_transfer, a_stalled_leader_without_a_target_steps_down)
 {
     struct rig rig = leader_of("12");
     rig_propose(&rig, RAFT_ENTRY_COMMAND, 10);
@@ -291,13 +291,13 @@ Test(raft_transfer, a_stalled_leader_with_nobody_to_hand_over_to)
     rig_close(&rig);
 }
 
-/* A write that is done in parts takes its time, and is no stall. */
-Test(raft_transfer, progress_of_the_disk_is_no_stall)
+/* A long write that keeps making progress is not a stall. */
+Test(raft_transfer, partial_disk_progress_is_not_a_stall)
 {
     struct rig rig = leader();
     rig_propose(&rig, RAFT_ENTRY_COMMAND, 10);
     for (int i = 0; i < 4; i++) {
-        keep_in_touch(&rig, 80);
+        exchange_heartbeats(&rig, 80);
         rig_step(&rig, (struct raft_event){ .type = RAFT_EV_DURABLE, .persist_seq = rig.seq - 1 });
     }
     cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER);
@@ -314,7 +314,7 @@ Test(raft_transfer, a_lone_voter_waits_for_its_disk)
     rig_close(&rig);
 }
 
-/* A candidate whose vote does not become durable lets go of its candidacy. */
+/* A candidate whose vote does not become durable reverts to follower. */
 Test(raft_transfer, a_candidate_whose_disk_stalls)
 {
     struct rig rig = follower_of("123");
