@@ -147,7 +147,7 @@ struct io_ops {
     /* Kernel buffers of a TCP stream. All three are NULL in implementations without a kernel.
      * - autotune lets the buffers grow in the given directions (a mask of 1 << enum io_direction)
      *   and fixes the others at IO_SOCKET_BUFFER_BYTES. An accepted stream starts with both fixed.
-     * - discard checks for queued data; if there is any, close will reset the stream and free it. */
+     * - discard checks for queued data; if there is any, close resets the stream and frees it. */
     void (*autotune)(struct io *io, int fd, unsigned directions);
     struct io_queued (*queued)(struct io *io, int fd);
     void (*discard)(struct io *io, int fd);

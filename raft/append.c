@@ -79,12 +79,12 @@ enum raft_err raft_append_check(const struct raft *r, const struct raft_msg *msg
 
 /* Sends the pending acknowledgement whenever the durable prefix has grown. Acknowledgements are
  * cumulative, so a newer one supersedes earlier ones. */
-void raft_append_answer_due(struct raft *r)
+void raft_append_ack_if_due(struct raft *r)
 {
-    if (!r->owes_answer || r->hard_seq > r->seq_durable)
+    if (!r->is_ack_pending || r->hard_seq > r->seq_durable)
         return;
     uint64_t match = r->verified < r->log.durable ? r->verified : r->log.durable;
-    if (match < r->owed_match && match <= r->answered)
+    if (match < r->pending_match && match <= r->acked)
         return;
     raft_push_message(r, &(struct raft_msg){
                              .type = RAFT_MSG_APPEND_RESULT,
@@ -93,33 +93,33 @@ void raft_append_answer_due(struct raft *r)
                                                 .room_bytes = raft_log_room(&r->log),
                                                 .repair_id = raft_repair_id(r) },
                          });
-    if (match > r->answered)
-        r->answered = match;
-    r->owes_answer = match < r->owed_match;
+    if (match > r->acked)
+        r->acked = match;
+    r->is_ack_pending = match < r->pending_match;
 }
 
 static void queue_ack(struct raft *r, uint64_t match)
 {
-    if (!r->owes_answer || match > r->owed_match)
-        r->owed_match = match;
-    r->owes_answer = true;
-    raft_append_answer_due(r);
+    if (!r->is_ack_pending || match > r->pending_match)
+        r->pending_match = match;
+    r->is_ack_pending = true;
+    raft_append_ack_if_due(r);
 }
 
 /* Repeats the last acknowledgement, because another field of the response has changed. */
-void raft_append_answer_again(struct raft *r)
+void raft_append_ack_again(struct raft *r)
 {
     ASSERT(r->term_leader != 0); /* the leader has sent something in this term */
-    queue_ack(r, r->answered);
+    queue_ack(r, r->acked);
 }
 
 /* A leader that received no_room has paused, so notify it when there is space again. */
 void raft_append_on_flushed(struct raft *r)
 {
-    if (!r->said_no_room || raft_log_room(&r->log) == 0)
+    if (!r->sent_no_room || raft_log_room(&r->log) == 0)
         return;
-    r->said_no_room = false;
-    raft_append_answer_again(r);
+    r->sent_no_room = false;
+    raft_append_ack_again(r);
 }
 
 static void push_rejection(struct raft *r, uint64_t to, uint64_t rejected_prev,
@@ -158,7 +158,7 @@ static void reject_no_room(struct raft *r, const struct raft_msg *msg, uint64_t 
     struct raft_pos hint = { .index = matched };
     bool known = raft_log_term(&r->log, matched, &hint.term);
     ASSERT(known);
-    r->said_no_room = true;
+    r->sent_no_room = true;
     push_rejection(r, msg->from, matched, hint, true);
 }
 
@@ -206,6 +206,6 @@ void raft_on_append(struct raft *r, const struct raft_msg *msg)
     if (r->log.commit > r->verified)
         r->verified = r->log.commit;
     /* A message that only advances the commit index needs no response. */
-    if (a->entry_count > 0 || !advances_commit || matched > r->answered)
+    if (a->entry_count > 0 || !advances_commit || matched > r->acked)
         queue_ack(r, matched);
 }

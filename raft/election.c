@@ -10,7 +10,7 @@
 
 bool raft_is_promotable(const struct raft *r)
 {
-    if (!raft_pos_is_fresh(r->campaign_floor, r->log.last))
+    if (!raft_pos_is_up_to_date(r->campaign_floor, r->log.last))
         return false;
     return r->may_vote && !r->awaits_repair && raft_is_voter(r) && !raft_disk_is_stalled(r);
 }
@@ -86,13 +86,13 @@ static void enter_term(struct raft *r, uint64_t term)
     raft_set_hard(r, term, 0);
     r->term_leader = 0;
     r->pending_vote = 0;
-    r->has_asked = false;
-    r->is_asked_to = false;
+    r->has_requested_votes = false;
+    r->is_transfer_election = false;
     r->repair_has_target = false;
     r->verified = 0;
-    r->answered = 0;
-    r->owes_answer = false;
-    r->said_no_room = false;
+    r->acked = 0;
+    r->is_ack_pending = false;
+    r->sent_no_room = false;
 }
 
 void raft_become_follower(struct raft *r, uint64_t term, uint64_t leader)
@@ -120,7 +120,7 @@ void raft_become_follower(struct raft *r, uint64_t term, uint64_t leader)
 void raft_on_leader_heard(struct raft *r, uint64_t from)
 {
     ASSERT(r->role != RAFT_LEADER);
-    if (r->dead_leader == from && r->dead_term == r->term && r->now_ms < r->last_words_ms)
+    if (r->dead_leader == from && r->dead_term == r->term && r->now_ms < r->dead_grace_ms)
         return;
     raft_become_follower(r, r->term, from);
     r->leader_heard_ms = r->now_ms;
@@ -142,7 +142,7 @@ static void request_vote(struct raft *r, const struct raft_progress *member)
                .term = request_term,
                .vote = { .pre_vote = is_pre,
                          .leader_is_dead = leader_is_dead(r) && request_term == r->dead_term + 1,
-                         .transfer = !is_pre && r->is_asked_to,
+                         .transfer = !is_pre && r->is_transfer_election,
                          .last = r->log.last },
            });
 }
@@ -164,7 +164,7 @@ static void request_votes(struct raft *r)
  * retried in time. A candidate waits until its own vote is durable (raft_election_on_durable). */
 void raft_election_on_link_up(struct raft *r, struct raft_progress *member)
 {
-    bool is_candidate = r->role == RAFT_CANDIDATE && r->has_asked;
+    bool is_candidate = r->role == RAFT_CANDIDATE && r->has_requested_votes;
     if ((is_candidate || r->role == RAFT_PRE_CANDIDATE) && needs_vote_request(r, member))
         request_vote(r, member);
 }
@@ -218,10 +218,10 @@ static void become_candidate(struct raft *r)
 
 void raft_election_on_durable(struct raft *r)
 {
-    if (r->role != RAFT_CANDIDATE || r->has_asked || r->hard_seq > r->seq_durable)
+    if (r->role != RAFT_CANDIDATE || r->has_requested_votes || r->hard_seq > r->seq_durable)
         return;
     ASSERT(r->log.durable == r->log.last.index);
-    r->has_asked = true;
+    r->has_requested_votes = true;
     cast_own_ballot(r);
     if (r->role == RAFT_CANDIDATE)
         request_votes(r);
@@ -243,7 +243,7 @@ static void become_leader(struct raft *r)
     for (uint32_t i = 0; i < r->member_count; i++)
         raft_progress_reset(r, &r->members[i], r->log.last.index + 1);
     r->transferee = 0;
-    r->transfer_told = 0;
+    r->timeout_now_to = 0;
     set_leader(r, r->options.id);
     raft_reads_on_elected(r);
 }
@@ -292,7 +292,7 @@ void raft_on_election_tick(struct raft *r)
 void raft_campaign_for_transfer(struct raft *r)
 {
     become_candidate(r);
-    r->is_asked_to = r->role == RAFT_CANDIDATE;
+    r->is_transfer_election = r->role == RAFT_CANDIDATE;
 }
 
 void raft_on_started(struct raft *r)
@@ -310,7 +310,7 @@ void raft_on_leader_dead(struct raft *r)
         return;
     r->dead_leader = r->leader;
     r->dead_term = r->term;
-    r->last_words_ms = r->now_ms + 2 * (uint64_t)r->options.heartbeat_ms;
+    r->dead_grace_ms = r->now_ms + 2 * (uint64_t)r->options.heartbeat_ms;
     set_leader(r, 0);
     uint64_t count;
     uint64_t rank = rank_of(r, &count);

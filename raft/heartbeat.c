@@ -106,8 +106,8 @@ void raft_on_heartbeat_result(struct raft *r, const struct raft_msg *msg)
     if (r->role != RAFT_LEADER)
         return;
     struct raft_progress *p = raft_member(r, msg->from);
-    raft_progress_hear(r, p);
-    if (raft_repair_hear(r, p, msg->heartbeat_result.repair_id)) {
+    raft_progress_mark_active(r, p);
+    if (raft_repair_on_response(r, p, msg->heartbeat_result.repair_id)) {
         p->contact_ms = r->now_ms;
         if (msg->heartbeat_result.round > p->round)
             p->round = msg->heartbeat_result.round;

@@ -6,9 +6,9 @@ static void check_cursors(const struct raft_log *log)
     ASSERT(log->start.index <= log->flushed);
     ASSERT(log->first <= log->flushed + 1);
     ASSERT(log->flushed <= log->applied);
-    ASSERT(log->applied <= log->handed);
-    ASSERT(log->handed <= log->commit);
-    ASSERT(log->handed <= log->durable); /* I3 */
+    ASSERT(log->applied <= log->applying);
+    ASSERT(log->applying <= log->commit);
+    ASSERT(log->applying <= log->durable); /* I3 */
     ASSERT(log->commit <= log->last.index);
     ASSERT(log->durable <= log->last.index);
     ASSERT(log->last.index + 1 - log->first <= log->capacity);
@@ -115,9 +115,9 @@ static void check_promises(const struct raft *r)
     ASSERT(r->pending_vote == 0 || r->hard_seq > r->seq_durable);
     if (r->term_leader != 0 && r->term_leader != r->options.id) {
         ASSERT(r->verified <= r->log.last.index);
-        ASSERT(r->answered <= r->verified && r->answered <= r->log.durable);
+        ASSERT(r->acked <= r->verified && r->acked <= r->log.durable);
     }
-    ASSERT(!r->owes_answer || r->owed_match <= r->verified);
+    ASSERT(!r->is_ack_pending || r->pending_match <= r->verified);
 }
 
 static void check_members(const struct raft *r)
@@ -168,7 +168,7 @@ static void check_transfer(const struct raft *r)
     ASSERT(r->transferee != r->options.id);
     ASSERT(raft_config_has_voter(&r->config.config, r->transferee));
     ASSERT(r->now_ms < r->transfer_deadline_ms);
-    ASSERT(!r->transfer_is_sent || r->transfer_told == r->transferee);
+    ASSERT(!r->transfer_is_sent || r->timeout_now_to == r->transferee);
 }
 
 /* I7: no vote, and no repair target unless a leader set it in this term. */
@@ -185,7 +185,7 @@ static void check_repair(const struct raft *r)
 static void check_reads(const struct raft *r)
 {
     ASSERT(r->read_count <= RAFT_READS_WAITING_MAX);
-    ASSERT(r->ask_sent <= r->ask_last);
+    ASSERT(r->read_seq_sent <= r->read_seq_last);
     for (uint32_t i = 0; i < r->read_count; i++) {
         const struct raft_read *read = &r->reads[i];
         ASSERT(r->role == RAFT_LEADER || read->member == r->options.id);
@@ -193,11 +193,11 @@ static void check_reads(const struct raft *r)
             ASSERT(read->round <= r->round + 1 && read->index <= r->log.commit);
         if (i == 0)
             continue;
-        ASSERT(read[-1].asked_ms <= read->asked_ms);
+        ASSERT(read[-1].arrived_ms <= read->arrived_ms);
         if (r->role == RAFT_LEADER)
             ASSERT(read[-1].round <= read->round);
         else
-            ASSERT(read[-1].ask < read->ask);
+            ASSERT(read[-1].seq < read->seq);
     }
 }
 

@@ -237,7 +237,7 @@ void raft_log_begin_after(struct raft_log *log, struct raft_pos pos, bool keeps_
     log->start = pos;
     log->commit = max_u64(log->commit, pos.index);
     log->durable = max_u64(log->durable, pos.index);
-    log->handed = max_u64(log->handed, pos.index);
+    log->applying = max_u64(log->applying, pos.index);
     log->applied = pos.index;
     log->flushed = pos.index;
 }

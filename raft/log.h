@@ -1,6 +1,6 @@
 /* log.h: the in-memory window of the log, the terms of older entries, and the log's cursors.
  *
- *   start <= flushed <= applied <= handed <= min(commit, durable) <= last
+ *   start <= flushed <= applied <= applying <= min(commit, durable) <= last
  *   first - 1 <= flushed: entries that are not in the log store are always in memory
  *
  * Owner:    struct raft, whose memory holds the arrays. Each entry in the window holds one
@@ -27,8 +27,8 @@ struct raft_log {
     uint64_t bytes_before; /* the running sum before `first` */
 
     uint64_t commit;
-    uint64_t durable; /* durable on this node */
-    uint64_t handed;  /* passed to the caller to be applied */
+    uint64_t durable;  /* durable on this node */
+    uint64_t applying; /* passed to the caller to be applied */
     uint64_t applied;
     uint64_t flushed;
 

@@ -72,7 +72,7 @@ bool raft_config_is_joint(const struct raft_config *config)
     return false;
 }
 
-struct raft_config raft_config_left(const struct raft_config *joint)
+struct raft_config raft_config_leave_joint(const struct raft_config *joint)
 {
     struct raft_config left = { 0 };
     for (uint32_t i = 0; i < joint->member_count; i++) {
@@ -111,7 +111,7 @@ enum raft_err raft_config_may_follow(const struct raft_config *current,
     if (!raft_config_is_valid(next))
         return RAFT_E_CONFIG;
     if (raft_config_is_joint(current)) {
-        struct raft_config left = raft_config_left(current);
+        struct raft_config left = raft_config_leave_joint(current);
         return are_equal(next, &left) ? RAFT_OK : RAFT_E_CONFIG;
     }
     unsigned half = raft_config_is_joint(next) ? RAFT_VOTER_OUTGOING : RAFT_VOTER;

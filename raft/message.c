@@ -53,7 +53,7 @@ static bool is_vote_valid(const struct raft_msg *msg)
 static bool is_vote_result_valid(const struct raft *r, const struct raft_msg *msg)
 {
     return msg->vote_result.pre_vote || !msg->vote_result.granted || msg->term != r->term ||
-           r->role != RAFT_CANDIDATE || r->has_asked;
+           r->role != RAFT_CANDIDATE || r->has_requested_votes;
 }
 
 enum raft_err raft_message_check(const struct raft *r, const struct raft_msg *msg)

@@ -144,7 +144,7 @@ static void open_log(struct raft *r, const struct raft_start *start)
     log->first = start->flushed.index + 1;
     log->commit = start->flushed.index;
     log->durable = start->flushed.index;
-    log->handed = start->flushed.index;
+    log->applying = start->flushed.index;
     log->applied = start->flushed.index;
     log->flushed = start->flushed.index;
     for (uint32_t i = 0; i < start->term_start_count; i++)
@@ -161,7 +161,7 @@ enum raft_err raft_open(struct raft **ret_r, void *memory, const struct raft_opt
     struct raft *r = lay_out(memory, options);
     r->now_ms = start->now_ms;
     r->prng = prng_seeded(options->seed);
-    r->ask_base = prng_next(&r->prng);
+    r->read_seq_base = prng_next(&r->prng);
     r->term = start->hard.term;
     r->vote = start->hard.vote;
     r->keep_index = 1;
@@ -175,7 +175,7 @@ enum raft_err raft_open(struct raft **ret_r, void *memory, const struct raft_opt
     r->config.config = start->config;
     r->config_before = r->config;
     raft_members_install(r, &start->config);
-    r->told = raft_status(r);
+    r->reported = raft_status(r);
     *ret_r = r;
     return RAFT_OK;
 }

@@ -91,7 +91,7 @@ void raft_progress_reset(struct raft *r, struct raft_progress *p, uint64_t next)
     p->round = 0;
     p->room_bytes = 0;
     p->repairing = 0;
-    p->snapshot_asked = false;
+    p->snapshot_requested = false;
     p->snapshot_retry_ms = 0;
     p->snapshot_backoff_ms = 0;
     p->ballot = RAFT_BALLOT_NONE;
@@ -123,7 +123,7 @@ void raft_progress_replicate(const struct raft *r, struct raft_progress *p)
     p->probe_sent = false;
 }
 
-void raft_progress_strand(struct raft_progress *p)
+void raft_progress_snapshot(struct raft_progress *p)
 {
     inflights_clear(p);
     p->state = RAFT_PROGRESS_SNAPSHOT;
@@ -175,7 +175,7 @@ void raft_inflights_free(const struct raft *r, struct raft_progress *p, uint64_t
     }
 }
 
-void raft_progress_hear(const struct raft *r, struct raft_progress *p)
+void raft_progress_mark_active(const struct raft *r, struct raft_progress *p)
 {
     p->heard = true;
     p->heard_ms = r->now_ms;

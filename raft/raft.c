@@ -73,7 +73,7 @@ static enum raft_err check(const struct raft *r, const struct raft_event *event)
         return RAFT_OK;
     case RAFT_EV_APPLIED:
         ASSERT(event->applied.index >= r->log.applied);
-        ASSERT(event->applied.index <= r->log.handed);
+        ASSERT(event->applied.index <= r->log.applying);
         return RAFT_OK;
     case RAFT_EV_FLUSHED:
         ASSERT(event->flushed_index <= r->log.applied);
@@ -111,7 +111,7 @@ static void on_durable(struct raft *r, uint64_t persist_seq)
     raft_log_on_durable(&r->log, persist_seq);
     raft_repair_advance(r); /* must come before the durable part is acknowledged */
     raft_vote_on_durable(r);
-    raft_append_answer_due(r);
+    raft_append_ack_if_due(r);
     raft_election_on_durable(r);
 }
 
@@ -207,7 +207,7 @@ static void begin(struct raft *r, uint64_t now_ms)
     r->result_count = 0;
     r->fetch_count = 0;
     r->snapshot_count = 0;
-    r->is_whole_now = false;
+    r->repair_caught_up_now = false;
     if (!r->may_vote && (r->role != RAFT_FOLLOWER || r->leader != 0))
         raft_become_follower(r, r->term, 0);
     if (r->election_restart)
@@ -250,12 +250,12 @@ static bool status_differs(struct raft_status a, struct raft_status b)
 static struct raft_range take_committed(struct raft *r)
 {
     struct raft_range range = {
-        .first = r->log.handed + 1,
+        .first = r->log.applying + 1,
         .last = min_u64(r->log.commit, r->log.durable),
     };
     if (range.first > range.last)
         return (struct raft_range){ .first = 1, .last = 0 };
-    r->log.handed = range.last;
+    r->log.applying = range.last;
     return range;
 }
 
@@ -299,10 +299,10 @@ static void gather(struct raft *r, struct raft_ready *out)
     out->fetch_count = r->fetch_count;
     out->snapshots = r->snapshots;
     out->snapshot_count = r->snapshot_count;
-    out->whole = r->is_whole_now;
+    out->repair_caught_up = r->repair_caught_up_now;
     out->status = raft_status(r);
-    out->status_changed = status_differs(out->status, r->told);
-    r->told = out->status;
+    out->status_changed = status_differs(out->status, r->reported);
+    r->reported = out->status;
     out->deadline_ms = deadline_ms(r);
 }
 
@@ -332,8 +332,8 @@ void raft_set_may_vote(struct raft *r, bool may_vote)
         r->election_restart = true;
     if (!may_vote) {
         r->pending_vote = 0;
-        r->owes_answer = false;
-        r->said_no_room = false;
+        r->is_ack_pending = false;
+        r->sent_no_room = false;
     }
     r->may_vote = may_vote;
 }

@@ -174,8 +174,8 @@ enum raft_event_type {
      * timeout, this one resumes. Fails with RAFT_E_TRANSFEREE if the target is not another voter,
      * or if no voter is eligible. */
     RAFT_EV_TRANSFER,
-    /* Follows ready.whole, once the caller has durably discarded the data that it had set aside.
-     * From now on, this node votes and counts toward quorums. */
+    /* Follows ready.repair_caught_up, once the caller has durably discarded the data that it had
+     * set aside. From now on, this node votes and counts toward quorums. */
     RAFT_EV_REPAIRED,
     /* Completes one of ready.snapshots. Ignored if the snapshot is no longer needed. */
     RAFT_EV_SNAPSHOT_SENT,
@@ -299,7 +299,7 @@ struct raft_ready {
 
     /* The data that this node had lost is durable again; reported once. The node neither votes nor
      * counts toward quorums until RAFT_EV_REPAIRED. */
-    bool whole;
+    bool repair_caught_up;
 
     bool status_changed; /* on becoming leader, propose the NOOP now (RAFT_EV_PROPOSE) */
     struct raft_status status;
@@ -416,7 +416,7 @@ enum raft_err raft_config_may_follow(const struct raft_config *current,
                                      const struct raft_config *next);
 
 /* Returns the new half of a joint configuration. Any other configuration is returned unchanged. */
-struct raft_config raft_config_left(const struct raft_config *joint);
+struct raft_config raft_config_leave_joint(const struct raft_config *joint);
 bool raft_config_is_joint(const struct raft_config *config);
 
 /* Returns the target of this leader's leadership transfer, or 0 if none is in progress. */

@@ -60,7 +60,7 @@ struct raft_progress {
     uint64_t room_bytes;
     uint64_t repairing; /* the repair_id that it last reported; 0: healthy */
 
-    bool snapshot_asked; /* the caller is sending a snapshot */
+    bool snapshot_requested; /* the caller is sending a snapshot */
     uint64_t snapshot_retry_ms;
     uint64_t snapshot_backoff_ms;
 
@@ -83,8 +83,8 @@ struct raft_progress {
 struct raft_read {
     uint64_t member;
     uint64_t context; /* the caller's for local reads, otherwise the requesting member's */
-    uint64_t ask;     /* local reads: the sequence number sent to the leader */
-    uint64_t asked_ms;
+    uint64_t seq;     /* local reads: the sequence number sent to the leader */
+    uint64_t arrived_ms;
     uint64_t index; /* leader: the commit index when the read arrived */
     uint64_t round; /* leader: the first round started after the read arrived */
 };
@@ -113,20 +113,20 @@ struct raft {
     uint64_t term_leader; /* the only leader of this term, once known (Raft §5.2) */
     uint64_t leader_heard_ms;
     uint64_t election_deadline_ms;
-    bool election_restart;  /* may_vote was just set: reset the timer in the next step */
-    uint64_t dead_leader;   /* a leader whose process died, until it has a successor; 0: none */
-    uint64_t dead_term;     /* the term in which it was leader */
-    uint64_t last_words_ms; /* until then, assume that its messages predate its death */
-    uint64_t pending_vote;  /* candidate granted a vote that is not durable yet; 0: none */
-    bool has_asked;         /* candidate: its own vote is durable, and the requests are sent */
-    bool is_asked_to;       /* candidate: the previous leader requested this election */
+    bool election_restart;     /* may_vote was just set: reset the timer in the next step */
+    uint64_t dead_leader;      /* a leader whose process died, until it has a successor; 0: none */
+    uint64_t dead_term;        /* the term in which it was leader */
+    uint64_t dead_grace_ms;    /* until then, assume that its messages predate its death */
+    uint64_t pending_vote;     /* recipient of a vote that is not durable yet; 0: none */
+    bool has_requested_votes;  /* candidate: its own vote is durable, and the requests are sent */
+    bool is_transfer_election; /* candidate: the previous leader requested this election */
 
     /* append.c: the follower's acknowledgement state */
     uint64_t verified; /* our log matches this term's leader's up to here */
-    uint64_t answered; /* the highest match index reported to the leader */
-    uint64_t owed_match;
-    bool owes_answer;
-    bool said_no_room;
+    uint64_t acked;    /* the highest match index reported to the leader */
+    uint64_t pending_match;
+    bool is_ack_pending;
+    bool sent_no_room;
 
     /* membership.c */
     struct raft_config_at config;        /* in force */
@@ -148,7 +148,7 @@ struct raft {
     uint64_t transferee; /* 0: no transfer is in progress */
     bool transfer_is_sent;
     uint64_t transfer_deadline_ms;
-    uint64_t transfer_told; /* the member last sent TIMEOUT_NOW in this term; 0: none */
+    uint64_t timeout_now_to; /* the last recipient of TIMEOUT_NOW in this term; 0: none */
 
     /* repair.c */
     bool awaits_repair;
@@ -156,23 +156,23 @@ struct raft {
     uint64_t repair_start_term;
     bool repair_has_target; /* a target was set in this term */
     uint64_t repair_target;
-    bool is_whole; /* reported to the caller; waiting for RAFT_EV_REPAIRED */
+    bool repair_is_caught_up; /* reported to the caller; waiting for RAFT_EV_REPAIRED */
 
     /* read_index.c */
     struct raft_read *reads; /* RAFT_READS_WAITING_MAX; oldest first */
     uint32_t read_count;
-    uint64_t ask_base; /* different at each start */
-    uint64_t ask_last;
-    uint64_t ask_sent; /* requests up to this number were sent to reads_sent_to */
+    uint64_t read_seq_base; /* different at each start */
+    uint64_t read_seq_last;
+    uint64_t read_seq_sent; /* requests up to this number were sent to reads_sent_to */
     uint64_t reads_sent_to;
     uint64_t reads_sent_ms;
 
     /* raft.c: the ready being built */
     bool hard_changed;
     bool config_changed;
-    bool is_whole_now;
+    bool repair_caught_up_now;
     struct raft_range persist;
-    struct raft_status told; /* the status last reported */
+    struct raft_status reported; /* the status last reported */
     struct raft_msg *messages;
     uint32_t message_count;
     struct raft_read_result *results;
@@ -207,7 +207,7 @@ void raft_campaign_for_transfer(struct raft *r);
 bool raft_is_promotable(const struct raft *r);
 
 /* vote.c */
-bool raft_pos_is_fresh(struct raft_pos ours, struct raft_pos theirs);
+bool raft_pos_is_up_to_date(struct raft_pos ours, struct raft_pos theirs);
 bool raft_vote_is_ignored(const struct raft *r, const struct raft_msg *msg);
 void raft_on_vote(struct raft *r, const struct raft_msg *msg);
 void raft_on_vote_result(struct raft *r, const struct raft_msg *msg);
@@ -218,8 +218,8 @@ void raft_ballots_count(struct raft *r); /* acts on the outcome, if the election
 /* append.c: the follower's side */
 enum raft_err raft_append_check(const struct raft *r, const struct raft_msg *msg);
 void raft_on_append(struct raft *r, const struct raft_msg *msg);
-void raft_append_answer_due(struct raft *r);
-void raft_append_answer_again(struct raft *r);
+void raft_append_ack_if_due(struct raft *r);
+void raft_append_ack_again(struct raft *r);
 void raft_append_on_flushed(struct raft *r);
 
 /* replication.c: the leader's side */
@@ -259,10 +259,10 @@ void raft_members_install(struct raft *r, const struct raft_config *config);
 void raft_progress_reset(struct raft *r, struct raft_progress *p, uint64_t next);
 void raft_progress_probe(struct raft_progress *p, uint64_t next);
 void raft_progress_replicate(const struct raft *r, struct raft_progress *p);
-void raft_progress_strand(struct raft_progress *p);
+void raft_progress_snapshot(struct raft_progress *p);
 void raft_progress_reset_match(const struct raft *r, struct raft_progress *p);
 uint64_t raft_progress_counted(const struct raft_progress *p); /* its match index for quorums */
-void raft_progress_hear(const struct raft *r, struct raft_progress *p);
+void raft_progress_mark_active(const struct raft *r, struct raft_progress *p);
 bool raft_progress_is_active(const struct raft *r, const struct raft_progress *p);
 bool raft_progress_is_full(const struct raft *r, const struct raft_progress *p);
 void raft_inflights_add(const struct raft *r, struct raft_progress *p,
@@ -293,7 +293,7 @@ void raft_transfer_end(struct raft *r);
 uint64_t raft_transfer_deadline_ms(const struct raft *r);
 
 /* snapshot.c */
-void raft_snapshot_ask(struct raft *r, struct raft_progress *p);
+void raft_snapshot_request(struct raft *r, struct raft_progress *p);
 void raft_on_snapshot_sent(struct raft *r, uint64_t member, struct raft_pos pos, bool ok);
 uint64_t raft_snapshot_check_next(const struct raft *r, const struct raft_progress *p);
 void raft_on_snapshot_installed(struct raft *r, struct raft_pos pos,
@@ -305,7 +305,7 @@ uint64_t raft_repair_id(const struct raft *r); /* 0: not awaiting repair */
 void raft_repair_on_heartbeat(struct raft *r, const struct raft_msg_heartbeat *heartbeat);
 void raft_repair_advance(struct raft *r);
 void raft_on_repaired(struct raft *r);
-bool raft_repair_hear(struct raft *r, struct raft_progress *p, uint64_t repair_id);
+bool raft_repair_on_response(struct raft *r, struct raft_progress *p, uint64_t repair_id);
 
 /* quorum.c */
 /* Returns the highest value that a majority of each half has reached. values[i] belongs to

@@ -60,12 +60,12 @@ void raft_on_read(struct raft *r, uint64_t context)
     struct raft_read read = {
         .member = r->options.id,
         .context = context,
-        .ask = r->ask_last + 1,
-        .asked_ms = r->now_ms,
+        .seq = r->read_seq_last + 1,
+        .arrived_ms = r->now_ms,
     };
     if (!add_read(r, read))
         return;
-    r->ask_last++;
+    r->read_seq_last++;
     if (r->role != RAFT_LEADER && r->leader != 0)
         raft_reads_send(r);
 }
@@ -128,14 +128,14 @@ void raft_on_read_index(struct raft *r, const struct raft_msg *msg)
     struct raft_read read = {
         .member = msg->from,
         .context = msg->read_index.context,
-        .asked_ms = r->now_ms,
+        .arrived_ms = r->now_ms,
     };
     struct raft_progress *p = raft_member(r, msg->from);
     if (r->role != RAFT_LEADER || !p) {
         push_result(r, &read, 0, true);
         return;
     }
-    raft_progress_hear(r, p);
+    raft_progress_mark_active(r, p);
     if (p->repairing == 0)
         p->contact_ms = r->now_ms;
     if (!is_queued(r, msg))
@@ -147,7 +147,7 @@ void raft_on_read_index(struct raft *r, const struct raft_msg *msg)
 void raft_reads_on_elected(struct raft *r)
 {
     uint32_t sent = 0;
-    while (sent < r->read_count && r->reads[sent].ask <= r->ask_sent)
+    while (sent < r->read_count && r->reads[sent].seq <= r->read_seq_sent)
         sent++;
     refuse_first(r, sent);
     for (uint32_t i = 0; i < r->read_count; i++) {
@@ -159,7 +159,7 @@ void raft_reads_on_elected(struct raft *r)
 void raft_reads_on_deposed(struct raft *r)
 {
     refuse_first(r, r->read_count);
-    r->ask_sent = r->ask_last;
+    r->read_seq_sent = r->read_seq_last;
 }
 
 /* ---- followers ---- */
@@ -171,8 +171,8 @@ void raft_reads_send(struct raft *r)
     const struct raft_read *newest = &r->reads[r->read_count - 1];
     raft_push_message(r, &(struct raft_msg){ .type = RAFT_MSG_READ_INDEX,
                                              .to = r->leader,
-                                             .read_index = { r->ask_base + newest->ask } });
-    r->ask_sent = newest->ask;
+                                             .read_index = { r->read_seq_base + newest->seq } });
+    r->read_seq_sent = newest->seq;
     r->reads_sent_to = r->leader;
     r->reads_sent_ms = r->now_ms;
 }
@@ -181,7 +181,7 @@ void raft_reads_on_leader(struct raft *r)
 {
     if (r->reads_sent_to != r->leader) {
         uint32_t sent = 0;
-        while (sent < r->read_count && r->reads[sent].ask <= r->ask_sent)
+        while (sent < r->read_count && r->reads[sent].seq <= r->read_seq_sent)
             sent++;
         refuse_first(r, sent);
     }
@@ -193,16 +193,16 @@ void raft_reads_on_leader(struct raft *r)
 void raft_on_read_index_result(struct raft *r, const struct raft_msg *msg)
 {
     const struct raft_msg_read_index_result *result = &msg->read_index_result;
-    uint64_t ask = result->context - r->ask_base;
-    if (r->role == RAFT_LEADER || msg->from != r->reads_sent_to || ask > r->ask_sent)
+    uint64_t seq = result->context - r->read_seq_base;
+    if (r->role == RAFT_LEADER || msg->from != r->reads_sent_to || seq > r->read_seq_sent)
         return;
     uint32_t count = 0;
-    while (count < r->read_count && r->reads[count].ask <= ask)
+    while (count < r->read_count && r->reads[count].seq <= seq)
         count++;
     if (count == 0)
         return;
     if (result->refused) {
-        if (r->reads[count - 1].ask != ask)
+        if (r->reads[count - 1].seq != seq)
             return;
         push_result(r, &r->reads[count - 1], 0, true);
         drop_reads(r, count - 1, 1);
@@ -223,7 +223,7 @@ void raft_reads_on_tick(struct raft *r)
     }
     uint32_t count = 0;
     while (count < r->read_count &&
-           r->now_ms >= r->reads[count].asked_ms + r->options.election_timeout_ms)
+           r->now_ms >= r->reads[count].arrived_ms + r->options.election_timeout_ms)
         count++;
     refuse_first(r, count);
 }
@@ -235,5 +235,5 @@ uint64_t raft_reads_deadline_ms(const struct raft *r)
         return RAFT_NEVER_MS;
     if (r->leader != 0)
         return r->reads_sent_ms + r->options.heartbeat_ms;
-    return r->reads[0].asked_ms + r->options.election_timeout_ms;
+    return r->reads[0].arrived_ms + r->options.election_timeout_ms;
 }

@@ -46,7 +46,7 @@ bool raft_awaits_repair(const struct raft *r)
 void raft_repair_begin(struct raft *r)
 {
     r->awaits_repair = true;
-    r->repair_id = r->ask_base | 1; /* random and nonzero */
+    r->repair_id = r->read_seq_base | 1; /* random and nonzero */
     r->repair_start_term = r->term;
 }
 
@@ -65,12 +65,12 @@ void raft_repair_on_heartbeat(struct raft *r, const struct raft_msg_heartbeat *h
 /* Called at the end of each step, and whenever a write becomes durable. */
 void raft_repair_advance(struct raft *r)
 {
-    if (!r->awaits_repair || r->is_whole || !r->repair_has_target)
+    if (!r->awaits_repair || r->repair_is_caught_up || !r->repair_has_target)
         return;
     uint64_t matched = r->verified > r->log.commit ? r->verified : r->log.commit;
     if (matched < r->repair_target || r->log.durable < r->repair_target)
         return;
-    r->is_whole = r->is_whole_now = true;
+    r->repair_is_caught_up = r->repair_caught_up_now = true;
 }
 
 /* Completes the repair. Since catching up, the node has kept everything that it acknowledged, like
@@ -78,12 +78,12 @@ void raft_repair_advance(struct raft *r)
  * revert to the data that it set aside; to the other members, that looks like a pause. */
 void raft_on_repaired(struct raft *r)
 {
-    if (!r->awaits_repair || !r->is_whole)
+    if (!r->awaits_repair || !r->repair_is_caught_up)
         return;
     r->awaits_repair = false;
     raft_election_reset(r);
     if (r->term_leader != 0)
-        raft_append_answer_again(r); /* this node counts toward quorums from now on */
+        raft_append_ack_again(r); /* this node counts toward quorums from now on */
 }
 
 /* ---- the leader ---- */
@@ -95,7 +95,7 @@ void raft_on_repaired(struct raft *r)
  * next response. That is safe: what it acknowledged before the restart was true at the time and is
  * covered by the repair target, and what it has acknowledged since is durable and matches our
  * log. */
-bool raft_repair_hear(struct raft *r, struct raft_progress *p, uint64_t repair_id)
+bool raft_repair_on_response(struct raft *r, struct raft_progress *p, uint64_t repair_id)
 {
     if (repair_id == 0) {
         p->repairing = 0;

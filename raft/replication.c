@@ -107,7 +107,7 @@ static bool push_append(struct raft *r, struct raft_progress *p, uint64_t first,
 {
     struct raft_pos prev = { .index = first - 1 };
     if (!raft_log_term(&r->log, prev.index, &prev.term)) {
-        raft_progress_strand(p);
+        raft_progress_snapshot(p);
         return false;
     }
     raft_push_message(r, &(struct raft_msg){
@@ -219,7 +219,7 @@ void raft_replicate(struct raft *r)
             break;
         case RAFT_PROGRESS_SNAPSHOT:
             send_snapshot_check(r, p);
-            raft_snapshot_ask(r, p);
+            raft_snapshot_request(r, p);
             break;
         }
     }
@@ -278,7 +278,7 @@ static void on_mismatch(struct raft *r, struct raft_progress *p,
     } else if (raft_log_last_of_term(&r->log, up_to, result->hint.term, &common)) {
         raft_progress_probe(p, common.index > p->match ? common.index + 1 : p->match + 1);
     } else {
-        raft_progress_strand(p);
+        raft_progress_snapshot(p);
     }
 }
 
@@ -288,8 +288,8 @@ void raft_on_append_result(struct raft *r, const struct raft_msg *msg)
         return;
     struct raft_progress *p = raft_member(r, msg->from);
     const struct raft_msg_append_result *result = &msg->append_result;
-    raft_progress_hear(r, p);
-    if (raft_repair_hear(r, p, result->repair_id))
+    raft_progress_mark_active(r, p);
+    if (raft_repair_on_response(r, p, result->repair_id))
         p->contact_ms = r->now_ms;
     p->append_ms = r->now_ms;
     p->room_bytes = result->room_bytes;
@@ -330,7 +330,7 @@ void raft_on_fetched(struct raft *r, const struct raft_event *event)
     uint32_t count = event->fetched.entry_count;
     if (count == 0) {
         p->append_ms = r->now_ms;
-        raft_progress_strand(p);
+        raft_progress_snapshot(p);
         return;
     }
     uint64_t bytes = 0;

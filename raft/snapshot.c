@@ -6,11 +6,11 @@
 
 /* Requests a snapshot for the member, unless one is already in flight. An inactive member is
  * skipped, because it would not receive the snapshot either. */
-void raft_snapshot_ask(struct raft *r, struct raft_progress *p)
+void raft_snapshot_request(struct raft *r, struct raft_progress *p)
 {
-    if (p->snapshot_asked || r->now_ms < p->snapshot_retry_ms || !raft_progress_is_active(r, p))
+    if (p->snapshot_requested || r->now_ms < p->snapshot_retry_ms || !raft_progress_is_active(r, p))
         return;
-    p->snapshot_asked = true;
+    p->snapshot_requested = true;
     ASSERT(r->snapshot_count < RAFT_MEMBERS_MAX);
     r->snapshots[r->snapshot_count++] = (struct raft_snapshot_need){ .member = p->id };
 }
@@ -27,9 +27,9 @@ static void back_off(struct raft *r, struct raft_progress *p)
 void raft_on_snapshot_sent(struct raft *r, uint64_t member, struct raft_pos pos, bool ok)
 {
     struct raft_progress *p = raft_member(r, member);
-    if (r->role != RAFT_LEADER || !p || !p->snapshot_asked)
+    if (r->role != RAFT_LEADER || !p || !p->snapshot_requested)
         return;
-    p->snapshot_asked = false;
+    p->snapshot_requested = false;
     if (!ok) {
         back_off(r, p);
         return;
@@ -104,5 +104,5 @@ void raft_on_snapshot_installed(struct raft *r, struct raft_pos pos,
     if (r->verified < pos.index)
         r->verified = pos.index; /* every leader's log has the committed entries */
     raft_election_reset(r);
-    raft_append_answer_due(r);
+    raft_append_ack_if_due(r);
 }

@@ -109,7 +109,7 @@ static void send_timeout_now(struct raft *r)
         return;
     raft_push_message(r, &(struct raft_msg){ .type = RAFT_MSG_TIMEOUT_NOW, .to = p->id });
     r->transfer_is_sent = true;
-    r->transfer_told = p->id;
+    r->timeout_now_to = p->id;
 }
 
 /* Called at the end of each leader step, after the appends are queued. */

@@ -3,7 +3,7 @@
 #include "raft/raft_internal.h"
 
 /* Returns whether their log is at least as up-to-date as ours (Raft §5.4.1). */
-bool raft_pos_is_fresh(struct raft_pos ours, struct raft_pos theirs)
+bool raft_pos_is_up_to_date(struct raft_pos ours, struct raft_pos theirs)
 {
     if (theirs.term != ours.term)
         return theirs.term > ours.term;
@@ -18,7 +18,7 @@ bool raft_pos_is_fresh(struct raft_pos ours, struct raft_pos theirs)
 bool raft_vote_is_ignored(const struct raft *r, const struct raft_msg *msg)
 {
     if (r->role == RAFT_LEADER)
-        return !msg->vote.transfer || msg->from != r->transfer_told;
+        return !msg->vote.transfer || msg->from != r->timeout_now_to;
     if (r->leader == 0 || msg->vote.leader_is_dead || msg->vote.transfer)
         return false;
     return r->now_ms < r->leader_heard_ms + r->options.election_timeout_ms;
@@ -48,7 +48,7 @@ static bool is_grantable(const struct raft *r, const struct raft_msg *msg)
 {
     bool is_free =
         msg->term > r->term || r->vote == msg->from || (r->vote == 0 && r->term_leader == 0);
-    return is_free && raft_pos_is_fresh(r->log.last, msg->vote.last);
+    return is_free && raft_pos_is_up_to_date(r->log.last, msg->vote.last);
 }
 
 /* Handles a vote request. Our term is msg->term by now, or lower for a pre-vote.
@@ -102,7 +102,7 @@ void raft_vote_on_durable(struct raft *r)
 static bool is_expected(const struct raft *r, const struct raft_msg *msg)
 {
     if (!msg->vote_result.pre_vote)
-        return r->role == RAFT_CANDIDATE && r->has_asked;
+        return r->role == RAFT_CANDIDATE && r->has_requested_votes;
     if (r->role != RAFT_PRE_CANDIDATE)
         return false;
     return msg->term == (msg->vote_result.granted ? r->term + 1 : r->term);

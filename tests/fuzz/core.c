@@ -120,7 +120,7 @@ struct raft_config core_config(const struct core *c, uint8_t pick)
     uint64_t id = 1 + (pick >> 3) % 5;
     switch (pick % 8) {
     case 0:
-        return raft_config_left(&config);
+        return raft_config_leave_joint(&config);
     case 1:
         config_put(&config, id, RAFT_VOTER);
         return config;

@@ -12,7 +12,7 @@
 static bool has_told_vote(const struct raft *r)
 {
     if (r->vote == r->options.id)
-        return r->has_asked;
+        return r->has_requested_votes;
     return r->vote != 0 && r->pending_vote == 0;
 }
 
@@ -20,7 +20,7 @@ static bool has_told_vote(const struct raft *r)
 static uint64_t told_match(const struct raft *r)
 {
     if (r->role != RAFT_LEADER)
-        return r->answered;
+        return r->acked;
     const struct raft_progress *self = raft_member(r, r->options.id);
     return self ? self->match : 0;
 }

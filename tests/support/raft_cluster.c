@@ -222,7 +222,7 @@ static void leave_joint(struct cluster *c, struct cluster_node *n)
     struct raft_config_at joint = raft_config_in_force(n->raft);
     if (!raft_config_is_joint(&joint.config) || raft_status(n->raft).role != RAFT_LEADER)
         return;
-    struct raft_config left = raft_config_left(&joint.config);
+    struct raft_config left = raft_config_leave_joint(&joint.config);
     enum raft_err err = cluster_propose_config(c, n->id, &left);
     ASSERT(err == RAFT_OK || err == RAFT_E_FULL);
 }
@@ -253,19 +253,19 @@ static void execute_ready(struct cluster *c, struct cluster_node *n, const struc
     }
     for (uint32_t i = 0; i < ready->fetch_count; i++) {
         n->fetch_count++;
-        cluster_later(c, (struct cluster_event){ .due_ms = c->now_ms + 1,
-                                                 .kind = CLUSTER_FETCHED,
-                                                 .node = (uint32_t)n->id - 1,
-                                                 .life = n->life,
-                                                 .fetch = ready->fetches[i] });
+        cluster_schedule(c, (struct cluster_event){ .due_ms = c->now_ms + 1,
+                                                    .kind = CLUSTER_FETCHED,
+                                                    .node = (uint32_t)n->id - 1,
+                                                    .life = n->life,
+                                                    .fetch = ready->fetches[i] });
     }
     for (uint32_t i = 0; i < ready->snapshot_count; i++)
         cluster_snapshot_begin(c, n, ready->snapshots[i].member);
-    if (ready->whole)
-        cluster_later(c, (struct cluster_event){ .due_ms = c->now_ms + 3,
-                                                 .kind = CLUSTER_REPAIRED,
-                                                 .node = (uint32_t)n->id - 1,
-                                                 .life = n->life });
+    if (ready->repair_caught_up)
+        cluster_schedule(c, (struct cluster_event){ .due_ms = c->now_ms + 3,
+                                                    .kind = CLUSTER_REPAIRED,
+                                                    .node = (uint32_t)n->id - 1,
+                                                    .life = n->life });
     bool leaves_joint = ready->leave_joint_due && !c->options.stays_joint;
     if (ready->status_changed)
         n->noop_due = ready->status.role == RAFT_LEADER;
@@ -335,7 +335,7 @@ static void deliver(struct cluster *c, struct cluster_event *event)
     case CLUSTER_DURABLE:
         if (is_current && c->now_ms < n->stalled_until_ms) {
             event->due_ms = n->stalled_until_ms;
-            cluster_later(c, *event);
+            cluster_schedule(c, *event);
             return;
         }
         seq = is_current ? cluster_writes_land(c, n, event->seq) : 0;
@@ -479,7 +479,7 @@ void cluster_link(struct cluster *c, uint64_t at, uint64_t member, bool is_up)
         "cannot fail");
 }
 
-void cluster_set_voice(struct cluster *c, uint64_t at, bool may_vote)
+void cluster_set_may_vote(struct cluster *c, uint64_t at, bool may_vote)
 {
     raft_set_may_vote(cluster_node(c, at)->raft, may_vote);
     cluster_trace(c, at, "may_vote=%d", may_vote);

@@ -211,7 +211,7 @@ void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool past);
 void cluster_cut(struct cluster *c, uint64_t from, uint64_t to, bool is_cut);
 void cluster_cut_off(struct cluster *c, uint64_t id, bool is_cut); /* from all nodes, both ways */
 void cluster_link(struct cluster *c, uint64_t at, uint64_t member, bool is_up);
-void cluster_set_voice(struct cluster *c, uint64_t at, bool may_vote);
+void cluster_set_may_vote(struct cluster *c, uint64_t at, bool may_vote);
 void cluster_leader_dead(struct cluster *c, uint64_t at);
 
 /* Returns the running leader with the highest term, or 0. */

@@ -192,7 +192,7 @@ void cluster_check_ready(struct cluster *c, struct cluster_node *n, const struct
         if (raft_awaits_repair(n->raft))
             check_repairing(c, n, &ready->messages[i]);
     }
-    if (ready->whole)
+    if (ready->repair_caught_up)
         check_repaired(c, n);
     cluster_check_config(c, n);
     check_quorum_holds(c, n);

@@ -19,7 +19,7 @@ static void swap(struct cluster_event *a, struct cluster_event *b)
     *b = t;
 }
 
-void cluster_later(struct cluster *c, struct cluster_event event)
+void cluster_schedule(struct cluster *c, struct cluster_event event)
 {
     if (c->event_count == c->event_capacity) {
         c->event_capacity = c->event_capacity == 0 ? 64 : 2 * c->event_capacity;
@@ -114,7 +114,8 @@ void cluster_send(struct cluster *c, const struct raft_msg *msg)
         late_ms = prng_below(&c->prng, c->options.late_max_ms);
     uint32_t copies = cluster_happens(c, c->options.duplicate_permille) ? 2 : 1;
     for (uint32_t i = 0; i < copies; i++)
-        cluster_later(c, (struct cluster_event){
+        cluster_schedule(c,
+                         (struct cluster_event){
                              .due_ms = c->now_ms + late_ms +
                                        between(c, c->options.link_min_ms, c->options.link_max_ms),
                              .kind = CLUSTER_MESSAGE,
@@ -215,11 +216,11 @@ void cluster_write(struct cluster *c, struct cluster_node *n, const struct raft_
     if (n->disk_busy_ms < n->stalled_until_ms)
         n->disk_busy_ms = n->stalled_until_ms;
     n->disk_busy_ms += between(c, c->options.disk_min_ms, c->options.disk_max_ms);
-    cluster_later(c, (struct cluster_event){ .due_ms = n->disk_busy_ms,
-                                             .kind = CLUSTER_DURABLE,
-                                             .node = (uint32_t)n->id - 1,
-                                             .life = n->life,
-                                             .seq = w->seq });
+    cluster_schedule(c, (struct cluster_event){ .due_ms = n->disk_busy_ms,
+                                                .kind = CLUSTER_DURABLE,
+                                                .node = (uint32_t)n->id - 1,
+                                                .life = n->life,
+                                                .seq = w->seq });
 }
 
 uint64_t cluster_writes_land(struct cluster *c, struct cluster_node *n, uint64_t seq)

@@ -4,7 +4,7 @@
 
 #include "tests/support/raft_cluster.h"
 
-void cluster_later(struct cluster *c, struct cluster_event event);
+void cluster_schedule(struct cluster *c, struct cluster_event event);
 struct cluster_event cluster_pop(struct cluster *c);
 
 void cluster_send(struct cluster *c, const struct raft_msg *msg);

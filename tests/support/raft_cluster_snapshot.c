@@ -32,12 +32,12 @@ void cluster_snapshot_begin(struct cluster *c, struct cluster_node *n, uint64_t 
         n->hold_index = n->applied;
     cluster_trace(c, n->id, "snapshot %lu.%lu to=n%lu", LU(snapshot.pos.term),
                   LU(snapshot.pos.index), LU(to));
-    cluster_later(c, (struct cluster_event){
-                         .due_ms = c->now_ms + c->options.link_max_ms + prng_below(&c->prng, 20),
-                         .kind = CLUSTER_SNAPSHOT,
-                         .node = (uint32_t)to - 1,
-                         .snapshot = snapshot,
-                     });
+    cluster_schedule(c, (struct cluster_event){
+                            .due_ms = c->now_ms + c->options.link_max_ms + prng_below(&c->prng, 20),
+                            .kind = CLUSTER_SNAPSHOT,
+                            .node = (uint32_t)to - 1,
+                            .snapshot = snapshot,
+                        });
 }
 
 void cluster_on_snapshot_sent(struct cluster *c, struct cluster_node *n,
@@ -111,11 +111,11 @@ void cluster_on_snapshot(struct cluster *c, const struct cluster_snapshot *snaps
     sent.ok = is_accepted(c, snapshot);
     if (sent.ok && snapshot->pos.index > n->applied)
         install(c, n, snapshot->pos);
-    cluster_later(c, (struct cluster_event){ .due_ms = c->now_ms + c->options.link_max_ms,
-                                             .kind = CLUSTER_SNAPSHOT_SENT,
-                                             .node = (uint32_t)snapshot->from - 1,
-                                             .life = snapshot->from_life,
-                                             .snapshot = sent });
+    cluster_schedule(c, (struct cluster_event){ .due_ms = c->now_ms + c->options.link_max_ms,
+                                                .kind = CLUSTER_SNAPSHOT_SENT,
+                                                .node = (uint32_t)snapshot->from - 1,
+                                                .life = snapshot->from_life,
+                                                .snapshot = sent });
 }
 
 /* ---- corruption ---- */

@@ -155,7 +155,7 @@ void cluster_trace_ready(struct cluster *c, const struct cluster_node *n,
                       LU(ready->persist.last));
     if (ready->config_changed)
         trace_config(c, n->id, &ready->config);
-    if (ready->whole)
+    if (ready->repair_caught_up)
         cluster_trace(c, n->id, "caught-up");
     if (ready->committed.first <= ready->committed.last)
         cluster_trace(c, n->id, "apply %lu-%lu", LU(ready->committed.first),

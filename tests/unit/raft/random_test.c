@@ -112,7 +112,7 @@ static struct raft_config random_config(struct cluster *c)
 /* Returns a configuration with one member removed or changed, or else a random one. */
 static struct raft_config nearby_config(struct cluster *c, const struct raft_config *current)
 {
-    struct raft_config to = raft_config_left(current);
+    struct raft_config to = raft_config_leave_joint(current);
     uint32_t i = (uint32_t)prng_below(&c->prng, to.member_count);
     switch (prng_below(&c->prng, 3)) {
     case 0:
@@ -145,7 +145,7 @@ static void change_members(struct cluster *c)
     if (voter_count(&to) < voters_min(c))
         return;
     if (raft_config_is_joint(&current.config))
-        to = raft_config_left(&current.config);
+        to = raft_config_leave_joint(&current.config);
     else if (prng_below(&c->prng, 8) != 0) /* otherwise possibly an invalid transition */
         to = cluster_config_towards(&current.config, &to);
     if (prng_below(&c->prng, 8) == 0) /* likewise */
@@ -243,7 +243,7 @@ static void random_action(struct cluster *c)
         return;
     case 10: /* as before and after bootstrap */
         if (is_up)
-            cluster_set_voice(c, id, prng_below(&c->prng, 4) != 0);
+            cluster_set_may_vote(c, id, prng_below(&c->prng, 4) != 0);
         return;
     case 11:
         change_members(c);
@@ -297,7 +297,7 @@ static void heal_and_demand_progress(struct cluster *c)
     for (uint64_t id = 1; id <= c->options.node_count; id++)
         cluster_flush(c, id);
     for (uint64_t id = 1; id <= c->options.node_count; id++)
-        cluster_set_voice(c, id, true);
+        cluster_set_may_vote(c, id, true);
     uint64_t until_ms = c->now_ms + 30ull * c->options.core.election_timeout_ms;
     uint64_t target = 0;
     uint64_t proposer = 0; /* a successor may truncate its proposal */

@@ -75,9 +75,9 @@ Test(raft_repair, an_old_heartbeat_sets_no_target)
     rig_append(&rig, 3, (struct raft_pos){ 1, 3 }, "22", 0, 10);
     cr_assert(raft_awaits_repair(rig.raft), "and not durable yet");
     rig_durable(&rig);
-    cr_assert(rig.ready.whole, "the first target counts");
+    cr_assert(rig.ready.repair_caught_up, "the first target counts");
     rig_tick(&rig, 1);
-    cr_assert_not(rig.ready.whole, "reported once");
+    cr_assert_not(rig.ready.repair_caught_up, "reported once");
     cr_assert(raft_awaits_repair(rig.raft), "the data that was set aside may still be used");
     heartbeat(&rig, 3, 7, id);
     cr_assert_eq(repair_id_of(&rig), id);
@@ -104,7 +104,7 @@ Test(raft_repair, any_heartbeat_of_a_later_term_sets_the_target)
     heartbeat(&rig, 4, 4, 0);
     rig_append(&rig, 4, (struct raft_pos){ 1, 3 }, "4", 0, 10);
     rig_durable(&rig);
-    cr_assert(rig.ready.whole);
+    cr_assert(rig.ready.repair_caught_up);
     rig_close(&rig);
 }
 
@@ -120,7 +120,7 @@ Test(raft_repair, a_new_term_resets_the_target)
     rig_append(&rig, 5, (struct raft_pos){ 1, 3 }, "", 0, 10);
     cr_assert(raft_awaits_repair(rig.raft));
     rig_append(&rig, 5, (struct raft_pos){ 4, 4 }, "", 0, 10);
-    cr_assert(rig.ready.whole);
+    cr_assert(rig.ready.repair_caught_up);
     rig_close(&rig);
 }
 
@@ -149,7 +149,7 @@ Test(raft_repair, a_snapshot_repairs_too)
                                 .snapshot_installed = { .pos = { 3, 9 },
                                                         .config = { 0, cluster_config("123") } } };
     cr_assert_eq(rig_step(&rig, event), RAFT_OK);
-    cr_assert(rig.ready.whole);
+    cr_assert(rig.ready.repair_caught_up);
     rig_close(&rig);
 }
 

@@ -24,7 +24,7 @@ static const struct {
 Test(raft_rules, vote_needs_an_up_to_date_log)
 {
     for (size_t i = 0; i < COUNT(log_comparisons); i++)
-        cr_assert_eq(raft_pos_is_fresh(log_comparisons[i].ours, log_comparisons[i].theirs),
+        cr_assert_eq(raft_pos_is_up_to_date(log_comparisons[i].ours, log_comparisons[i].theirs),
                      log_comparisons[i].is_up_to_date, "%s", log_comparisons[i].rule);
 }
 
