@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 
-enum { BLOCK_BYTES = 16, SALT_BYTES = 12, RANDOM_BYTES = 16, KEYS_KEPT = 64 };
+enum { BLOCK_BYTES = 16, SALT_BYTES = 12, RANDOM_BYTES = 16, KEYS_CACHED = 64 };
 enum { AT_KEY = 0, AT_NONCE = 1 };
 
 struct cipher {
@@ -16,60 +16,61 @@ struct cipher {
     EVP_CIPHER *gcm;
     EVP_CIPHER *block;
     struct cipher_keys keys;
-    EVP_CIPHER_CTX *encrypting; /* has the key that belongs to the nonce's first part */
+    EVP_CIPHER_CTX *encrypting; /* holds the key derived from the nonce prefix */
     uint8_t nonce[CIPHER_NONCE_BYTES];
-    uint8_t *piece; /* of cipher_encrypt_parts */
-    size_t piece_bytes_max;
+    uint8_t *ciphertext; /* output buffer of cipher_encrypt_parts */
+    size_t ciphertext_capacity;
 };
 
-/* A context with the key that it was given last, and what that key came from. */
+/* An OpenSSL context, and the inputs from which its current key was derived. */
 struct context {
     EVP_CIPHER_CTX *evp;
     uint8_t key[CIPHER_KEY_BYTES]; /* the data key */
     uint8_t salt[SALT_BYTES];
 };
 
-/* A thread's own. Making a key costs more than decrypting a short row, and each flush has another
- * one. So the keys of many flushes are kept. */
-struct own {
-    struct context blocks; /* for `derive`, with the data key itself */
+/* Per-thread cache of derived keys. Deriving a key costs more than decrypting a short row, and each
+ * flush uses a different key. */
+struct cache {
+    struct context blocks; /* for `derive`; keyed with the data key itself */
     struct context numbers;
-    struct context pieces[KEYS_KEPT]; /* in the place that the salt says */
+    struct context decrypting[KEYS_CACHED]; /* indexed by the salt */
 };
 
 static once_flag is_prepared = ONCE_FLAG_INIT;
-static tss_t own_of_thread;
+static tss_t cache_key;
 
 /* ---- keys ---- */
 
-/* OpenSSL fails here, and below, only when memory is out: then the node stops. */
-static struct own *own_get(void)
+/* OpenSSL fails here and below only when out of memory, in which case the node aborts. */
+static struct cache *cache_get(void)
 {
-    struct own *own = tss_get(own_of_thread);
-    if (own)
-        return own;
-    own = calloc(1, sizeof *own);
-    ASSERT(own && tss_set(own_of_thread, own) == thrd_success);
-    return own;
+    struct cache *cache = tss_get(cache_key);
+    if (cache)
+        return cache;
+    cache = calloc(1, sizeof *cache);
+    ASSERT(cache && tss_set(cache_key, cache) == thrd_success);
+    return cache;
 }
 
-static void own_free(void *of_thread)
+static void cache_free(void *value)
 {
-    struct own *own = of_thread;
-    EVP_CIPHER_CTX_free(own->blocks.evp);
-    EVP_CIPHER_CTX_free(own->numbers.evp);
-    for (size_t i = 0; i < KEYS_KEPT; i++)
-        EVP_CIPHER_CTX_free(own->pieces[i].evp);
-    OPENSSL_cleanse(own, sizeof *own);
-    free(own);
+    struct cache *cache = value;
+    EVP_CIPHER_CTX_free(cache->blocks.evp);
+    EVP_CIPHER_CTX_free(cache->numbers.evp);
+    for (size_t i = 0; i < KEYS_CACHED; i++)
+        EVP_CIPHER_CTX_free(cache->decrypting[i].evp);
+    OPENSSL_cleanse(cache, sizeof *cache);
+    free(cache);
 }
 
 static void prepare(void)
 {
-    ASSERT(tss_create(&own_of_thread, own_free) == thrd_success);
+    ASSERT(tss_create(&cache_key, cache_free) == thrd_success);
 }
 
-/* True: the context has the key that comes from these two. False: the caller gives it that key. */
+/* Returns true if the context already holds the key derived from `key` and `salt`. Otherwise the
+ * caller must set it. */
 static bool context_has(struct context *context, const uint8_t *key, const uint8_t *salt)
 {
     if (context->evp && memcmp(context->key, key, CIPHER_KEY_BYTES) == 0 &&
@@ -88,12 +89,12 @@ static void block_key_set(const struct cipher *c, struct context *context, const
     ASSERT(EVP_CIPHER_CTX_set_padding(context->evp, 0) == 1);
 }
 
-/* C2SP, XAES-256-GCM: CMAC of two short messages with the data key. */
+/* Derives the XAES-256-GCM key (C2SP): the CMAC of two short messages under the data key. */
 static void derive(const struct cipher *c, const uint8_t *key, const uint8_t *salt,
                    uint8_t ret_key[CIPHER_KEY_BYTES])
 {
     static const uint8_t no_salt[SALT_BYTES];
-    struct context *context = &own_get()->blocks;
+    struct context *context = &cache_get()->blocks;
     uint8_t mask[BLOCK_BYTES] = { 0 };
     uint8_t messages[2 * BLOCK_BYTES] = { 0, 1, 'X', 0, [BLOCK_BYTES] = 0, 2, 'X', 0 };
     int size;
@@ -113,7 +114,7 @@ static void derive(const struct cipher *c, const uint8_t *key, const uint8_t *sa
     ASSERT(EVP_EncryptUpdate(context->evp, ret_key, &size, messages, sizeof messages) == 1);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct cipher *cipher_new(struct io *io, const struct cipher_keys *keys)
 {
@@ -142,12 +143,12 @@ void cipher_free(struct cipher *c)
     EVP_CIPHER_CTX_free(c->encrypting);
     EVP_CIPHER_free(c->gcm);
     EVP_CIPHER_free(c->block);
-    free(c->piece);
+    free(c->ciphertext);
     OPENSSL_cleanse(c, sizeof *c);
     free(c);
 }
 
-/* ---- encrypting ---- */
+/* ---- encryption ---- */
 
 void cipher_renew(struct cipher *c)
 {
@@ -160,17 +161,17 @@ void cipher_renew(struct cipher *c)
     OPENSSL_cleanse(key, sizeof key);
 }
 
-void cipher_encrypt(struct cipher *c, uint8_t *piece, size_t size, struct slice place)
+void cipher_encrypt(struct cipher *c, uint8_t *ciphertext, size_t size, struct slice aad)
 {
     ASSERT(size <= CIPHER_PIECE_BYTES_MAX);
-    ASSERT(place.size > 0);
+    ASSERT(aad.size > 0);
     EVP_CIPHER_CTX *context = c->encrypting;
-    uint8_t *bytes = piece + CIPHER_BEFORE_BYTES;
+    uint8_t *bytes = ciphertext + CIPHER_BEFORE_BYTES;
     int done;
-    piece[AT_KEY] = (uint8_t)(c->keys.count - 1);
-    memcpy(piece + AT_NONCE, c->nonce, CIPHER_NONCE_BYTES);
+    ciphertext[AT_KEY] = (uint8_t)(c->keys.count - 1);
+    memcpy(ciphertext + AT_NONCE, c->nonce, CIPHER_NONCE_BYTES);
     ASSERT(EVP_EncryptInit_ex2(context, NULL, NULL, c->nonce + SALT_BYTES, NULL) == 1);
-    ASSERT(EVP_EncryptUpdate(context, NULL, &done, place.data, (int)place.size) == 1);
+    ASSERT(EVP_EncryptUpdate(context, NULL, &done, aad.data, (int)aad.size) == 1);
     ASSERT(EVP_EncryptUpdate(context, bytes, &done, bytes, (int)size) == 1);
     ASSERT(EVP_EncryptFinal_ex(context, bytes + size, &done) == 1);
     ASSERT(EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_GET_TAG, CIPHER_AFTER_BYTES, bytes + size) ==
@@ -179,37 +180,37 @@ void cipher_encrypt(struct cipher *c, uint8_t *piece, size_t size, struct slice 
 }
 
 bool cipher_encrypt_parts(struct cipher *c, const struct slice *parts, size_t count,
-                          struct slice place, struct slice *ret_piece)
+                          struct slice aad, struct slice *ret_ciphertext)
 {
     size_t size = 0;
     for (size_t i = 0; i < count; i++)
         size += parts[i].size;
-    if (size + CIPHER_BYTES > c->piece_bytes_max) {
-        free(c->piece);
-        c->piece_bytes_max = 2 * (size + CIPHER_BYTES);
-        c->piece = malloc(c->piece_bytes_max);
+    if (size + CIPHER_BYTES > c->ciphertext_capacity) {
+        free(c->ciphertext);
+        c->ciphertext_capacity = 2 * (size + CIPHER_BYTES);
+        c->ciphertext = malloc(c->ciphertext_capacity);
     }
-    if (!c->piece) {
-        c->piece_bytes_max = 0;
+    if (!c->ciphertext) {
+        c->ciphertext_capacity = 0;
         return false;
     }
-    uint8_t *to = c->piece + CIPHER_BEFORE_BYTES;
+    uint8_t *to = c->ciphertext + CIPHER_BEFORE_BYTES;
     for (size_t i = 0; i < count; i++) {
         if (parts[i].size > 0)
             memcpy(to, parts[i].data, parts[i].size);
         to += parts[i].size;
     }
-    cipher_encrypt(c, c->piece, size, place);
-    *ret_piece = slice_of(c->piece, size + CIPHER_BYTES);
+    cipher_encrypt(c, c->ciphertext, size, aad);
+    *ret_ciphertext = slice_of(c->ciphertext, size + CIPHER_BYTES);
     return true;
 }
 
-/* ---- decrypting ---- */
+/* ---- decryption ---- */
 
-static EVP_CIPHER_CTX *context_for_piece(const struct cipher *c, const uint8_t *key,
-                                         const uint8_t *salt)
+static EVP_CIPHER_CTX *context_for_decrypt(const struct cipher *c, const uint8_t *key,
+                                           const uint8_t *salt)
 {
-    struct context *context = &own_get()->pieces[salt[0] % KEYS_KEPT];
+    struct context *context = &cache_get()->decrypting[salt[0] % KEYS_CACHED];
     uint8_t derived[CIPHER_KEY_BYTES];
     if (context_has(context, key, salt))
         return context->evp;
@@ -219,32 +220,33 @@ static EVP_CIPHER_CTX *context_for_piece(const struct cipher *c, const uint8_t *
     return context->evp;
 }
 
-bool cipher_decrypt(const struct cipher *c, struct slice piece, struct slice place, uint8_t *to)
+bool cipher_decrypt(const struct cipher *c, struct slice ciphertext, struct slice aad, uint8_t *to)
 {
-    if (piece.size < CIPHER_BYTES || piece.size > CIPHER_PIECE_BYTES_MAX + (size_t)CIPHER_BYTES ||
-        piece.data[AT_KEY] >= c->keys.count)
+    if (ciphertext.size < CIPHER_BYTES ||
+        ciphertext.size > CIPHER_PIECE_BYTES_MAX + (size_t)CIPHER_BYTES ||
+        ciphertext.data[AT_KEY] >= c->keys.count)
         return false;
-    size_t size = piece.size - CIPHER_BYTES;
-    const uint8_t *nonce = piece.data + AT_NONCE;
-    const uint8_t *bytes = piece.data + CIPHER_BEFORE_BYTES;
-    uint8_t tag[CIPHER_AFTER_BYTES]; /* OpenSSL takes it without const */
+    size_t size = ciphertext.size - CIPHER_BYTES;
+    const uint8_t *nonce = ciphertext.data + AT_NONCE;
+    const uint8_t *bytes = ciphertext.data + CIPHER_BEFORE_BYTES;
+    uint8_t tag[CIPHER_AFTER_BYTES]; /* OpenSSL wants a non-const pointer */
     int done;
     memcpy(tag, bytes + size, sizeof tag);
-    EVP_CIPHER_CTX *context = context_for_piece(c, c->keys.keys[piece.data[AT_KEY]], nonce);
+    EVP_CIPHER_CTX *context = context_for_decrypt(c, c->keys.keys[ciphertext.data[AT_KEY]], nonce);
     return EVP_DecryptInit_ex2(context, NULL, NULL, nonce + SALT_BYTES, NULL) == 1 &&
-           EVP_DecryptUpdate(context, NULL, &done, place.data, (int)place.size) == 1 &&
+           EVP_DecryptUpdate(context, NULL, &done, aad.data, (int)aad.size) == 1 &&
            EVP_DecryptUpdate(context, to, &done, bytes, (int)size) == 1 &&
            EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_SET_TAG, sizeof tag, tag) == 1 &&
            EVP_DecryptFinal_ex(context, to + size, &done) == 1;
 }
 
-/* ---- numbers ---- */
+/* ---- 64-bit values ---- */
 
-/* The first data key stays when others follow, so its numbers do, too. */
+/* Uses the first data key, which survives rotation, so encrypted values stay stable. */
 static EVP_CIPHER_CTX *context_for_numbers(const struct cipher *c)
 {
     static const uint8_t salt[SALT_BYTES] = "numbers";
-    struct context *context = &own_get()->numbers;
+    struct context *context = &cache_get()->numbers;
     uint8_t derived[CIPHER_KEY_BYTES];
     if (context_has(context, c->keys.keys[0], salt))
         return context->evp;
@@ -254,40 +256,40 @@ static EVP_CIPHER_CTX *context_for_numbers(const struct cipher *c)
     return context->evp;
 }
 
-static uint32_t mix(EVP_CIPHER_CTX *context, uint32_t round, uint32_t half, uint64_t place)
+static uint32_t mix(EVP_CIPHER_CTX *context, uint32_t round, uint32_t half, uint64_t tweak)
 {
     uint8_t block[BLOCK_BYTES];
     int size;
     put_le32(block, round);
     put_le32(block + 4, half);
-    put_le64(block + 8, place);
+    put_le64(block + 8, tweak);
     ASSERT(EVP_EncryptUpdate(context, block, &size, block, sizeof block) == 1);
     return get_le32(block);
 }
 
-/* A block cipher for 64 bits from one for 128: four rounds of Feistel (Luby and Rackoff, 1988). */
+/* A 64-bit block cipher built from AES with four Feistel rounds (Luby and Rackoff, 1988). */
 enum { ROUNDS = 4 };
 
-uint64_t cipher_hide(const struct cipher *c, uint64_t number, uint64_t place)
+uint64_t cipher_hide(const struct cipher *c, uint64_t number, uint64_t tweak)
 {
     EVP_CIPHER_CTX *context = context_for_numbers(c);
     uint32_t left = (uint32_t)(number >> 32);
     uint32_t right = (uint32_t)number;
     for (uint32_t round = 0; round < ROUNDS; round++) {
-        uint32_t next = left ^ mix(context, round, right, place);
+        uint32_t next = left ^ mix(context, round, right, tweak);
         left = right;
         right = next;
     }
     return (uint64_t)left << 32 | right;
 }
 
-uint64_t cipher_show(const struct cipher *c, uint64_t hidden, uint64_t place)
+uint64_t cipher_show(const struct cipher *c, uint64_t encrypted, uint64_t tweak)
 {
     EVP_CIPHER_CTX *context = context_for_numbers(c);
-    uint32_t left = (uint32_t)(hidden >> 32);
-    uint32_t right = (uint32_t)hidden;
+    uint32_t left = (uint32_t)(encrypted >> 32);
+    uint32_t right = (uint32_t)encrypted;
     for (uint32_t round = ROUNDS; round-- > 0;) {
-        uint32_t before = right ^ mix(context, round, left, place);
+        uint32_t before = right ^ mix(context, round, left, tweak);
         right = left;
         left = before;
     }

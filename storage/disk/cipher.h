@@ -1,19 +1,19 @@
-/* cipher.h: encrypts what a member writes to its disk.
+/* cipher.h: encryption at rest.
  *
- * An encrypted piece: number of the data key (1) | nonce (24) | the bytes, as many as before | tag
- * (16). It is XAES-256-GCM (C2SP): the data key and the first 12 bytes of the nonce give a key for
- * AES-256-GCM, whose nonce are the other 12.
+ * Ciphertext layout: data key number (1) | nonce (24) | encrypted bytes | tag (16). The cipher is
+ * XAES-256-GCM (C2SP): an AES-256-GCM key is derived from the data key and the first 12 bytes of
+ * the nonce, and the other 12 bytes are the GCM nonce.
  *
- * No nonce may ever be used for two different contents. So 16 of its bytes are drawn from the
- * system, anew for each write of the journal and each flush of the store, and the last 8
- * count the pieces since. Nothing in it comes from an index, a revision or a write number: after a
- * crash these come again with other contents.
+ * A nonce must never be reused for different plaintext. Its first 16 bytes are therefore random,
+ * drawn for each journal write and each flush, and the last 8 are a counter. No part of it derives
+ * from an index, revision or write number, because those can recur with different data after a
+ * crash.
  *
- * Each piece is tied to its place, such as the key of its row, which is never empty. A piece in
- * another place does not verify.
+ * Each ciphertext is bound to its location, such as its row key, through the associated data
+ * (`aad`), which must not be empty. A ciphertext that has been moved fails authentication.
  *
  * Owner:  the caller of cipher_new; the keys are copied.
- * Thread: one at a time encrypts; any number decrypt meanwhile.
+ * Thread: one thread encrypts at a time; any number may decrypt concurrently.
  * Bounds: CIPHER_PIECE_BYTES_MAX. */
 #ifndef STORAGE_DISK_CIPHER_H
 #define STORAGE_DISK_CIPHER_H
@@ -27,11 +27,11 @@ enum {
     CIPHER_NONCE_BYTES = 24,
     CIPHER_BEFORE_BYTES = 1 + CIPHER_NONCE_BYTES,
     CIPHER_AFTER_BYTES = 16,
-    CIPHER_BYTES = CIPHER_BEFORE_BYTES + CIPHER_AFTER_BYTES, /* what a piece has more */
+    CIPHER_BYTES = CIPHER_BEFORE_BYTES + CIPHER_AFTER_BYTES, /* header plus tag */
     CIPHER_PIECE_BYTES_MAX = 1 << 30,
 };
 
-/* The last key encrypts; the others decrypt what was written before it came. */
+/* The last key encrypts. Earlier keys only decrypt older data. */
 struct cipher_keys {
     uint32_t count;
     uint8_t keys[CIPHER_KEYS_MAX][CIPHER_KEY_BYTES];
@@ -39,31 +39,31 @@ struct cipher_keys {
 
 struct cipher;
 
-/* NULL: out of memory. */
+/* Returns NULL if out of memory. */
 struct cipher *cipher_new(struct io *io, const struct cipher_keys *keys);
-void cipher_free(struct cipher *c); /* NULL is fine */
+void cipher_free(struct cipher *c); /* accepts NULL */
 
-/* Draws the random part of the next nonces. Call it before each write that may be repeated with
- * other contents. */
+/* Draws a new random nonce prefix. Call this before each write that may be repeated with different
+ * contents. */
 void cipher_renew(struct cipher *c);
 
-/* In place: the `size` bytes at piece + CIPHER_BEFORE_BYTES are replaced, and what belongs before
- * and behind them is added. */
-void cipher_encrypt(struct cipher *c, uint8_t *piece, size_t size, struct slice place);
+/* Encrypts in place the `size` bytes at ciphertext + CIPHER_BEFORE_BYTES, and fills in the header
+ * before them and the tag after them. */
+void cipher_encrypt(struct cipher *c, uint8_t *ciphertext, size_t size, struct slice aad);
 
-/* Copies the parts one after the other into a piece of the cipher's own memory, and encrypts them.
- * *ret_piece is valid until the next call. False: out of memory. */
+/* Concatenates the parts in an internal buffer and encrypts them. *ret_ciphertext is valid until
+ * the next call. Returns false if out of memory. */
 bool cipher_encrypt_parts(struct cipher *c, const struct slice *parts, size_t count,
-                          struct slice place, struct slice *ret_piece) MUST_USE;
+                          struct slice aad, struct slice *ret_ciphertext) MUST_USE;
 
-/* Writes piece.size - CIPHER_BYTES bytes to `to`, which may be piece.data + CIPHER_BEFORE_BYTES.
- * False: this is not what was written to this place; `to` then contains nothing of use. */
-bool cipher_decrypt(const struct cipher *c, struct slice piece, struct slice place, uint8_t *to)
+/* Writes ciphertext.size - CIPHER_BYTES bytes to `to`, which may be ciphertext.data +
+ * CIPHER_BEFORE_BYTES. Returns false if authentication fails, leaving `to` undefined. */
+bool cipher_decrypt(const struct cipher *c, struct slice ciphertext, struct slice aad, uint8_t *to)
     MUST_USE;
 
-/* For a checksum of what is encrypted: as it is, it would let a thief test guesses. It becomes a
- * number of the same size, always the same for equal numbers at equal places. Any thread. */
-uint64_t cipher_hide(const struct cipher *c, uint64_t number, uint64_t place);
-uint64_t cipher_show(const struct cipher *c, uint64_t hidden, uint64_t place);
+/* Encrypt or decrypt a 64-bit value deterministically, with `tweak` as its location. Used for
+ * checksums of plaintext, which would otherwise let an attacker test guesses. Thread-safe. */
+uint64_t cipher_hide(const struct cipher *c, uint64_t number, uint64_t tweak);
+uint64_t cipher_show(const struct cipher *c, uint64_t encrypted, uint64_t tweak);
 
 #endif

@@ -60,9 +60,8 @@ static uint64_t sum_of(const uint8_t *bytes, size_t size)
 
 /* ---- the directory ---- */
 
-/* The name of a newly made directory is durable only after its parent is synced. Without that, a
- * power cut would leave a blank member, and the safely written journal and store would be lost with
- * the directory (I7a). */
+/* Makes a new directory's entry durable. Without this, a power failure could lose the directory
+ * along with a properly synced journal and store, leaving an empty member (I7a). */
 static int sync_parent(struct io *io, const char *path)
 {
     char *copy = strdup(path);
@@ -71,7 +70,7 @@ static int sync_parent(struct io *io, const char *path)
     int parent_fd = io->ops->dir_open(io, AT_FDCWD, dirname(copy), 0);
     free(copy);
     if (parent_fd == -EACCES)
-        return 0; /* not readable for us, so its owner made our directory */
+        return 0; /* we cannot read the parent, so its owner must have created our directory */
     if (parent_fd < 0)
         return parent_fd;
     int err = io->ops->dir_sync(io, parent_fd);
@@ -106,7 +105,7 @@ static enum identity_err decode(struct slice in, struct identity *ret_identity)
     if (in.size < AT_FORMATION || memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
         get_le64(in.data + AT_SUM) != sum_of(in.data, in.size))
         return IDENTITY_E_CORRUPT;
-    /* The checksum was right, so an unknown format means that another version wrote this. */
+    /* The checksum is valid, so an unknown format comes from another version. */
     if (get_le32(in.data + AT_FORMAT) != IDENTITY_FORMAT)
         return IDENTITY_E_VERSION;
     size_t formation_bytes = get_le32(in.data + AT_FORMATION_BYTES);
@@ -127,7 +126,7 @@ static enum identity_err decode(struct slice in, struct identity *ret_identity)
 
 enum identity_err identity_load(struct io *io, int dir_fd, struct identity *ret_identity)
 {
-    /* One byte more than the largest identity, so that a longer file does not verify. */
+    /* Read one extra byte, so that an oversized file fails verification. */
     enum { BYTES_MAX = AT_FORMATION + IDENTITY_FORMATION_BYTES_MAX + 1 };
     uint8_t *bytes = malloc(BYTES_MAX);
     if (!bytes)

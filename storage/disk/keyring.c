@@ -14,8 +14,8 @@ enum {
     AT_MAGIC = 8,
     AT_FORMAT = 16,
     AT_COUNT = 20,
-    AT_PIECE = 24,
-    FILE_BYTES_MAX = AT_PIECE + CIPHER_BYTES + CIPHER_KEYS_MAX * CIPHER_KEY_BYTES,
+    AT_CIPHERTEXT = 24,
+    FILE_BYTES_MAX = AT_CIPHERTEXT + CIPHER_BYTES + CIPHER_KEYS_MAX * CIPHER_KEY_BYTES,
 };
 
 enum { KEYRING_FORMAT = 1, MAGIC_BYTES = 8 };
@@ -36,7 +36,7 @@ const char *keyring_strerror(enum keyring_err err)
     return "unknown error";
 }
 
-/* One of the operator's keys, for the file. */
+/* Returns a cipher for the operator's i-th key. */
 static struct cipher *owner_cipher(struct io *io, const struct keyring_owner *owner, uint32_t i)
 {
     struct cipher_keys one = { .count = 1 };
@@ -46,10 +46,10 @@ static struct cipher *owner_cipher(struct io *io, const struct keyring_owner *ow
     return c;
 }
 
-/* The piece is tied to what stands before it. */
-static struct slice place_of(const uint8_t *file)
+/* Returns the associated data: the header fields that precede the ciphertext. */
+static struct slice aad_of(const uint8_t *file)
 {
-    return slice_of(file + AT_MAGIC, AT_PIECE - AT_MAGIC);
+    return slice_of(file + AT_MAGIC, AT_CIPHERTEXT - AT_MAGIC);
 }
 
 static enum keyring_err save(struct io *io, int dir_fd, const struct keyring_owner *owner,
@@ -57,15 +57,15 @@ static enum keyring_err save(struct io *io, int dir_fd, const struct keyring_own
 {
     uint8_t file[FILE_BYTES_MAX];
     size_t keys_bytes = keys->count * (size_t)CIPHER_KEY_BYTES;
-    size_t size = AT_PIECE + CIPHER_BYTES + keys_bytes;
+    size_t size = AT_CIPHERTEXT + CIPHER_BYTES + keys_bytes;
     struct cipher *cipher = owner_cipher(io, owner, 0);
     if (!cipher)
         return KEYRING_E_NOMEM;
     memcpy(file + AT_MAGIC, magic, MAGIC_BYTES);
     put_le32(file + AT_FORMAT, KEYRING_FORMAT);
     put_le32(file + AT_COUNT, keys->count);
-    memcpy(file + AT_PIECE + CIPHER_BEFORE_BYTES, keys->keys, keys_bytes);
-    cipher_encrypt(cipher, file + AT_PIECE, keys_bytes, place_of(file));
+    memcpy(file + AT_CIPHERTEXT + CIPHER_BEFORE_BYTES, keys->keys, keys_bytes);
+    cipher_encrypt(cipher, file + AT_CIPHERTEXT, keys_bytes, aad_of(file));
     cipher_free(cipher);
     put_le64(file + AT_SUM, checksum(slice_of(file + AT_MAGIC, size - AT_MAGIC), 0));
     int err = whole_file_replace(io, dir_fd, name, name_next, slice_of(file, size));
@@ -81,30 +81,31 @@ static void add_key(struct io *io, struct cipher_keys *keys)
         put_le64(key + i, io->ops->random(io));
 }
 
-/* *ret_used: which of the operator's keys the file was written with. */
+/* Sets *ret_used to the index of the operator's key that decrypted the file. */
 static enum keyring_err decode(struct io *io, struct slice file, const struct keyring_owner *owner,
                                struct cipher_keys *ret_keys, uint32_t *ret_used)
 {
-    if (file.size < AT_PIECE || memcmp(file.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
+    if (file.size < AT_CIPHERTEXT || memcmp(file.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
         get_le64(file.data + AT_SUM) !=
             checksum(slice_of(file.data + AT_MAGIC, file.size - AT_MAGIC), 0))
         return KEYRING_E_CORRUPT;
     if (get_le32(file.data + AT_FORMAT) != KEYRING_FORMAT)
         return KEYRING_E_VERSION;
-    struct slice piece = slice_of(file.data + AT_PIECE, file.size - AT_PIECE);
+    struct slice ciphertext = slice_of(file.data + AT_CIPHERTEXT, file.size - AT_CIPHERTEXT);
     uint32_t count = get_le32(file.data + AT_COUNT);
     if (count == 0 || count > CIPHER_KEYS_MAX ||
-        piece.size != CIPHER_BYTES + count * (size_t)CIPHER_KEY_BYTES)
+        ciphertext.size != CIPHER_BYTES + count * (size_t)CIPHER_KEY_BYTES)
         return KEYRING_E_CORRUPT;
     ret_keys->count = count;
     for (uint32_t i = 0; i < owner->count; i++) {
         struct cipher *cipher = owner_cipher(io, owner, i);
         if (!cipher)
             return KEYRING_E_NOMEM;
-        bool is_right = cipher_decrypt(cipher, piece, place_of(file.data), ret_keys->keys[0]);
+        bool is_decrypted =
+            cipher_decrypt(cipher, ciphertext, aad_of(file.data), ret_keys->keys[0]);
         cipher_free(cipher);
         *ret_used = i;
-        if (is_right)
+        if (is_decrypted)
             return KEYRING_OK;
     }
     return KEYRING_E_WRONG_KEY;
@@ -113,7 +114,7 @@ static enum keyring_err decode(struct io *io, struct slice file, const struct ke
 enum keyring_err keyring_load(struct io *io, int dir_fd, const struct keyring_owner *owner,
                               struct cipher_keys *ret_keys, bool *ret_is_outdated)
 {
-    uint8_t file[FILE_BYTES_MAX + 1]; /* one byte more, so that a longer file does not verify */
+    uint8_t file[FILE_BYTES_MAX + 1]; /* one extra byte, to reject an oversized file */
     uint32_t used = 0;
     ret_keys->count = 0;
     int64_t got = whole_file_load(io, dir_fd, name, file, sizeof file);
@@ -129,7 +130,7 @@ uint32_t keyring_id(const struct cipher_keys *keys)
     uint8_t hash[EVP_MAX_MD_SIZE];
     if (keys->count == 0)
         return 0;
-    /* The first key stays when others follow. */
+    /* The first key survives rotation. */
     ASSERT(EVP_Digest(keys->keys[0], CIPHER_KEY_BYTES, hash, NULL, EVP_sha256(), NULL) == 1);
     return get_le32(hash) | 1;
 }

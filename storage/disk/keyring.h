@@ -1,30 +1,30 @@
-/* keyring.h: the data keys of an encrypted data directory, in its file "keys".
+/* keyring.h: the data keys of an encrypted data directory, stored in the file "keys".
  *
- * The operator's key encrypts only these keys. So it can be replaced without writing all data anew:
- * only this file is written anew, and gets a new data key for what is written from then on.
+ * This is envelope encryption: the operator's key encrypts only the data keys. Rotating it rewrites
+ * just this file, and adds a new data key for subsequent writes.
  *
- * Layout, little-endian: 0 checksum of the rest (8) | 8 magic "HFKEYS" and two zeros (8) | 16
- * format, 1 (4) | 20 number of keys (4) | 24 the keys, one after the other, as one encrypted piece
- * (cipher.h)
+ * Layout, little-endian:
+ *   0 checksum of the rest (8) | 8 magic "HFKEYS" and two zeros (8) | 16 format, 1 (4) |
+ *   20 number of keys (4) | 24 the concatenated keys, as one ciphertext (cipher.h)
  *
- * Thread: blocking, before the loop runs. */
+ * Thread: blocking; call before the loop starts. */
 #ifndef STORAGE_DISK_KEYRING_H
 #define STORAGE_DISK_KEYRING_H
 
 #include "storage/disk/cipher.h"
 
-#define KEYRING_ERRORS(X)                                                                      \
-    X(KEYRING_OK, "ok")                                                                        \
-    X(KEYRING_E_ABSENT, "it is not encrypted")                                                 \
-    X(KEYRING_E_WRONG_KEY, "it is encrypted with another key")                                 \
-    X(KEYRING_E_IO, "its file \"keys\" cannot be read or written")                             \
-    X(KEYRING_E_NOSPACE, "no room on the disk for its file \"keys\"")                          \
-    X(KEYRING_E_NOMEM, "out of memory")                                                        \
-    X(KEYRING_E_CORRUPT, "its file \"keys\" is damaged: without a copy of that file its data " \
-                         "cannot be read")                                                     \
-    X(KEYRING_E_FOREIGN, "it is encrypted, and its file \"keys\" is missing or belongs to "    \
-                         "another one: put the right one back, or its data cannot be read")    \
-    X(KEYRING_E_VERSION, "its file \"keys\" was written by a newer version of this program")
+#define KEYRING_ERRORS(X)                                                                        \
+    X(KEYRING_OK, "ok")                                                                          \
+    X(KEYRING_E_ABSENT, "it is not encrypted")                                                   \
+    X(KEYRING_E_WRONG_KEY, "it is encrypted with a different key")                               \
+    X(KEYRING_E_IO, "its \"keys\" file cannot be read or written")                               \
+    X(KEYRING_E_NOSPACE, "no disk space for its \"keys\" file")                                  \
+    X(KEYRING_E_NOMEM, "out of memory")                                                          \
+    X(KEYRING_E_CORRUPT, "its \"keys\" file is damaged: the data cannot be read without a copy " \
+                         "of that file")                                                         \
+    X(KEYRING_E_FOREIGN, "it is encrypted, but its \"keys\" file is missing or belongs to "      \
+                         "another directory: restore the right file to read the data")           \
+    X(KEYRING_E_VERSION, "its \"keys\" file was written by a newer version of this program")
 
 #define KEYRING_ENUM_ENTRY(name, text) name,
 enum keyring_err { KEYRING_ERRORS(KEYRING_ENUM_ENTRY) };
@@ -32,32 +32,32 @@ enum keyring_err { KEYRING_ERRORS(KEYRING_ENUM_ENTRY) };
 
 const char *keyring_strerror(enum keyring_err err);
 
-/* The operator's keys: the first is the current one, the others may still have encrypted the
- * file. */
+/* The operator's key-encryption keys. The first is current; the file may still be encrypted with
+ * one of the others. */
 struct keyring_owner {
-    uint32_t count; /* 0: nothing is to be encrypted */
+    uint32_t count; /* 0: encryption is disabled */
     uint8_t keys[CIPHER_KEYS_MAX][CIPHER_KEY_BYTES];
 };
 
-/* KEYRING_E_ABSENT: there is no such file, and *ret_keys has none. *ret_is_outdated: an older one
- * of the owner's keys has encrypted it. */
+/* Loads the data keys. Returns KEYRING_E_ABSENT, with no keys, if the file does not exist.
+ * *ret_is_outdated is set if the file is encrypted with one of the operator's older keys. */
 enum keyring_err keyring_load(struct io *io, int dir_fd, const struct keyring_owner *owner,
                               struct cipher_keys *ret_keys, bool *ret_is_outdated) MUST_USE;
 
-/* Tells data keys apart, also after keyring_renew. 0: there are none. */
+/* Returns an ID for the keyring that is stable across keyring_renew, or 0 if there are no keys. */
 uint32_t keyring_id(const struct cipher_keys *keys);
 
-/* Call it with the result of keyring_load and with what keyring_id was when the directory was made.
- * A lost or exchanged file would look like damage to all data, and a repair would replace that.
- * KEYRING_E_FOREIGN, or `loaded`. */
+/* Checks the result of keyring_load against the keyring_id recorded when the directory was created.
+ * Otherwise a lost or swapped file would look like damage, and repair would replace all the data.
+ * Returns KEYRING_E_FOREIGN or `loaded`. */
 enum keyring_err keyring_check(enum keyring_err loaded, const struct cipher_keys *keys, uint32_t id)
     MUST_USE;
 
-/* Adds a data key, and encrypts the file with the owner's current key. */
+/* Adds a data key and re-encrypts the file with the operator's current key. */
 enum keyring_err keyring_renew(struct io *io, int dir_fd, const struct keyring_owner *owner,
                                struct cipher_keys *keys) MUST_USE;
 
-/* Makes the file with one data key. It is durable when this returns KEYRING_OK. */
+/* Creates the file with one data key. It is durable when this returns KEYRING_OK. */
 enum keyring_err keyring_make(struct io *io, int dir_fd, const struct keyring_owner *owner,
                               struct cipher_keys *ret_keys) MUST_USE;
 

@@ -39,7 +39,7 @@ static bool key_parse(const char *digits, uint8_t *ret_key)
     return true;
 }
 
-/* NULL, or what is wrong. */
+/* Returns NULL, or an error message. */
 static const char *lines_read(FILE *in, struct keyring_owner *owner)
 {
     char line[LINE_BYTES_MAX];
@@ -49,31 +49,33 @@ static const char *lines_read(FILE *in, struct keyring_owner *owner)
         if (size == 0)
             continue;
         if (owner->count == CIPHER_KEYS_MAX)
-            why = "there are too many keys";
+            why = "too many keys";
         else if (size != DIGITS || !key_parse(line, owner->keys[owner->count++]))
-            why = "a key is a line of 64 hexadecimal digits; to make one: openssl rand -hex 32";
+            why = "a key must be a line of 64 hexadecimal digits; generate one with: openssl rand "
+                  "-hex 32";
     }
     OPENSSL_cleanse(line, sizeof line);
     if (!why && ferror(in))
         why = "cannot be read";
-    return !why && owner->count == 0 ? "there is no key" : why;
+    return !why && owner->count == 0 ? "no key found" : why;
 }
 
-static void warn_if_open(const char *path, FILE *in)
+static void warn_if_exposed(const char *path, FILE *in)
 {
     struct stat st;
     if (fstat(fileno(in), &st) == 0 && S_ISREG(st.st_mode) && (st.st_mode & (S_IRWXG | S_IRWXO)))
-        LOG_WARNF("other users can read the encryption key: chmod 600", log_text("file", path));
+        LOG_WARNF("the encryption key file is accessible to other users; run chmod 600 on it",
+                  log_text("file", path));
 }
 
-static bool path_read(const char *source, const char *path, bool is_ours,
+static bool path_read(const char *source, const char *path, bool check_mode,
                       struct keyring_owner *owner, struct error *error)
 {
     FILE *in = fopen(path, "re");
     if (!in)
         return refuse(error, source, strerror(errno));
-    if (is_ours)
-        warn_if_open(path, in);
+    if (check_mode)
+        warn_if_exposed(path, in);
     const char *why = lines_read(in, owner);
     fclose(in);
     return !why || refuse(error, source, why);
@@ -109,7 +111,7 @@ static bool credential_read(const char *source, const char *name, struct keyring
                       "systemd.exec(5)");
     if ((size_t)snprintf(path, sizeof path, "%s/%s", directory, name) >= sizeof path)
         return refuse(error, source, strerror(ENAMETOOLONG));
-    /* systemd gives the service's user access by an ACL, which looks like a readable group. */
+    /* systemd grants access through an ACL, which makes the file look group-readable. */
     return path_read(source, path, false, owner, error);
 }
 
@@ -131,6 +133,6 @@ bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner, str
         if (strncmp(source, sources[i].prefix, size) == 0)
             return sources[i].read(source, source + size, ret_owner, error);
     }
-    /* The source is not shown: it may be the key itself. */
-    return refuse(error, "", "give file:PATH, command:COMMAND or credential:NAME");
+    /* Do not echo the source: it may be the key itself. */
+    return refuse(error, "", "expected file:PATH, command:COMMAND or credential:NAME");
 }

@@ -1,20 +1,20 @@
 /* keyring_owner.h: reads the operator's keys for an encrypted data directory.
  *
- * They are text: each line has 32 bytes as 64 hexadecimal digits. The first is the current key. The
- * others are older ones, which are still needed until each member has started with the new one.
+ * Each line holds a 32-byte key as 64 hexadecimal digits. The first is the current key. Any others
+ * are older keys, needed until every member has started with the new one.
  *
  *   file:PATH           a file
- *   command:COMMAND     what the command writes, such as a client of a key store; by /bin/sh
+ *   command:COMMAND     the output of a /bin/sh command, such as a KMS client
  *   credential:NAME     a credential of the systemd service
  *
- * Blocking: before the loop runs. */
+ * Thread: blocking; call before the loop starts. */
 #ifndef STORAGE_DISK_KEYRING_OWNER_H
 #define STORAGE_DISK_KEYRING_OWNER_H
 
 #include "base/error.h"
 #include "storage/disk/keyring.h"
 
-/* False: `error` says what is wrong. It never contains a key. */
+/* Returns false and sets `error` on failure. The message never contains a key. */
 bool keyring_owner_read(const char *source, struct keyring_owner *ret_owner, struct error *error)
     MUST_USE;
 

@@ -66,8 +66,7 @@ void repair_mark_encode(uint8_t to[REPAIR_MARK_BYTES], const struct repair_mark 
     put_le64(to + AT_SUM, sum_of(to));
 }
 
-/* An unknown cause, from a newer version, is no reason to refuse the mark: it is treated as
- * damage. */
+/* An unknown cause, written by a newer version, is accepted and treated as damage. */
 static enum repair_mark_err decode(struct slice in, struct repair_mark *ret_mark)
 {
     *ret_mark = (struct repair_mark){ REPAIR_STORE_LOST, REPAIR_CAUSE_UNKNOWN };
@@ -88,7 +87,7 @@ static enum repair_mark_err decode(struct slice in, struct repair_mark *ret_mark
 enum repair_mark_err repair_mark_load(struct io *io, int dir_fd, struct repair_mark *ret_mark)
 {
     *ret_mark = (struct repair_mark){ .state = REPAIR_NONE };
-    uint8_t bytes[REPAIR_MARK_BYTES + 1]; /* one byte more, so that a longer file does not verify */
+    uint8_t bytes[REPAIR_MARK_BYTES + 1]; /* one extra byte, to reject an oversized file */
     int64_t got = whole_file_load(io, dir_fd, REPAIR_MARK_NAME, bytes, sizeof bytes);
     if (got == -ENOENT)
         return REPAIR_MARK_OK;

@@ -5,14 +5,14 @@
 
 static const char file_name[] = "reserve";
 
-enum { PIECE_BYTES = 1 << 20 };
+enum { CHUNK_BYTES = 1 << 20 };
 
 static int fill(struct io *io, int fd)
 {
-    uint8_t *zeros = calloc(1, PIECE_BYTES);
+    uint8_t *zeros = calloc(1, CHUNK_BYTES);
     int err = zeros ? 0 : -ENOMEM;
-    for (uint64_t at = 0; at < RESERVE_BYTES && err == 0; at += PIECE_BYTES)
-        err = io->ops->file_write_now(io, fd, slice_of(zeros, PIECE_BYTES), at);
+    for (uint64_t at = 0; at < RESERVE_BYTES && err == 0; at += CHUNK_BYTES)
+        err = io->ops->file_write_now(io, fd, slice_of(zeros, CHUNK_BYTES), at);
     free(zeros);
     return err;
 }

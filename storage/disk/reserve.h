@@ -1,10 +1,10 @@
-/* reserve.h: a file that reserves room on the disk, and is removed when the disk is full.
+/* reserve.h: a ballast file that reserves disk space and is deleted when the disk fills up.
  *
- * A full disk stops a member that writes. Once the reserve is released, the member can start again,
- * serve reads, and accept the deletes and compactions that free more room. The file contains only
- * zeros, which have no meaning.
+ * A member stops when a write finds the disk full. Releasing the reserve lets it restart, serve
+ * reads, and accept the deletes and compactions that free more space. The file contains only zeros.
  *
- * Blocking: at a start, or in a job. Errors: -errno, which matters only for the log. */
+ * Thread: blocking; call at startup or from a job.
+ * Errors: -errno, which is only logged. */
 #ifndef STORAGE_DISK_RESERVE_H
 #define STORAGE_DISK_RESERVE_H
 
@@ -12,8 +12,7 @@
 
 enum { RESERVE_BYTES = 32 << 20 };
 
-/* Makes the reserve if it is missing or too small. If there is no room for it, there is no reserve
- * afterwards. */
+/* Creates the reserve if it is missing or too small. If it does not fit, no file is left. */
 int reserve_keep(struct io *io, int dir_fd);
 int reserve_release(struct io *io, int dir_fd); /* succeeds if there is none */
 

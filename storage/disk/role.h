@@ -1,15 +1,16 @@
-/* role.h: whether a data directory is a member's or a standby's: the file `role`.
+/* role.h: the file `role`, which records whether a data directory belongs to a member or a standby.
  *
- * A role changes with a restart: the file is replaced, and the next start makes the identity fit it
- * (server/node/open.c). So an interruption leaves the old role or the new one.
+ * Changing the role takes a restart: the file is replaced atomically, and the next startup updates
+ * the identity to match (server/node/open.c). A crash leaves either the old role or the new one.
  *   (none)            a member
  *   follows           a standby
  *   founds +1000000 k TERM INDEX TIMELINE HASH...
- *                     a member of the cluster that its standby has become: that begins with this
- *                     term; +: its revisions begin higher; k: it keeps its data, d: it has yet to
- *                     set it aside. The rest is the promotion point, in hexadecimal
- *   joins 4f2a...     a member with this id: the standby was away when that cluster was founded
- * Thread:   one at a time; blocking: before the loop runs, or in a job. */
+ *                     an initial member of a promoted cluster that starts at the given term.
+ *                     "+" bumps the revision; "k" keeps the data, "d" has yet to set it aside.
+ *                     The rest is the promotion point, in hexadecimal.
+ *   joins 4f2a...     a member with this ID, whose standby was unreachable during the promotion
+ *
+ * Thread: one at a time. Blocking: call before the loop starts, or from a job. */
 #ifndef STORAGE_DISK_ROLE_H
 #define STORAGE_DISK_ROLE_H
 
@@ -20,18 +21,18 @@ enum role_kind { ROLE_MEMBER, ROLE_STANDBY, ROLE_INITIAL_MEMBER, ROLE_JOINER };
 
 struct role {
     enum role_kind kind;
-    uint64_t first_term; /* of a founder's cluster */
-    bool raises;         /* its revisions */
-    bool discards;       /* its data, which is not known to be of the point's history */
+    uint64_t first_term; /* of the promoted cluster */
+    bool raises;         /* bump the revision */
+    bool discards;       /* discard the data: its history may differ from the promotion point's */
     struct promotion_point point;
-    uint64_t member_id; /* a joiner's */
+    uint64_t member_id; /* for ROLE_JOINER */
 };
 
-/* A file that is damaged, or cannot be read, is none. */
+/* A damaged or unreadable file is treated as absent. */
 struct role role_load(struct io *io, const char *data_dir);
 struct role role_load_at(struct io *io, int dir_fd);
 
-/* Durable when it returns 0; otherwise -errno. */
+/* Returns 0 once the file is durable, or -errno. */
 int role_save(struct io *io, const char *data_dir, const struct role *role);
 int role_save_at(struct io *io, int dir_fd, const struct role *role);
 

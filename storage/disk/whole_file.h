@@ -1,21 +1,21 @@
-/* whole_file.h: small files that are read and replaced as a whole: the identity and the repair
- * mark.
+/* whole_file.h: small files, such as the identity, that are read whole and replaced atomically.
  *
- * A replacement is written beside the file, synced, and renamed over it; then the directory is
- * synced. So after a crash at any point, the file is either the old one or the new one. Thread: one
- * at a time per name; blocking: before the loop runs, or in a job. Errors: -errno. */
+ * The replacement is written to a temporary file, synced and renamed into place, and then the
+ * directory is synced. A crash at any point leaves either the old file or the new one.
+ *
+ * Thread: one at a time per name. Blocking: call before the loop starts, or from a job.
+ * Errors: -errno. */
 #ifndef STORAGE_DISK_WHOLE_FILE_H
 #define STORAGE_DISK_WHOLE_FILE_H
 
 #include "base/io.h"
 
-/* Reads at most `size` bytes of the file. Returns their number, or -ENOENT. File and name are
- * synced before the contents are returned, because a rename that was only in a cache must not be
- * relied on (I6). */
+/* Reads at most `size` bytes and returns the count, or -ENOENT. Syncs the file and its directory
+ * first, because a rename that is only in the cache must not be relied on (I6). */
 int64_t whole_file_load(struct io *io, int dir_fd, const char *name, void *to, size_t size);
 
-/* The replacement is durable when this returns 0. An existing file `next` is removed first:
- * it is left from an unfinished replacement. */
+/* Returns 0 once the replacement is durable. `next` names the temporary file; a leftover from an
+ * interrupted replacement is removed first. */
 int whole_file_replace(struct io *io, int dir_fd, const char *name, const char *next,
                        struct slice bytes);
 

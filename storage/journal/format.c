@@ -138,8 +138,8 @@ static void batch_header_put(uint8_t *to, const struct journal_batch_header *hea
     put_le64(to + BATCH_AT_RESET_INDEX, header->reset_pos.index);
 }
 
-/* What an encrypted payload is tied to: the header without its checksums. */
-static struct slice batch_place(const uint8_t *header)
+/* Returns the associated data for an encrypted payload: the header without its checksums. */
+static struct slice batch_aad(const uint8_t *header)
 {
     return slice_of(header + BATCH_AT_MAGIC, JOURNAL_BATCH_HEADER_BYTES - BATCH_AT_MAGIC);
 }
@@ -158,7 +158,7 @@ uint64_t journal_batch_seal(uint8_t *to, const struct journal_owner *owner,
     if (header->is_encrypted) {
         cipher_renew(owner->cipher);
         cipher_encrypt(owner->cipher, to + JOURNAL_BATCH_HEADER_BYTES,
-                       header->payload_bytes - CIPHER_BYTES, batch_place(to));
+                       header->payload_bytes - CIPHER_BYTES, batch_aad(to));
     }
     memset(to + used, 0, size - used);
     put_le64(to + BATCH_AT_HEADER_SUM, batch_header_sum(to, owner->seed));
@@ -171,20 +171,20 @@ bool journal_batch_entries(const struct journal_owner *owner,
                            const struct journal_batch_header *header, uint8_t *payload,
                            struct slice *ret_entries)
 {
-    uint8_t place[JOURNAL_BATCH_HEADER_BYTES];
+    uint8_t aad[JOURNAL_BATCH_HEADER_BYTES];
     *ret_entries = slice_of(payload, header->payload_bytes);
     if (!header->is_encrypted)
         return true;
     if (!owner->cipher || header->payload_bytes < CIPHER_BYTES)
         return false;
-    batch_header_put(place, header);
+    batch_header_put(aad, header);
     uint8_t *entries = payload + CIPHER_BEFORE_BYTES;
-    struct slice piece = *ret_entries;
-    *ret_entries = slice_of(entries, piece.size - CIPHER_BYTES);
-    return cipher_decrypt(owner->cipher, piece, batch_place(place), entries);
+    struct slice ciphertext = *ret_entries;
+    *ret_entries = slice_of(entries, ciphertext.size - CIPHER_BYTES);
+    return cipher_decrypt(owner->cipher, ciphertext, batch_aad(aad), entries);
 }
 
-/* True for a batch whose format, or whose kind of reset, this program does not know. */
+/* Returns true if the batch has an unknown format or reset type. */
 static bool batch_is_unknown(const uint8_t *from)
 {
     uint32_t format = get_le32(from + BATCH_AT_FORMAT);

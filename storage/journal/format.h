@@ -1,45 +1,43 @@
-/* format.h: the journal's format on disk. Little-endian; everything is in pages of
- * JOURNAL_ALIGN_BYTES.
+/* format.h: the journal's on-disk format. It is little-endian, in pages of JOURNAL_ALIGN_BYTES.
  *
- * Single pages: the header of a segment, each of the two hard-state slots, and each of the two
- * marks. All bytes after the fields are zero; the checksum covers them, too.
+ * Segment headers, the two hard-state slots and the two watermark slots take one page each. The
+ * bytes after the fields are zero, and are covered by the checksum.
  *   offset size
  *        0    8  checksum of [8, 4096)
  *        8    8  magic: "HFJ-SEG\0", "HFJ-HARD", "HFJ-MARK"
  *       16    4  format, 1
  *       20    4  zero
- *       24    8  cluster id
+ *       24    8  cluster ID
  *       32   16  incarnation of the data directory
- *       48    8  number: a segment's generation; a slot's or mark's own sequence
- *       56    8  a segment's size; a slot's term; a mark's durable write number
- *       64    8  a slot's vote; else zero
+ *       48    8  segment: generation; slots: sequence number
+ *       56    8  segment: size; hard state: term; watermark: durable write number
+ *       64    8  hard state: vote; otherwise zero
  *
- * A batch begins at a multiple of 4096 after its segment's header, and is padded with zeros up to
- * another.
+ * Batches follow the segment header. Each starts on a page boundary and is zero-padded to the next.
  *   offset size
- *        0    8  checksum of [8, end), padding included
- *        8    8  checksum of [16, 128): the header is readable even if its payload tore
+ *        0    8  checksum of [8, end), including padding
+ *        8    8  checksum of [16, 128), so the header is usable even if the payload is torn
  *       16    8  magic "HFJBATCH"
  *       24    4  format, 3; 4 with encrypted entries
  *       28    4  number of entries
- *       32    8  write number: one more than that of the previous write
- *       40    8  generation, that of the segment
+ *       32    8  write number, incremented for each write
+ *       40    8  generation of the segment
  *       48   24  hard state: term, vote, commit
- *       72   16  term and index before the first entry; without entries: of the log's last one
- *       88    8  write number known durable when this one was submitted
- *       96    8  checksum of the previous write: links the chain
+ *       72   16  term and index before the first entry; without entries, the end of the log
+ *       88    8  highest write number known to be durable when this one was submitted
+ *       96    8  checksum of the previous write, which links the chain
  *      104    4  payload bytes
  *      108    4  enum journal_reset
- *      112   16  term and index of the reset; zero without one
- *      128    -  entries, canonical (proto/entry.h); in format 4 one encrypted piece
- *                (storage/disk/cipher.h), whose place are the bytes [16, 128)
- * Both checksums are seeded with cluster and incarnation. So neither data that a client stores nor
- * a batch of another data directory can pass for a batch of this journal (I9).
+ *      112   16  term and index of the reset; zero if there is none
+ *      128    -  canonical entries (proto/entry.h); in format 4, one ciphertext
+ *                (storage/disk/cipher.h) with bytes [16, 128) as associated data
+ * Both checksums are seeded with the cluster ID and incarnation, so neither client data nor a batch
+ * from another data directory can be mistaken for a batch of this journal (I9).
  *
- * Later formats must keep the offsets of the checksums, the magic and the format, and the ranges
- * that the checksums cover. That way a newer journal can be told from a damaged one.
- * Thread: any; no state.
- */
+ * Future formats must keep the offsets of the checksums, magic and format, and the ranges that the
+ * checksums cover, so that a newer journal can be distinguished from a damaged one.
+ *
+ * Thread: any; stateless. */
 #ifndef STORAGE_JOURNAL_FORMAT_H
 #define STORAGE_JOURNAL_FORMAT_H
 
@@ -55,7 +53,7 @@ enum {
     JOURNAL_BATCH_HEADER_BYTES = 128,
 };
 
-/* Identifies whose journal it is: stands in every page, and seeds the checksums of every batch. */
+/* Identifies the journal's owner. Stored in every single page, and seeds the batch checksums. */
 struct journal_owner {
     uint64_t cluster_id;
     uint8_t incarnation[INCARNATION_BYTES];
@@ -75,17 +73,17 @@ struct journal_page {
 
 enum journal_verdict {
     JOURNAL_VERDICT_OK,
-    JOURNAL_VERDICT_BLANK,   /* zeros only */
-    JOURNAL_VERDICT_BAD,     /* does not verify */
-    JOURNAL_VERDICT_VERSION, /* verifies, but the format is unknown to us */
-    JOURNAL_VERDICT_FOREIGN, /* verifies, but belongs to another cluster or data directory */
+    JOURNAL_VERDICT_BLANK,   /* all zeros */
+    JOURNAL_VERDICT_BAD,     /* fails verification */
+    JOURNAL_VERDICT_VERSION, /* valid, but in an unknown format */
+    JOURNAL_VERDICT_FOREIGN, /* valid, but belongs to another cluster or data directory */
 };
 
 /* Writes a full page of JOURNAL_ALIGN_BYTES. */
 void journal_page_encode(uint8_t *to, enum journal_page_kind kind,
                          const struct journal_owner *owner, const struct journal_page *page);
 
-/* `in` has JOURNAL_ALIGN_BYTES. *ret_page is set only when the verdict is OK. */
+/* `in` must hold JOURNAL_ALIGN_BYTES. Sets *ret_page only if the verdict is OK. */
 enum journal_verdict journal_page_decode(const uint8_t *in, enum journal_page_kind kind,
                                          const struct journal_owner *owner,
                                          struct journal_page *ret_page);
@@ -98,42 +96,41 @@ struct journal_batch_header {
     uint64_t known_durable;
     uint64_t prev_sum;
     uint32_t entry_count;
-    uint32_t payload_bytes; /* on disk: encrypted ones have CIPHER_BYTES more */
+    uint32_t payload_bytes; /* on disk, including CIPHER_BYTES if encrypted */
     bool is_encrypted;
     enum journal_reset reset;
     struct raft_pos reset_pos;
 };
 
-/* Size of a batch on disk, padding included. */
+/* Returns the on-disk size of a batch, including padding. */
 uint64_t journal_batch_bytes(uint64_t payload_bytes);
 
-/* Where the entries must stand in a batch before it is sealed, from its beginning. */
+/* Returns the offset in a batch at which to put the entries before sealing it. */
 size_t journal_batch_entries_at(const struct journal_owner *owner);
 
-/* Writes the header and the padding around a payload that already stands in its place; with
- * is_encrypted, encrypts it there. The batch then has journal_batch_bytes bytes. Returns the
- * batch's checksum, which is the prev_sum of the next batch. */
+/* Writes the header and padding around a payload that is already in place, encrypting the payload
+ * if is_encrypted is set. The result is journal_batch_bytes long. Returns the batch's checksum,
+ * which becomes the prev_sum of the next batch. */
 uint64_t journal_batch_seal(uint8_t *to, const struct journal_owner *owner,
                             const struct journal_batch_header *header);
 
-/* Checks the header alone; `in` has at least JOURNAL_ALIGN_BYTES. Returns OK, BLANK (the header is
- * blank), BAD or VERSION. */
+/* Checks only the header; `in` must hold at least JOURNAL_ALIGN_BYTES. Returns OK, BLANK, BAD or
+ * VERSION. */
 enum journal_verdict journal_batch_header_decode(struct slice in, const struct journal_owner *owner,
                                                  struct journal_batch_header *ret_header);
 
-/* Checks the whole batch. Returns OK or BAD; a batch that does not fit in `in` is BAD, too. */
+/* Checks the whole batch. Returns OK, or BAD if it is invalid or extends past `in`. */
 enum journal_verdict journal_batch_verify(struct slice in, const struct journal_owner *owner,
                                           const struct journal_batch_header *header,
                                           uint64_t *ret_sum);
 
-/* Returns the entries in a payload, which is decrypted in place if it was encrypted. False: the
- * owner has no key for it, or it was changed by somebody who also corrected the checksums. */
+/* Locates the entries in a payload, decrypting it in place if necessary. Returns false if the key
+ * is missing, or if the payload was tampered with and its checksums recomputed. */
 bool journal_batch_entries(const struct journal_owner *owner,
                            const struct journal_batch_header *header, uint8_t *payload,
                            struct slice *ret_entries) MUST_USE;
 
-/* Whether bytes that do not verify look like the remains of this write. Only used to inform the
- * operator. */
+/* Returns whether invalid bytes look like the remains of this write. Used only for reporting. */
 bool journal_batch_resembles(const uint8_t *in, uint64_t number, uint64_t generation,
                              uint64_t prev_sum);
 

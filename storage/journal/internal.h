@@ -1,15 +1,14 @@
-/* internal.h: declarations that the journal's files share.
+/* internal.h: declarations shared by the journal's source files.
  *
- *   journal.c           opening and closing, writes, completions
- *   segments.c  the ring: making, taking, releasing segments
- *   slots.c     single writes, and the two files of two slots: hard state, marks
+ *   journal.c   open, close, writes and completions
+ *   segments.c  the segment ring: creating, activating and releasing segments
+ *   slots.c     single writes, and the two-slot files for the hard state and the watermark
  *   scan.c      reads segments and finds the chain of batches
- *   recover.c   decides whether the journal is torn or corrupt; repairs it
- *   salvage.c   continues after damage with what still verifies
- *   place.c     the directories that a salvage makes and leaves behind
+ *   recover.c   distinguishes a torn write from corruption, and cleans up after it
+ *   salvage.c   rebuilds a damaged journal from what is still valid
+ *   dirs.c      the directories that a salvage creates and sets aside
  *   replay.c    reads the entries of the chain
- *   format.c    the format on disk
- */
+ *   format.c    the on-disk format */
 #ifndef STORAGE_JOURNAL_INTERNAL_H
 #define STORAGE_JOURNAL_INTERNAL_H
 
@@ -23,25 +22,25 @@ enum {
     JOURNAL_SEGMENT_IDS_MAX = 1024,
     JOURNAL_SEGMENT_BYTES_MIN = 64 << 10,
     JOURNAL_SEGMENT_BYTES_MAX = 1 << 30,
-    /* Size of a segment's beginning, header included. It is all zeros in a segment that is not in
-     * use. Recovery looks at all of it, because single blocks may never have reached the disk. */
+    /* Size of the segment prefix, including the header, that is all zeros in an unused segment.
+     * Recovery checks all of it, because individual blocks may never have reached the disk. */
     JOURNAL_BEGINNING_BYTES = 32 << 10,
     JOURNAL_MARK_INTERVAL_MS = 100,
     JOURNAL_MARK_BYTES = 8 << 20,
     JOURNAL_RETRY_MS = 1,
-    JOURNAL_ROOM_RETRY_MS = 500, /* on a full disk: each try fills the room that is left */
+    JOURNAL_ROOM_RETRY_MS = 500, /* on a full disk, each attempt fills the remaining space */
 };
 
 struct journal_segment {
     struct list link; /* on journal.live or journal.free */
-    uint32_t id;      /* its file is named after it */
+    uint32_t id;      /* determines the file name */
     int fd;
     uint64_t generation;
-    uint64_t end;            /* offset of its next batch */
-    uint64_t prev_index_min; /* the least prev.index of its durable batches; UINT64_MAX: none */
+    uint64_t end;            /* offset of the next batch */
+    uint64_t prev_index_min; /* lowest prev.index of its durable batches; UINT64_MAX: none */
 };
 
-/* One write at a time. When the io is busy, the write is tried again a little later. */
+/* A single write, retried after a short delay if the I/O queue is full. */
 struct journal_op {
     struct journal *j;
     int fd;
@@ -53,8 +52,7 @@ struct journal_op {
     bool busy;
 };
 
-/* A file of two pages that are written in turn, so the page that is not being written stays
- * readable. */
+/* A file of two pages that are written alternately, so that one is always intact. */
 struct journal_slots {
     enum journal_page_kind kind;
     int fd;
@@ -67,12 +65,12 @@ struct journal_new_segment {
     struct io *io;
     int dir_fd;
     bool direct;
-    bool rests; /* in a job: pauses often, to let other writes through */
+    bool rests; /* in a job: pause often to let other writes through */
     uint64_t bytes;
     uint32_t id;
 };
 
-/* Makes one segment in a job. The job touches nothing but this struct. */
+/* A job that creates one segment. It touches nothing outside this struct. */
 struct journal_maker {
     struct io_job job;
     struct journal *j;
@@ -83,7 +81,7 @@ struct journal_maker {
 
 struct journal_pending_write {
     bool active;
-    bool waiting; /* for a segment that is being made */
+    bool waiting; /* for a segment to be created */
     struct journal_batch_header header;
     struct raft_pos last; /* end of the log after this write */
     uint64_t size;
@@ -100,10 +98,9 @@ struct journal {
     bool salvage;
     bool drops_entries;
     bool must_exist;
-    bool failed;               /* for good (I6) */
-    bool no_room;              /* the disk was full when the last new segment was made */
-    uint64_t no_room_until_ms; /* with no_room: until then, only a release that frees something
-                                * tries again */
+    bool failed;               /* permanently (I6) */
+    bool no_room;              /* the last attempt to create a segment found the disk full */
+    uint64_t no_room_until_ms; /* with no_room: earliest retry, unless a segment is freed */
     bool closing;
     void (*close_fn)(void *owner);
     void *close_owner;
@@ -111,18 +108,18 @@ struct journal {
     uint64_t segment_bytes;
     uint32_t segment_count_max;
 
-    struct list live; /* in order of generation; the last one is written to */
+    struct list live; /* ordered by generation; writes go to the last */
     struct list free; /* segments whose contents are no longer needed */
     uint32_t live_count;
     uint32_t free_count;
     uint32_t id_last;
-    uint64_t generation; /* the highest ever assigned or seen */
+    uint64_t generation; /* highest ever assigned or seen */
     struct journal_maker maker;
 
     uint64_t number; /* of the last durable write; 0: none yet */
     uint64_t sum;
     struct raft_hard_state hard;
-    struct raft_pos last; /* where the log ends */
+    struct raft_pos last; /* end of the log */
     uint64_t flushed_index;
 
     uint8_t *buffer; /* aligned, segment_bytes: a page for the header, then the batch */
@@ -138,65 +135,64 @@ struct journal {
     uint64_t write_count;
 };
 
-/* NULL when no segment is in use yet. */
+/* Returns NULL if no segment is in use yet. */
 static inline struct journal_segment *journal_current(const struct journal *j)
 {
     return list_is_empty(&j->live) ? NULL : LIST_ENTRY(j->live.prev, struct journal_segment, link);
 }
 
-/* Fails the journal for good: every later call is refused (I6). */
+/* Fails the journal permanently, so that all later calls are rejected (I6). */
 void journal_fail(struct journal *j);
 
 /* ---- journal.c ---- */
 
-/* Continues the write that waited for a segment. Either the segment is ready now, or there will be
- * none. */
+/* Resumes a write that is waiting for a segment, if one is now ready or the journal has failed. */
 void journal_write_resume(struct journal *j);
 
-/* Frees the journal if it is closing and nothing is running any more. */
+/* Frees the journal if it is closing and no work is in flight. */
 void journal_close_check(struct journal *j);
 
 enum journal_err journal_err_of(int64_t negative_errno);
 
 /* ---- segments.c ---- */
 
-/* A description of a new segment with the same settings as the journal's other segments. */
+/* Returns the parameters for a new segment of this journal. */
 struct journal_new_segment journal_new_segment(const struct journal *j, uint32_t id);
-/* Makes a segment file that is filled with zeros; file and name are durable. Blocking. Returns the
- * fd, or -errno. */
+/* Durably creates a zero-filled segment file. Blocking. Returns the fd, or -errno. */
 int journal_segment_make(const struct journal_new_segment *n);
 enum { JOURNAL_SEGMENT_NAME_BYTES = 16 };
 void journal_segment_name(char *to, uint32_t id);
 extern const char journal_segment_name_unfinished[];
 
 struct journal_segment *journal_segment_new(uint32_t id);
-/* Closes and frees a segment of the free list; its file stays. */
+/* Closes and frees a segment on the free list, leaving its file in place. */
 void journal_segment_forget(struct journal *j, struct journal_segment *s);
 
-/* Makes sure that a spare segment is ready or being made. False when neither is possible. */
+/* Ensures that a free segment is ready or being created. Returns false if that is impossible. */
 bool journal_spare_keep(struct journal *j);
 
-/* Makes the next free segment the one that is written to. The free list must not be empty. */
+/* Makes the next free segment the current one. The free list must not be empty. */
 void journal_segment_take(struct journal *j);
 
-/* ---- place.c ---- */
+/* ---- dirs.c ---- */
 
-/* Opens j->dir_fd. It stays below 0 when there is no journal and none is to be made. Completes a
- * switch of directories that a crash interrupted. */
-enum journal_err journal_place_open(struct journal *j, bool makes_it) MUST_USE;
+/* Opens j->dir_fd, which stays negative if there is no journal and `create` is false. Completes a
+ * directory switch that was interrupted by a crash. */
+enum journal_err journal_place_open(struct journal *j, bool create) MUST_USE;
 
-/* Makes j->dir_fd a blank directory beside the journal's. The journal's files must be closed. */
+/* Points j->dir_fd at a new, empty directory next to the journal. The journal's files must be
+ * closed. */
 enum journal_err journal_place_begin(struct journal *j) MUST_USE;
 
-/* Makes the new directory, whose files have each been synced by now, the journal. The previous
- * journal is set aside. */
+/* Installs the new directory as the journal and sets the old one aside. The new files must already
+ * be synced. */
 enum journal_err journal_place_switch(struct journal *j) MUST_USE;
 
 /* ---- slots.c ---- */
 
 void journal_op_init(struct journal_op *op, struct journal *j, void (*done)(struct journal *j));
 
-/* False: the write failed at once, the journal has failed, and nothing is in flight. */
+/* Returns false if submission fails. The journal has then failed, and nothing is in flight. */
 bool journal_op_begin(struct journal_op *op) MUST_USE;
 
 bool journal_slots_init(struct journal_slots *s, struct journal *j, enum journal_page_kind kind,
@@ -206,8 +202,8 @@ bool journal_slots_init(struct journal_slots *s, struct journal *j, enum journal
 bool journal_slots_write(struct journal_slots *s, const struct journal_page *page,
                          enum io_write_flags flags) MUST_USE;
 
-/* Blocking, at open. Reads both slots; a missing file counts as blank. Returns JOURNAL_OK,
- * _VERSION, _FOREIGN or _IO. */
+/* Reads both slots at open; a missing file counts as blank. Blocking. Returns JOURNAL_OK, _VERSION,
+ * _FOREIGN or _IO. */
 struct journal_slots_found {
     enum journal_verdict verdicts[2];
     struct journal_page pages[2];
@@ -215,17 +211,17 @@ struct journal_slots_found {
 enum journal_err journal_slots_load(struct journal_slots *s, struct journal_slots_found *ret_found)
     MUST_USE;
 
-/* Blocking, at open. Makes the file when it is missing, writes `page` into both slots unless it is
- * NULL, and syncs. */
+/* Creates the file if it is missing, writes `page` to both slots unless it is NULL, and syncs.
+ * Blocking; called at open. */
 enum journal_err journal_slots_repair(struct journal_slots *s, const struct journal_page *page)
     MUST_USE;
 
 const char *journal_slots_name(enum journal_page_kind kind);
 
-/* Called after a durable write. Decides whether to write a mark now, soon, or not yet. */
+/* Writes the watermark or schedules it for later. Called after each durable write. */
 void journal_mark_schedule(struct journal *j, uint64_t written_bytes);
 void journal_mark_timer_fn(void *owner);
-/* Writes the last mark before closing. */
+/* Writes the final watermark before closing. */
 void journal_mark_last(struct journal *j);
 
 /* ---- scan.c ---- */
@@ -243,26 +239,23 @@ struct journal_found_segment {
     enum journal_verdict verdict;
 };
 
-/* What a scan found in the files. */
+/* The results of a scan. */
 struct journal_scan {
-    bool salvages;                          /* set by the caller: leave out what cannot be used */
-    bool keeps_payloads;                    /* set by the caller: keep the chain's payloads in
-                                             * memory */
+    bool salvages;                          /* input: skip unusable segments */
+    bool keeps_payloads;                    /* input: keep the chain's payloads in memory */
     struct journal_found_segment *segments; /* newest generation first, then those without one */
     size_t segment_count;
-    struct journal_found_batch *chain; /* newest first, back to where `flushed` begins */
+    struct journal_found_batch *chain; /* newest first, back to `flushed` */
     size_t chain_count;
     size_t chain_capacity;
-    bool chain_is_whole;         /* its oldest batch starts at or before `flushed`, or nothing was
-                                  * written */
-    uint64_t known_durable;      /* highest write number that any header calls durable */
-    uint64_t newest_header;      /* highest write number of any header */
-    struct raft_hard_state hard; /* the latest one of all headers seen */
-    bool votes_agree;            /* the hard states of the headers do not contradict each
-                                  * other */
-    struct journal_segment *damaged; /* a segment whose own header fails; NULL: none */
-    uint64_t damaged_number;         /* the highest write number found in it */
-    struct error *error;             /* for the operator: borrowed */
+    bool chain_is_whole;             /* it reaches back to `flushed`, or nothing was written */
+    uint64_t known_durable;          /* highest write number recorded as durable */
+    uint64_t newest_header;          /* highest write number of any header */
+    struct raft_hard_state hard;     /* the latest in any header */
+    bool votes_agree;                /* no two headers have conflicting votes */
+    struct journal_segment *damaged; /* a segment with a bad header; NULL: none */
+    uint64_t damaged_number;         /* highest write number found in it */
+    struct error *error;             /* borrowed; message for the operator */
 };
 
 /* Opens the existing segments and reads their headers. Sets j->segment_bytes to their size. */
@@ -271,12 +264,11 @@ enum journal_err journal_scan_segments(struct journal *j, struct journal_scan *s
 bool journal_batch_continues(const struct journal_found_batch *older,
                              const struct journal_found_batch *newer);
 
-/* Collects into scan->chain, in no order, every batch that verifies in the segments whose header
- * verifies. */
+/* Collects into scan->chain, unordered, every valid batch in the segments that have a valid
+ * header. */
 enum journal_err journal_scan_all(struct journal *j, struct journal_scan *scan) MUST_USE;
 
-/* Follows the chain back from the newest batch. It goes no further than a reset that drops
- * everything older. */
+/* Follows the chain back from the newest batch, stopping at a reset that drops the older log. */
 enum journal_err journal_scan_chain(struct journal *j, struct journal_scan *scan,
                                     uint64_t flushed_index) MUST_USE;
 
@@ -291,31 +283,31 @@ enum journal_err journal_replay(struct journal *j, struct journal_scan *scan,
 
 /* ---- salvage.c ---- */
 
-/* Replaces recovery after that has found damage. Keeps what can be kept, and drops the rest only
- * after that. JOURNAL_E_CORRUPT when term and vote are not known for sure. */
+/* Runs after recovery has found damage. Saves whatever is usable before dropping the rest. Returns
+ * JOURNAL_E_CORRUPT if the term and vote cannot be established with certainty. */
 enum journal_err journal_salvage(struct journal *j, struct raft_pos flushed,
                                  struct journal_recovery *recovery) MUST_USE;
 
 /* ---- recover.c ---- */
 
-/* Recovers without changing anything. */
+/* Runs recovery read-only. */
 enum journal_err journal_recover_peek(struct journal *j, struct raft_pos flushed,
                                       struct journal_recovery *recovery) MUST_USE;
 
 extern const char journal_advice[];
 
-/* Sets *hard to the later of the two states; never lowers a term or undoes a vote. False: the two
- * contradict each other. */
+/* Sets *hard to the later of the two states, never lowering a term or undoing a vote. Returns false
+ * if they conflict. */
 bool journal_hard_join(struct raft_hard_state *hard, struct raft_hard_state other);
 
-/* Joins the states of both slots into *hard in the same way. */
+/* Merges both slots into *hard in the same way. */
 bool journal_hard_join_slots(struct raft_hard_state *hard, const struct journal_slots_found *slots);
 
-/* Does the work of journal_find_reset: reads, and syncs what it read. */
+/* Implements journal_find_reset, syncing what it reads. */
 enum journal_err journal_recover_reset(struct journal *j, bool *ret_found, struct raft_pos *ret_pos)
     MUST_USE;
 
-/* The whole recovery: scan, judge, replay, repair, sync. */
+/* Runs the full recovery: scan, check, replay, repair, sync. */
 enum journal_err journal_recover(struct journal *j, struct raft_pos flushed,
                                  struct journal_recovery *recovery) MUST_USE;
 

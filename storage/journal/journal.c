@@ -30,12 +30,12 @@ void journal_fail(struct journal *j)
     j->failed = true;
 }
 
-/* ---- writing ---- */
+/* ---- writes ---- */
 
 uint64_t journal_batch_bytes_max(const struct journal *j)
 {
-    size_t encrypted_more = j->owner.cipher ? CIPHER_BYTES : 0;
-    return j->segment_bytes - JOURNAL_ALIGN_BYTES - JOURNAL_BATCH_HEADER_BYTES - encrypted_more;
+    size_t overhead = j->owner.cipher ? CIPHER_BYTES : 0;
+    return j->segment_bytes - JOURNAL_ALIGN_BYTES - JOURNAL_BATCH_HEADER_BYTES - overhead;
 }
 
 bool journal_is_writing(const struct journal *j)
@@ -80,9 +80,9 @@ static bool write_needs_segment(const struct journal *j, uint64_t size)
     return !current || size > j->segment_bytes - current->end;
 }
 
-/* Seals the batch and determines its place on disk. When a segment is taken into use, its header
- * and its first batch are one write: either may tear, and then neither counts. */
-static void write_place(struct journal *j)
+/* Seals the batch and determines its offset on disk. A segment's header and first batch go in one
+ * write; if either is torn, neither counts. */
+static void write_prepare(struct journal *j)
 {
     struct journal_pending_write *w = &j->write;
     bool fresh = write_needs_segment(j, w->size);
@@ -103,38 +103,38 @@ static void write_place(struct journal *j)
     j->op.bytes = slice_of(j->buffer, JOURNAL_ALIGN_BYTES + w->size);
 }
 
-/* False: the journal has failed and nothing is in flight. */
+/* Returns false if the journal has failed, in which case nothing is in flight. */
 static bool write_begin(struct journal *j)
 {
     struct journal_pending_write *w = &j->write;
     w->waiting = false;
-    write_place(j);
+    write_prepare(j);
     if (!journal_op_begin(&j->op))
         return false;
     struct raft_hard_state hard = w->header.hard;
     if (hard.term != j->hard.term || hard.vote != j->hard.vote) {
         struct journal_page page = { .a = hard.term, .b = hard.vote };
         IGNORE(journal_slots_write(&j->slots, &page, IO_WRITE_DURABLE),
-               "then the journal has failed, and the batch's completion says so");
+               "the batch's completion reports the failure");
     }
     return true;
 }
 
-/* Must be the last call in its caller, because fn may close the journal. */
+/* The caller must not touch the journal afterwards, because fn may close it. */
 static void write_end(struct journal *j, enum journal_err err)
 {
     j->write.active = false;
     j->write.fn(j->write.owner, err);
 }
 
-/* Called when the batch is durable, and so is the slot if one was needed (I1, I2). */
-static void write_settle(struct journal *j)
+/* Updates the journal's state once the batch and any slot write are durable (I1, I2). */
+static void write_commit(struct journal *j)
 {
     struct journal_pending_write *w = &j->write;
     struct journal_segment *s = journal_current(j);
     s->end += w->size;
     if (w->header.reset == JOURNAL_RESET_DROP)
-        s->prev_index_min = UINT64_MAX; /* the segment's earlier contents no longer count */
+        s->prev_index_min = UINT64_MAX; /* the segment's earlier batches are obsolete */
     if (w->header.prev.index < s->prev_index_min)
         s->prev_index_min = w->header.prev.index;
     j->number = w->header.number;
@@ -151,7 +151,7 @@ static void write_op_done(struct journal *j)
     if (j->op.busy || j->slots.op.busy)
         return;
     if (!j->failed)
-        write_settle(j);
+        write_commit(j);
     write_end(j, j->failed ? JOURNAL_E_IO : JOURNAL_OK);
 }
 
@@ -160,7 +160,7 @@ void journal_write_resume(struct journal *j)
     if (!j->write.waiting)
         return;
     if (!j->failed && j->free_count == 0)
-        return; /* this runs again after a release, or once the next segment is made */
+        return; /* called again after a release, or once the next segment is ready */
     if (j->failed || !write_begin(j)) {
         j->write.waiting = false;
         write_end(j, JOURNAL_E_IO);
@@ -227,7 +227,7 @@ enum journal_err journal_write(struct journal *j, const struct journal_batch *ba
     return JOURNAL_E_IO;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void segments_free(struct journal *j, struct list *segments)
 {
@@ -306,7 +306,7 @@ enum journal_err journal_open(struct journal **ret_j, const struct journal_optio
         journal_free(j);
         return err;
     }
-    IGNORE(journal_spare_keep(j), "journal_usage shows what room there is");
+    IGNORE(journal_spare_keep(j), "journal_usage reports the free space");
     *ret_j = j;
     return JOURNAL_OK;
 }
@@ -343,7 +343,7 @@ void journal_close_check(struct journal *j)
 {
     if (!j->closing || j->maker.running || j->marks.op.busy)
         return;
-    /* The mark lets the next start tell damage that happened in the meantime from a torn tail. */
+    /* The watermark lets the next startup distinguish later damage from a torn tail. */
     journal_mark_last(j);
     if (j->marks.op.busy)
         return;

@@ -1,23 +1,19 @@
-/* journal.h: the durable front of the log: a ring of pre-written segments, with one sync per batch.
+/* journal.h: the write-ahead log: a ring of preallocated segments, with one sync per batch.
  *
- * A write (batch) carries the hard state and consecutive canonical entries (proto/entry.h) and
- * becomes durable as a whole. An entry whose index is at or below that of earlier entries replaces
- * these and all after them. LMDB takes the entries over later; journal_release then frees the
- * segments. A batch may be a reset: a snapshot has replaced everything up to a position.
+ * Each write is a batch that holds the hard state and consecutive canonical entries
+ * (proto/entry.h), and becomes durable atomically. An entry replaces any earlier entries at or
+ * above its index. Entries are later flushed to LMDB, after which journal_release frees their
+ * segments. A batch may also be a reset, which records that a snapshot has replaced the log up to a
+ * position.
  *
- * On disk (format.h has the offsets): each segment has a header {magic, format, cluster,
- * incarnation, generation}; each batch begins at a multiple of JOURNAL_ALIGN_BYTES with {magic,
- * format, write number, generation, hard state, position before its first entry, the write number
- * known durable when it was submitted, sizes, reset, the previous batch's checksum, its own
- * checksum}. Beside the segments there are two slots that repeat term and vote (synced before the
- * write that changes them completes), and two slots that say how far the journal is durable
- * (written lazily after a sync).
+ * Besides the segments, there are two slots with a copy of the term and vote, which are synced
+ * before the write that changes them completes, and two slots with the durable watermark, which are
+ * written lazily after a sync. format.h describes the layout.
  *
  * Owner:    the caller keeps the entries' bytes alive until the write completes.
  * Lifetime: open .. close, with no write in flight.
- * Thread:   the loop's. Only journal_open blocks; making segments is a job.
- * Bounds:   one write in flight. At most options.segment_count_max segments; past that,
- *           JOURNAL_E_FULL.
+ * Thread:   the event loop. Only journal_open blocks; segments are created by a job.
+ * Bounds:   one write in flight, and options.segment_count_max segments (then JOURNAL_E_FULL).
  * Errors:   JOURNAL_E_IO is final: stop the node, never retry (I6). */
 #ifndef STORAGE_JOURNAL_JOURNAL_H
 #define STORAGE_JOURNAL_JOURNAL_H
@@ -31,12 +27,12 @@
     X(JOURNAL_OK, "ok")                                                                \
     X(JOURNAL_E_NOMEM, "out of memory")                                                \
     X(JOURNAL_E_IO, "the journal cannot be read or written")                           \
-    X(JOURNAL_E_NOSPACE, "no room on the disk for the journal")                        \
+    X(JOURNAL_E_NOSPACE, "no disk space for the journal")                              \
     X(JOURNAL_E_FULL, "all journal segments are in use until a flush frees them")      \
     X(JOURNAL_E_TOO_LARGE, "a batch does not fit in a journal segment")                \
     X(JOURNAL_E_VERSION, "the journal was written by a newer version of this program") \
     X(JOURNAL_E_FOREIGN, "the journal belongs to another cluster or data directory")   \
-    X(JOURNAL_E_CORRUPT, "durable entries of the journal are damaged")
+    X(JOURNAL_E_CORRUPT, "durable journal entries are damaged")
 
 #define JOURNAL_ENUM_ENTRY(name, text) name,
 enum journal_err { JOURNAL_ERRORS(JOURNAL_ENUM_ENTRY) };
@@ -48,94 +44,94 @@ struct journal;
 struct cipher_keys;
 
 struct journal_options {
-    struct io *io;              /* borrowed, outlives the journal */
-    int dir_fd;                 /* borrowed: the data directory; "journal" is made in it */
-    uint64_t segment_bytes;     /* multiple of JOURNAL_ALIGN_BYTES, [64 KiB, 1 GiB]; for a new
-                                 * journal: an existing one keeps its size */
+    struct io *io; /* borrowed, outlives the journal */
+    int dir_fd;    /* borrowed: the data directory, parent of "journal" */
+    /* multiple of JOURNAL_ALIGN_BYTES, [64 KiB, 1 GiB]; an existing journal keeps its size */
+    uint64_t segment_bytes;
     uint32_t segment_count_max; /* [3, 1024] */
     uint64_t cluster_id;
     struct slice incarnation;       /* 16 bytes, of the data directory */
-    const struct cipher_keys *keys; /* encrypt the entries; NULL: none do. Copied */
+    const struct cipher_keys *keys; /* copied; NULL: entries are not encrypted */
     bool direct;                    /* use O_DIRECT instead of the page cache */
-    bool salvage;                   /* on damage, drop what lies behind it and go on */
-    bool drops_entries;             /* with salvage: keep only term and vote, even without damage */
-    bool must_exist;                /* a missing journal counts as damage: its votes are gone */
+    bool salvage;                   /* on damage, drop everything after it and continue */
+    bool drops_entries;             /* with salvage: keep only term and vote, even if undamaged */
+    bool must_exist;                /* a missing journal is damage, because votes are lost */
 };
 
 enum { JOURNAL_ALIGN_BYTES = 4096 };
 
-/* What journal_open found. The entries are those after `flushed`, which are to be replayed in
- * order. */
+/* The result of journal_open, with the entries after `flushed` to be replayed in order. */
 struct journal_recovery {
-    struct raft_hard_state hard; /* the newest in batches and slots; zero for a blank journal */
+    struct raft_hard_state hard; /* the newest in any batch or slot; zero for an empty journal */
     struct raft_entry *entries;  /* positions, types and bytes; each holds a block reference */
     size_t entry_count;
-    uint64_t torn_bytes; /* dropped at the end, never acknowledged; 0: clean end */
-    bool salvaged;       /* some durable contents were dropped: `error` says which */
-    struct error error;  /* after an error: what is damaged and where, for the operator */
+    uint64_t torn_bytes; /* size of the dropped, unacknowledged tail; 0: clean end */
+    bool salvaged;       /* durable data was dropped; `error` has the details */
+    struct error error;  /* what is damaged and where, for the operator */
 };
 
-/* Blocking. `flushed` is where LMDB's log ends: entries up to it are skipped; later ones must
- * continue it in index and agree in term. `flushed` was durable in this journal once (I3), so a
- * journal that ends before it, or knows only a lower term, is damaged. Before returning JOURNAL_OK,
- * everything that was read is synced again (I6), because it may have been only in a cache.
- * JOURNAL_E_CORRUPT, _VERSION and _FOREIGN leave the files as they are; ret_recovery->error says
- * where the problem is.
+/* Opens and recovers the journal. Blocking. `flushed` is the end of LMDB's log: entries up to it
+ * are skipped, and later ones must continue it in index and term. Since `flushed` was once durable
+ * in this journal (I3), a journal that ends before it or has a lower term is damaged. Everything
+ * that was read is synced before JOURNAL_OK is returned, because it may have been only in a cache
+ * (I6). JOURNAL_E_CORRUPT, _VERSION and _FOREIGN leave the files untouched and describe the problem
+ * in ret_recovery->error.
  *
- * With options.salvage, damage is no error as long as term and vote are still known for sure: from
- * two sound hard-state slots, or from the header of a batch that is newer than everything known to
- * be durable. The journal then keeps those entries that still verify and continue `flushed`, as
- * many as fit in one batch, and goes on in a new generation and directory. The same happens when
- * the store begins anew, at {0, 0}, and the journal cannot continue from there. The node has then
- * lost entries that it had confirmed. So the caller's repair mark (repair_mark.h) must be durable
- * before the call, and the node confirms nothing until it has caught up (I7). JOURNAL_E_CORRUPT:
- * the node's vote may be lost, too. */
+ * With options.salvage, damage is tolerated as long as the term and vote are certain, either from
+ * two intact hard-state slots or from a batch header newer than everything known to be durable. The
+ * journal keeps the valid entries that continue `flushed`, as many as fit in one batch, and
+ * continues in a new generation and directory. The same happens if the store has been reset to {0,
+ * 0} and the journal does not reach back that far. The node has then lost acknowledged entries, so
+ * the repair mark (repair_mark.h) must be durable before this call, and the node must acknowledge
+ * nothing until it has caught up (I7). JOURNAL_E_CORRUPT then means that the vote may be lost
+ * too. */
 enum journal_err journal_open(struct journal **ret_j, const struct journal_options *options,
                               struct raft_pos flushed, struct journal_recovery *ret_recovery)
     MUST_USE;
 
-/* Reports what journal_open would find, and changes nothing. For tools that inspect a data
- * directory that is not in use. Only the options io, dir_fd, cluster_id and incarnation are used.
- * Blocking. */
+/* Reports what journal_open would find without changing anything, for tools that inspect an offline
+ * data directory. Uses only the options io, dir_fd, cluster_id and incarnation. Blocking. */
 enum journal_err journal_peek(const struct journal_options *options, struct raft_pos flushed,
                               struct journal_recovery *ret_recovery) MUST_USE;
 
-/* Finds the newest reset in the journal. Needs no `flushed` and changes nothing. For a start that
- * finds a snapshot beside the store (snapshot/switch.h). The reset that it returns is durable.
- * Blocking. *ret_found is false when there is no journal, and when there is damage newer than the
- * reset. */
+/* Finds the newest reset without changing anything, for a startup that finds a snapshot next to the
+ * store (snapshot/switch.h). The reset returned is durable. *ret_found is false if there is no
+ * journal, or if there is damage after the reset. Blocking. */
 enum journal_err journal_find_reset(const struct journal_options *options, bool *ret_found,
                                     struct raft_pos *ret_pos) MUST_USE;
 
-/* A salvage does not change the damaged journal. It keeps it beside the new one as "journal.lost"
- * until the caller has recovered everything from other nodes.
+/* A salvage keeps the damaged journal unchanged as "journal.lost" until the node has recovered
+ * everything from its peers.
+ *
  * journal_lost_restore puts it back in place of the current journal, which must be closed. This is
- * no longer allowed once the node has taken part in decisions. Without a journal.lost, it tidies up
- * what an earlier call left undone.
- * journal_lost_remove deletes it.
- * Both block, are durable, and may be called again after a crash. */
+ * not allowed once the node has taken part in consensus again. If there is no journal.lost, it
+ * finishes the cleanup of an earlier call. journal_lost_remove deletes it.
+ *
+ * Both are blocking and durable, and safe to repeat after a crash. */
 enum journal_err journal_lost_restore(struct io *io, int data_dir_fd, bool *ret_restored) MUST_USE;
 enum journal_err journal_lost_remove(struct io *io, int data_dir_fd) MUST_USE;
 
-/* Frees what a recovery holds. */
+/* Frees the recovered entries. */
 void journal_recovery_done(struct journal_recovery *recovery);
 
-/* A reset records that a snapshot was installed: from then on the store alone is responsible for
- * everything up to reset_pos. The store at that position is complete and durable before the journal
- * records the reset (snapshot/switch.h). */
+/* A reset records that a snapshot was installed, so that only the store holds the state up to
+ * reset_pos. The new store must be complete and durable before the reset is written
+ * (snapshot/switch.h). */
 enum journal_reset {
     JOURNAL_RESET_NONE = 0,
-    JOURNAL_RESET_DROP = 1, /* the log is dropped and begins anew after reset_pos */
-    JOURNAL_RESET_KEEP = 2, /* the log contains reset_pos and goes on: later entries stay */
+    JOURNAL_RESET_DROP = 1, /* the log is dropped and restarts after reset_pos */
+    JOURNAL_RESET_KEEP = 2, /* the log contains reset_pos; later entries are kept */
 };
 
 struct journal_batch {
     enum journal_reset reset;
-    struct raft_pos reset_pos; /* with a reset; hard.term is at least its term. With
-                                * JOURNAL_RESET_DROP, `prev` equals it, with or without entries. */
+    /* for a reset; its term is at most hard.term. With JOURNAL_RESET_DROP, `prev` must equal it
+     * even without entries. */
+    struct raft_pos reset_pos;
     struct raft_hard_state hard;
-    struct raft_pos prev;             /* position before the first entry; ignored without entries:
-                                       * the header then repeats the end of the log */
+    /* position before the first entry; without entries, the header records the end of the log
+     * instead */
+    struct raft_pos prev;
     const struct slice *entries;      /* canonical bytes, consecutive indexes */
     const struct raft_pos *positions; /* one per entry */
     uint32_t entry_count;             /* may be 0: only the hard state is written */
@@ -143,50 +139,50 @@ struct journal_batch {
 
 typedef void journal_done_fn(void *owner, enum journal_err err);
 
-/* Begins a write; only one may be in flight. `fn` runs when the batch and (if term or vote changed)
- * the hard-state slot are durable, or when the write failed. It then gets JOURNAL_E_IO, and so does
- * every later call. If the next segment is still being made, the write waits for it. If that
- * segment cannot be made because the disk is full, the write waits until a release (journal_usage:
- * is_stuck). JOURNAL_E_FULL, _TOO_LARGE: nothing began. */
+/* Starts a write; only one may be in flight. `fn` runs when the batch is durable, along with the
+ * hard-state slot if the term or vote changed. If the write fails, `fn` and all later calls get
+ * JOURNAL_E_IO. The write waits if the next segment is still being created, or, if the disk is
+ * full, until a segment is released (journal_usage.is_stuck). On JOURNAL_E_FULL or _TOO_LARGE,
+ * nothing was started. */
 enum journal_err journal_write(struct journal *j, const struct journal_batch *batch,
                                journal_done_fn *fn, void *owner) MUST_USE;
 
 bool journal_is_writing(const struct journal *j);
 
-/* The most bytes of entries that one batch can hold. The caller splits its entries accordingly; a
- * larger batch fails with JOURNAL_E_TOO_LARGE. */
+/* Returns the maximum total size of the entries in one batch. A larger batch fails with
+ * JOURNAL_E_TOO_LARGE. */
 uint64_t journal_batch_bytes_max(const struct journal *j);
 
-/* Call when LMDB durably holds everything up to flushed_index (I4). This frees the segments older
+/* Call this once LMDB durably holds everything up to flushed_index (I4). Frees the segments older
  * than the newest batch whose prev.index is at or below flushed_index, oldest first, but never the
- * segment being written. So writing the live tail again, from the flushed position on, frees
- * everything older. The tail must be rewritten in one batch: if only a part of it were written and
- * nothing followed, the log would end there. Starts a job that makes the next segment when none is
- * ready; if the last such job found the disk full, not before 500 ms have passed. */
+ * current segment. Rewriting the live tail from the flushed position therefore frees everything
+ * older. The tail must be rewritten in one batch, because a crash after a partial rewrite would
+ * truncate the log. If no free segment is ready, starts a job to create one, though not within 500
+ * ms of finding the disk full. */
 void journal_release(struct journal *j, uint64_t flushed_index);
 
-/* For flow control and status. room_bytes: how much can still be written before a flush must free
- * something. release_index: the oldest segment in use becomes free once the log is flushed up to
- * this index (0: it is the only segment). When room is short and release_index is far off, the
- * caller writes its live tail again. */
+/* Statistics for flow control and status. room_bytes is how much can be written before a flush must
+ * free a segment. The oldest segment in use becomes free once the log is flushed up to
+ * release_index (0 if it is the only segment). When space is low and release_index is far ahead,
+ * the caller rewrites the live tail. */
 struct journal_usage {
     uint64_t room_bytes;
     uint64_t release_index;
     uint64_t size_bytes;    /* size of all segments on disk */
-    uint64_t written_bytes; /* since open, headers and padding included */
+    uint64_t written_bytes; /* since open, including headers and padding */
     uint64_t write_count;
     uint32_t segments_in_use;
-    bool is_stuck; /* a write waits for a segment, but the disk is full */
+    bool is_stuck; /* a write is waiting for a segment, but the disk is full */
 };
 struct journal_usage journal_usage(const struct journal *j);
 
-/* From now on every write fails with JOURNAL_E_IO. A write that waits for a segment fails at
- * once. */
+/* Fails all later writes with JOURNAL_E_IO, and immediately fails one that is waiting for a
+ * segment. */
 void journal_stop(struct journal *j);
 
-/* Ends jobs and closes the files. No write may be in flight. `fn` runs when the journal is gone,
- * which may take a while if a segment is being made; it may also run inside the call. j may be
- * NULL: then fn runs at once. */
+/* Waits for jobs and closes the files. No write may be in flight. `fn` runs once the journal is
+ * freed, either inside the call or later, for example if a segment is being created. If j is NULL,
+ * fn runs immediately. */
 void journal_close(struct journal *j, void (*fn)(void *owner), void *owner);
 
 #endif

@@ -1,27 +1,26 @@
-/* The directories of a journal, below the data directory:
- *   journal       the one in use
- *   journal.new   a new one that a salvage is writing
- *   journal.lost  the damaged one, as the first salvage found it
+/* The journal's subdirectories in the data directory:
+ *   journal       the active journal
+ *   journal.new   the replacement that a salvage is writing
+ *   journal.lost  the damaged journal, as the first salvage found it
  *   journal.old   about to be removed
- * A salvage ends with two renames: journal -> journal.lost, journal.new -> journal. A crash between
- * them leaves no `journal`, but a complete journal.new. If there is a journal.lost already, the one
- * in use is itself a replacement, and is renamed to journal.old instead. */
+ * A salvage ends with two renames: journal -> journal.lost, then journal.new -> journal. A crash
+ * between them leaves no `journal`, but a complete journal.new. If journal.lost already exists, the
+ * active journal is itself a replacement and is renamed to journal.old instead. */
 #include <errno.h>
 
 #include "storage/journal/internal.h"
 
-#define DIR_USED "journal"
-#define DIR_NEW  "journal.new"
-#define DIR_LOST "journal.lost"
-#define DIR_OLD  "journal.old"
+#define DIR_ACTIVE "journal"
+#define DIR_NEW    "journal.new"
+#define DIR_LOST   "journal.lost"
+#define DIR_OLD    "journal.old"
 
 static enum journal_err outcome(int err)
 {
     return err == 0 ? JOURNAL_OK : journal_err_of(err);
 }
 
-/* Interprets the result of an open call as whether the file exists. A disk error means neither yes
- * nor no. */
+/* Converts the result of an open call into whether the file exists. Other errors are returned. */
 static int found(struct io *io, int fd, bool *ret_exists)
 {
     *ret_exists = fd >= 0;
@@ -80,32 +79,32 @@ static int dir_rename(struct io *io, int parent_fd, const char *from, const char
     return err == 0 ? io->ops->dir_sync(io, parent_fd) : err;
 }
 
-/* ---- a salvage ---- */
+/* ---- salvage ---- */
 
 /* Completes a switch that was interrupted between its two renames. */
 static int switch_finish(struct io *io, int parent_fd)
 {
-    bool is_there;
-    bool is_new_there = false;
-    int err = dir_find(io, parent_fd, DIR_USED, &is_there);
-    if (err == 0 && !is_there)
-        err = dir_find(io, parent_fd, DIR_NEW, &is_new_there);
-    return err == 0 && is_new_there ? dir_rename(io, parent_fd, DIR_NEW, DIR_USED) : err;
+    bool exists;
+    bool new_exists = false;
+    int err = dir_find(io, parent_fd, DIR_ACTIVE, &exists);
+    if (err == 0 && !exists)
+        err = dir_find(io, parent_fd, DIR_NEW, &new_exists);
+    return err == 0 && new_exists ? dir_rename(io, parent_fd, DIR_NEW, DIR_ACTIVE) : err;
 }
 
-enum journal_err journal_place_open(struct journal *j, bool makes_it)
+enum journal_err journal_place_open(struct journal *j, bool create)
 {
     struct io *io = j->io;
     int err = switch_finish(io, j->parent_fd);
     if (err != 0)
         return journal_err_of(err);
-    int fd = io->ops->dir_open(io, j->parent_fd, DIR_USED, makes_it ? IO_OPEN_CREATE : 0);
-    if (fd == -ENOENT && !makes_it)
+    int fd = io->ops->dir_open(io, j->parent_fd, DIR_ACTIVE, create ? IO_OPEN_CREATE : 0);
+    if (fd == -ENOENT && !create)
         return JOURNAL_OK;
     if (fd < 0)
         return journal_err_of(fd);
     j->dir_fd = fd;
-    return outcome(makes_it ? io->ops->dir_sync(io, j->parent_fd) : 0);
+    return outcome(create ? io->ops->dir_sync(io, j->parent_fd) : 0);
 }
 
 enum journal_err journal_place_begin(struct journal *j)
@@ -134,24 +133,24 @@ enum journal_err journal_place_switch(struct journal *j)
     if (err == 0)
         err = dir_remove(io, j->parent_fd, DIR_OLD);
     if (err == 0)
-        err = dir_rename(io, j->parent_fd, DIR_USED, is_replacement ? DIR_OLD : DIR_LOST);
+        err = dir_rename(io, j->parent_fd, DIR_ACTIVE, is_replacement ? DIR_OLD : DIR_LOST);
     if (err == 0)
-        err = dir_rename(io, j->parent_fd, DIR_NEW, DIR_USED);
+        err = dir_rename(io, j->parent_fd, DIR_NEW, DIR_ACTIVE);
     if (err == 0)
         err = dir_remove(io, j->parent_fd, DIR_OLD);
     return outcome(err);
 }
 
-/* ---- what was set aside ---- */
+/* ---- journal.lost ---- */
 
-static int lost_find(struct io *io, int parent_fd, bool *ret_is_whole)
+static int lost_find(struct io *io, int parent_fd, bool *ret_is_complete)
 {
-    *ret_is_whole = false;
+    *ret_is_complete = false;
     int dir_fd = io->ops->dir_open(io, parent_fd, DIR_LOST, 0);
     if (dir_fd < 0)
         return dir_fd == -ENOENT ? 0 : dir_fd;
     const char *name = journal_slots_name(JOURNAL_PAGE_HARD);
-    int err = found(io, io->ops->file_open(io, dir_fd, name, 0), ret_is_whole);
+    int err = found(io, io->ops->file_open(io, dir_fd, name, 0), ret_is_complete);
     io->ops->file_close(io, dir_fd);
     return err;
 }
@@ -162,9 +161,9 @@ enum journal_err journal_lost_restore(struct io *io, int parent_fd, bool *ret_re
     if (err == 0 && *ret_restored)
         err = dir_remove(io, parent_fd, DIR_NEW);
     if (err == 0 && *ret_restored)
-        err = dir_remove(io, parent_fd, DIR_USED);
+        err = dir_remove(io, parent_fd, DIR_ACTIVE);
     if (err == 0 && *ret_restored)
-        err = dir_rename(io, parent_fd, DIR_LOST, DIR_USED);
+        err = dir_rename(io, parent_fd, DIR_LOST, DIR_ACTIVE);
     return err == 0 ? journal_lost_remove(io, parent_fd) : journal_err_of(err);
 }
 

@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "storage/journal/internal.h"
 
-const char journal_advice[] = "remove this member and add it again with an empty directory";
+const char journal_advice[] = "remove this member and re-add it with an empty data directory";
 
 /* ---- hard state ---- */
 
@@ -46,14 +46,15 @@ static enum journal_err hard_recover(struct journal *j, struct journal_scan *sca
     j->hard = hard;
     if (!agrees)
         return FAIL(scan->error, JOURNAL_E_CORRUPT,
-                    "journal: it has votes for two candidates in one term; %s", journal_advice);
-    /* The newest batch also holds what the slots repeat. So a damaged slot can hide a vote only
-     * when there is no batch at all. */
+                    "the journal has votes for two candidates in one term; %s", journal_advice);
+    /* The newest batch has the same term and vote as the slots, so damaged slots can hide a vote
+     * only if there are no batches. */
     bool slots_are_bad =
         slots->verdicts[0] == JOURNAL_VERDICT_BAD && slots->verdicts[1] == JOURNAL_VERDICT_BAD;
     if (scan->chain_count == 0 && slots_are_bad)
         return FAIL(scan->error, JOURNAL_E_CORRUPT,
-                    "journal/hard: both copies of term and vote are damaged; %s", journal_advice);
+                    "journal/hard: both copies of the term and vote are damaged; %s",
+                    journal_advice);
     return JOURNAL_OK;
 }
 
@@ -68,24 +69,21 @@ static enum journal_err missing(struct journal_scan *scan, uint64_t number)
                   scan->damaged->id, journal_advice);
     else if (next && number < next->header.number)
         error_set(scan->error,
-                  "write %llu, which was durable, is gone before journal/%08u.seg, byte "
-                  "%llu; %s",
+                  "durable write %llu is missing before journal/%08u.seg, byte %llu; %s",
                   (unsigned long long)number, next->segment->id, (unsigned long long)next->offset,
                   journal_advice);
     else
         error_set(scan->error,
-                  "write %llu, which was durable, is gone; the journal ends with write "
-                  "%llu in %08u.seg; %s",
+                  "durable write %llu is missing; the journal ends with write %llu in %08u.seg; %s",
                   (unsigned long long)number,
                   (unsigned long long)(next ? scan->chain[0].header.number : 0),
                   next ? scan->chain[0].segment->id : 0, journal_advice);
     return JOURNAL_E_CORRUPT;
 }
 
-/* A batch that was known to be durable but is missing from the chain is damage (I7). Other missing
- * batches were never acknowledged. What lies before the chain is in the store and was no longer
- * needed. */
-static enum journal_err chain_judge(struct journal_scan *scan)
+/* Reports damage if a batch known to be durable is missing from the chain (I7). Other missing
+ * batches were never acknowledged, and everything before the chain is in the store. */
+static enum journal_err chain_check(struct journal_scan *scan)
 {
     uint64_t newest = scan->chain_count > 0 ? scan->chain[0].header.number : 0;
     uint64_t oldest = scan->chain_count > 0 ? scan->chain[scan->chain_count - 1].header.number : 0;
@@ -98,8 +96,9 @@ static enum journal_err chain_judge(struct journal_scan *scan)
     return JOURNAL_OK;
 }
 
-/* The store took its log from this journal, and took only what was durable here (I3). */
-static enum journal_err flushed_judge(struct journal *j, struct journal_scan *scan,
+/* Checks that the journal has reached the store's position, since only entries that were durable
+ * here can have been flushed (I3). */
+static enum journal_err flushed_check(struct journal *j, struct journal_scan *scan,
                                       struct raft_pos flushed)
 {
     if (j->last.index >= flushed.index && j->hard.term >= flushed.term)
@@ -111,9 +110,9 @@ static enum journal_err flushed_judge(struct journal *j, struct journal_scan *sc
         (unsigned long long)flushed.index, (unsigned long long)flushed.term, journal_advice);
 }
 
-/* ---- taking over ---- */
+/* ---- adopting the chain ---- */
 
-/* Puts the segments of the chain into use, oldest first. All others stay on the free list. */
+/* Moves the chain's segments to the live list, oldest first. All others stay on the free list. */
 static void chain_adopt(struct journal *j, const struct journal_scan *scan)
 {
     for (size_t i = scan->chain_count; i > 0; i--) {
@@ -135,8 +134,7 @@ static void chain_adopt(struct journal *j, const struct journal_scan *scan)
     j->sum = scan->chain[0].sum;
 }
 
-/* Measures the remains, at this place, of a write that would have come next. 0 when there are
- * none. */
+/* Adds to *torn_bytes the size of a torn next write at this offset, if there is one. */
 static enum journal_err torn_measure(struct journal *j, const struct journal_segment *s,
                                      uint64_t at, uint64_t generation, uint64_t *torn_bytes)
 {
@@ -162,14 +160,15 @@ static enum journal_err zeros_put(struct journal *j, const struct journal_segmen
     return err != 0 ? journal_err_of(err) : JOURNAL_OK;
 }
 
-/* Makes sure that the header of a dropped write cannot come back. Without this:
- * 1. write N tears: its header page reaches the disk, a later page does not; recovery drops it;
- * 2. the node writes another N in its place, which shares that later page (the same entries);
- * 3. the power fails: the later page reaches the disk, the new header page does not. Now the old N
- *    is whole again, and with it, for example, a vote that contradicts the slot of the new N.
- * So every place where N can have begun is zeroed durably before anything is written: the end of
- * the chain, and the beginning of every free segment, as far as a later recovery looks at it. */
-static enum journal_err remains_clear(struct journal *j, struct journal_recovery *recovery)
+/* Ensures that a dropped write cannot be resurrected. Otherwise this could happen:
+ * 1. Write N is torn: its header page reaches the disk, but a later page does not. Recovery drops
+ *    it.
+ * 2. The node writes a new N at the same offset, with the same entries in that later page.
+ * 3. Power fails after the later page reaches the disk, but before the new header page does. The
+ *    old N is now complete, perhaps with a vote that contradicts the slot written for the new N.
+ * So before anything is written, durably zero every offset at which N could have started: the end
+ * of the chain, and as much of the start of each free segment as recovery inspects. */
+static enum journal_err torn_clear(struct journal *j, struct journal_recovery *recovery)
 {
     struct journal_segment *current = journal_current(j);
     enum journal_err err = JOURNAL_OK;
@@ -190,7 +189,7 @@ static enum journal_err remains_clear(struct journal *j, struct journal_recovery
     return err;
 }
 
-/* What was read may have been only in a cache (I6). */
+/* Syncs the segments, because what was read may have been only in a cache (I6). */
 static enum journal_err segments_sync(struct journal *j, struct list *segments)
 {
     for (struct list *l = segments->next; l != segments; l = l->next) {
@@ -202,15 +201,15 @@ static enum journal_err segments_sync(struct journal *j, struct list *segments)
     return JOURNAL_OK;
 }
 
-static enum journal_err first_segment_make(struct journal *j)
+static enum journal_err first_segment_create(struct journal *j)
 {
     if (j->live_count + j->free_count > 0)
         return JOURNAL_OK;
     struct journal_segment *s = journal_segment_new(1);
     if (!s)
         return JOURNAL_E_NOMEM;
-    struct journal_new_segment wanted = journal_new_segment(j, s->id);
-    s->fd = journal_segment_make(&wanted);
+    struct journal_new_segment params = journal_new_segment(j, s->id);
+    s->fd = journal_segment_make(&params);
     if (s->fd < 0) {
         enum journal_err err = journal_err_of(s->fd);
         free(s);
@@ -228,9 +227,9 @@ static enum journal_err unfinished_remove(struct journal *j)
     return err == 0 || err == -ENOENT ? JOURNAL_OK : JOURNAL_E_IO;
 }
 
-/* The chain is made durable first. Its newest batch may be only in a cache and unacknowledged, and
- * yet be the reason why older segments count as free. If these were cleared and the batch was then
- * lost, their contents would be lost, too. */
+/* Syncs the chain before clearing anything. Its newest batch may be unacknowledged and only in a
+ * cache, yet be the reason that older segments count as free. Clearing them and then losing that
+ * batch would lose their contents too. */
 static enum journal_err repair(struct journal *j, const struct journal_slots_found *slots,
                                struct journal_recovery *recovery)
 {
@@ -251,9 +250,9 @@ static enum journal_err repair(struct journal *j, const struct journal_slots_fou
     if (err == JOURNAL_OK)
         err = segments_sync(j, &j->live);
     if (err == JOURNAL_OK)
-        err = remains_clear(j, recovery);
+        err = torn_clear(j, recovery);
     if (err == JOURNAL_OK)
-        err = first_segment_make(j);
+        err = first_segment_create(j);
     if (err == JOURNAL_OK)
         err = segments_sync(j, &j->live);
     if (err == JOURNAL_OK)
@@ -263,18 +262,18 @@ static enum journal_err repair(struct journal *j, const struct journal_slots_fou
     return err;
 }
 
-/* The slots' file is durable from the first open on, regardless of what was written since. */
-static enum journal_err existence_judge(const struct journal *j, struct journal_scan *scan)
+/* Detects a missing journal. The hard-state file is durable from the first open onwards. */
+static enum journal_err existence_check(const struct journal *j, struct journal_scan *scan)
 {
     if (!j->must_exist || j->slots.fd >= 0 || scan->chain_count > 0)
         return JOURNAL_OK;
     return FAIL(scan->error, JOURNAL_E_CORRUPT, "the journal is missing; %s", journal_advice);
 }
 
-/* Reads everything, changes nothing. */
-static enum journal_err judge(struct journal *j, struct journal_scan *scan, struct raft_pos flushed,
-                              struct journal_slots_found *ret_slots,
-                              struct journal_recovery *recovery)
+/* Scans, checks and replays the journal without changing it. */
+static enum journal_err inspect(struct journal *j, struct journal_scan *scan,
+                                struct raft_pos flushed, struct journal_slots_found *ret_slots,
+                                struct journal_recovery *recovery)
 {
     struct journal_slots_found marks;
     enum journal_err err = journal_scan_segments(j, scan);
@@ -289,18 +288,18 @@ static enum journal_err judge(struct journal *j, struct journal_scan *scan, stru
     for (size_t i = 0; i < 2; i++)
         if (marks.verdicts[i] == JOURNAL_VERDICT_OK && marks.pages[i].a > scan->known_durable)
             scan->known_durable = marks.pages[i].a;
-    err = existence_judge(j, scan);
+    err = existence_check(j, scan);
     if (err == JOURNAL_OK)
-        err = chain_judge(scan);
+        err = chain_check(scan);
     if (err == JOURNAL_OK)
         err = hard_recover(j, scan, ret_slots);
     if (err == JOURNAL_OK)
         err = journal_replay(j, scan, flushed, recovery);
-    return err == JOURNAL_OK ? flushed_judge(j, scan, flushed) : err;
+    return err == JOURNAL_OK ? flushed_check(j, scan, flushed) : err;
 }
 
-/* The store will be switched because of this reset. The reset may be only in a cache, so it is
- * synced before it is relied on (I6). */
+/* The caller switches stores based on this reset, which may be only in a cache, so sync it first
+ * (I6). */
 enum journal_err journal_recover_reset(struct journal *j, bool *ret_found, struct raft_pos *ret_pos)
 {
     struct error error;
@@ -323,7 +322,7 @@ enum journal_err journal_recover_peek(struct journal *j, struct raft_pos flushed
 {
     struct journal_scan scan = { .keeps_payloads = true, .error = &recovery->error };
     struct journal_slots_found slots;
-    enum journal_err err = judge(j, &scan, flushed, &slots, recovery);
+    enum journal_err err = inspect(j, &scan, flushed, &slots, recovery);
     journal_scan_done(&scan);
     recovery->hard = j->hard;
     if (err != JOURNAL_OK)
@@ -336,9 +335,9 @@ enum journal_err journal_recover(struct journal *j, struct raft_pos flushed,
 {
     struct journal_scan scan = { .keeps_payloads = true, .error = &recovery->error };
     struct journal_slots_found slots;
-    enum journal_err err = judge(j, &scan, flushed, &slots, recovery);
+    enum journal_err err = inspect(j, &scan, flushed, &slots, recovery);
     if (err == JOURNAL_OK && j->drops_entries && recovery->entry_count > 0)
-        err = JOURNAL_E_CORRUPT; /* so that it is set aside like a damaged one */
+        err = JOURNAL_E_CORRUPT; /* set it aside as if it were damaged */
     if (err == JOURNAL_OK) {
         chain_adopt(j, &scan);
         err = repair(j, &slots, recovery);

@@ -31,7 +31,7 @@ static enum journal_err refuse(struct replay *r, const struct journal_found_batc
                 (unsigned long long)batch->header.number, why);
 }
 
-/* The term of the entry at an index in [flushed, last]. */
+/* Returns the term of the entry at an index in [flushed, last]. */
 static uint64_t term_at(const struct replay *r, uint64_t index)
 {
     if (index == r->last.index)
@@ -63,8 +63,8 @@ static bool entry_push(struct replay *r, const struct raft_entry *entry)
     return true;
 }
 
-static enum journal_err entry_take(struct replay *r, const struct journal_found_batch *batch,
-                                   const struct raft_entry *entry)
+static enum journal_err entry_replay(struct replay *r, const struct journal_found_batch *batch,
+                                     const struct raft_entry *entry)
 {
     if (entry->pos.index != r->last.index + 1 || entry->pos.term < r->last.term)
         return refuse(r, batch, "an entry is out of order");
@@ -76,24 +76,24 @@ static enum journal_err entry_take(struct replay *r, const struct journal_found_
     return entry_push(r, entry) ? JOURNAL_OK : JOURNAL_E_NOMEM;
 }
 
-static enum journal_err payload_take(struct replay *r, const struct journal_found_batch *batch,
-                                     struct block *block)
+static enum journal_err payload_replay(struct replay *r, const struct journal_found_batch *batch,
+                                       struct block *block)
 {
     struct slice rest;
     if (batch->header.is_encrypted && !r->j->owner.cipher) {
-        IGNORE(refuse(r, batch, "its entries are encrypted, and there is no key"),
-               "it is no damage");
+        IGNORE(refuse(r, batch, "the entries are encrypted, but no key is configured"),
+               "a missing key is not damage");
         return JOURNAL_E_FOREIGN;
     }
     if (!journal_batch_entries(&r->j->owner, &batch->header, block->data, &rest))
-        return refuse(r, batch, "its entries cannot be decrypted");
+        return refuse(r, batch, "the entries cannot be decrypted");
     for (uint32_t i = 0; i < batch->header.entry_count; i++) {
         struct entry_header header;
         struct slice payload;
         size_t size = 0;
         enum entry_err err = entry_decode(rest, &header, &payload, &size);
         if (err != ENTRY_OK) {
-            IGNORE(refuse(r, batch, entry_strerror(err)), "it is told what to say, no more");
+            IGNORE(refuse(r, batch, entry_strerror(err)), "only sets the message");
             return err == ENTRY_E_VERSION || err == ENTRY_E_TYPE ? JOURNAL_E_VERSION
                                                                  : JOURNAL_E_CORRUPT;
         }
@@ -101,42 +101,42 @@ static enum journal_err payload_take(struct replay *r, const struct journal_foun
                                     .type = header.type,
                                     .bytes = slice_of(rest.data, size),
                                     .block = block };
-        enum journal_err taken = entry_take(r, batch, &entry);
-        if (taken != JOURNAL_OK)
-            return taken;
+        enum journal_err result = entry_replay(r, batch, &entry);
+        if (result != JOURNAL_OK)
+            return result;
         rest = slice_of(rest.data + size, rest.size - size);
     }
-    return rest.size == 0 ? JOURNAL_OK : refuse(r, batch, "bytes after the last entry");
+    return rest.size == 0 ? JOURNAL_OK : refuse(r, batch, "trailing bytes after the last entry");
 }
 
-/* Finds where a batch continues the log. The first batch of the chain may begin before `flushed`,
- * or where the log began anew. All others begin after `flushed`, otherwise the chain would have
- * ended there. */
+/* Finds where a batch continues the log. The first batch of the chain may start before `flushed`,
+ * or at a reset. All others start after `flushed`, or the chain would have ended with them. */
 static enum journal_err batch_join(struct replay *r, const struct journal_found_batch *batch,
                                    bool first)
 {
     struct raft_pos prev = batch->header.prev;
     if (first) {
         if (batch->header.reset == JOURNAL_RESET_DROP && prev.index > r->flushed.index)
-            return refuse(r, batch, "the log begins anew after a snapshot that the store lacks");
+            return refuse(r, batch, "the log restarts after a snapshot that the store lacks");
         if (prev.index == r->flushed.index && prev.term != r->flushed.term)
             return refuse(r, batch, "the log disagrees with the store's last entry");
         r->last = prev;
         return JOURNAL_OK;
     }
     if (prev.index > r->last.index)
-        return refuse(r, batch, "entries before it are missing");
+        return refuse(r, batch, "the preceding entries are missing");
     if (prev.term != term_at(r, prev.index))
-        return refuse(r, batch, "the entry before it has another term");
+        return refuse(r, batch, "the preceding entry has a different term");
     if (batch->header.entry_count == 0)
-        return prev.index == r->last.index ? JOURNAL_OK
-                                           : refuse(r, batch, "the log does not end there");
+        return prev.index == r->last.index
+                   ? JOURNAL_OK
+                   : refuse(r, batch, "an empty batch is not at the end of the log");
     truncate_after(r, prev.index);
     r->last = prev;
     return JOURNAL_OK;
 }
 
-/* The block is read a second time, so it is verified again. */
+/* Rereads a batch's payload from disk, and verifies it again. */
 static enum journal_err block_read(struct replay *r, const struct journal_found_batch *batch,
                                    struct block **ret_block)
 {
@@ -149,7 +149,7 @@ static enum journal_err block_read(struct replay *r, const struct journal_found_
     enum journal_verdict verdict =
         journal_batch_verify(slice_of(j->buffer, size), &j->owner, &batch->header, &sum);
     if (verdict != JOURNAL_VERDICT_OK || sum != batch->sum)
-        return refuse(r, batch, "two reads of it returned different bytes");
+        return refuse(r, batch, "two reads returned different bytes");
     *ret_block = block_new(batch->header.payload_bytes);
     if (!*ret_block)
         return JOURNAL_E_NOMEM;
@@ -167,8 +167,8 @@ static enum journal_err batch_replay(struct replay *r, const struct journal_foun
     if (!block)
         err = block_read(r, batch, &block);
     if (err == JOURNAL_OK)
-        err = payload_take(r, batch, block);
-    block_unref(block); /* from here on only the entries hold references, if any */
+        err = payload_replay(r, batch, block);
+    block_unref(block); /* the entries now hold the only references */
     return err;
 }
 

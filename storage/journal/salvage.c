@@ -1,7 +1,7 @@
-/* Continues after damage (I7). Entries that the node once confirmed may be gone. The caller has
- * recorded that durably before (repair_mark.h), and confirms nothing until it has caught up with a
- * leader. So entries are kept here only to save sending them again. The hard state, however, must
- * be right: a vote that was given and forgotten could elect two leaders in one term. */
+/* Rebuilds a damaged journal (I7). Acknowledged entries may be lost. The caller has already
+ * recorded that durably (repair_mark.h) and acknowledges nothing until it has caught up with a
+ * leader, so keeping entries only saves transferring them again. The hard state, however, must be
+ * exact: a forgotten vote could elect two leaders in one term. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -18,12 +18,12 @@ struct salvage {
     struct error why;
 };
 
-/* Restores the state before journal_scan_segments, except for the buffer. */
+/* Undoes journal_scan_segments, except for the buffer. */
 static void files_close(struct journal *j)
 {
     while (!list_is_empty(&j->free))
         journal_segment_forget(j, LIST_ENTRY(j->free.next, struct journal_segment, link));
-    ASSERT(list_is_empty(&j->live)); /* no segment of a damaged journal is taken into use */
+    ASSERT(list_is_empty(&j->live)); /* a damaged journal has no live segments */
     struct journal_slots *files[] = { &j->slots, &j->marks };
     for (size_t i = 0; i < 2; i++) {
         if (files[i]->fd >= 0)
@@ -33,7 +33,7 @@ static void files_close(struct journal *j)
     }
 }
 
-static void scanned_forget(struct journal *j)
+static void scan_state_reset(struct journal *j)
 {
     files_close(j);
     free(j->buffer);
@@ -41,7 +41,7 @@ static void scanned_forget(struct journal *j)
     j->last = (struct raft_pos){ 0 };
 }
 
-static enum journal_err everything_read(struct salvage *s)
+static enum journal_err read_all(struct salvage *s)
 {
     struct journal *j = s->j;
     struct journal_slots_found marks;
@@ -60,10 +60,10 @@ static enum journal_err everything_read(struct salvage *s)
 
 /* ---- the vote ---- */
 
-/* A vote counts only when its slot is durable, and the slots are written in turn. So when both are
- * sound, the later one holds the last vote that ever counted. After the very first write, the other
- * slot is still blank. */
-static bool slots_are_sure(const struct journal_slots_found *slots)
+/* Returns whether the slots are certain to hold the last vote. A vote counts only once its slot is
+ * durable, and the slots alternate, so if both are intact the later one has it. After the very
+ * first write, the other slot is still blank. */
+static bool slots_are_certain(const struct journal_slots_found *slots)
 {
     uint64_t number[2] = { 0 };
     for (size_t i = 0; i < 2; i++)
@@ -79,19 +79,19 @@ static enum journal_err hard_salvage(struct salvage *s)
     const struct journal_scan *scan = &s->scan;
     s->hard = scan->hard;
     bool agrees = journal_hard_join_slots(&s->hard, &s->slots) && scan->votes_agree;
-    /* Every header has the hard state of its time. So a header that is newer than everything known
-     * to be durable has the last hard state. */
-    bool header_is_sure = scan->newest_header > 0 && scan->newest_header >= scan->known_durable;
-    bool is_sure = slots_are_sure(&s->slots) || header_is_sure;
-    if (agrees && is_sure && s->hard.term >= s->flushed.term)
+    /* Every header carries the hard state at the time of writing, so a header newer than everything
+     * known to be durable has the latest one. */
+    bool header_is_certain = scan->newest_header > 0 && scan->newest_header >= scan->known_durable;
+    bool is_certain = slots_are_certain(&s->slots) || header_is_certain;
+    if (agrees && is_certain && s->hard.term >= s->flushed.term)
         return JOURNAL_OK;
-    size_t why_size = strcspn(s->why.message, ";"); /* without its advice */
-    return FAIL(s->scan.error, JOURNAL_E_CORRUPT, "%.*s; and its last vote is %s; %s",
+    size_t why_size = strcspn(s->why.message, ";"); /* strip the hint */
+    return FAIL(s->scan.error, JOURNAL_E_CORRUPT, "%.*s, and the last vote is %s; %s",
                 why_size < 60 ? (int)why_size : 60, s->why.message, agrees ? "lost" : "in doubt",
                 journal_advice);
 }
 
-/* ---- what is kept ---- */
+/* ---- entries to keep ---- */
 
 static int number_order(const void *a, const void *b)
 {
@@ -100,8 +100,8 @@ static int number_order(const void *a, const void *b)
     return left < right ? -1 : left > right;
 }
 
-/* Chooses the newest batch from which the store's log can continue, and the batches that follow it
- * without a gap. Their order is newest first, like that of recovery's chain. */
+/* Selects the newest batch that can continue the store's log, and its contiguous successors. Orders
+ * them newest first, as in the recovery chain. */
 static void run_choose(struct journal_scan *scan, uint64_t flushed_index)
 {
     struct journal_found_batch *all = scan->chain;
@@ -138,13 +138,13 @@ static void entries_drop(struct journal_recovery *recovery, size_t from)
 /* Keeps as many entries as fit in one batch. */
 static void entries_fit(const struct journal *j, struct journal_recovery *recovery)
 {
-    uint64_t room = journal_batch_bytes_max(j);
+    uint64_t space = journal_batch_bytes_max(j);
     for (size_t i = 0; i < recovery->entry_count; i++) {
-        if (recovery->entries[i].bytes.size > room) {
+        if (recovery->entries[i].bytes.size > space) {
             entries_drop(recovery, i);
             return;
         }
-        room -= recovery->entries[i].bytes.size;
+        space -= recovery->entries[i].bytes.size;
     }
 }
 
@@ -175,8 +175,8 @@ static enum journal_err segment_add(struct journal *j)
     struct journal_segment *s = journal_segment_new(1);
     if (!s)
         return JOURNAL_E_NOMEM;
-    struct journal_new_segment wanted = journal_new_segment(j, s->id);
-    s->fd = journal_segment_make(&wanted);
+    struct journal_new_segment params = journal_new_segment(j, s->id);
+    s->fd = journal_segment_make(&params);
     if (s->fd < 0) {
         enum journal_err err = journal_err_of(s->fd);
         free(s);
@@ -189,8 +189,8 @@ static enum journal_err segment_add(struct journal *j)
     return JOURNAL_OK;
 }
 
-/* Makes a batch whose number is higher than any that a header or mark mentions. */
-static uint64_t batch_make(struct salvage *s)
+/* Builds a batch with a write number above any found in a header or the watermark. */
+static uint64_t batch_build(struct salvage *s)
 {
     struct journal *j = s->j;
     uint64_t newest = s->scan.known_durable;
@@ -226,7 +226,7 @@ static enum journal_err batch_write(struct salvage *s)
 {
     struct journal *j = s->j;
     struct journal_segment *segment = journal_current(j);
-    uint64_t size = batch_make(s);
+    uint64_t size = batch_build(s);
     struct journal_page page = { .number = segment->generation, .a = j->segment_bytes };
     journal_page_encode(j->buffer, JOURNAL_PAGE_SEGMENT, &j->owner, &page);
     struct slice bytes = slice_of(j->buffer, JOURNAL_ALIGN_BYTES + size);
@@ -238,10 +238,10 @@ static enum journal_err batch_write(struct salvage *s)
     return err == 0 ? JOURNAL_OK : journal_err_of(err);
 }
 
-/* The old journal does not change: it is set aside as it was found, and can be used again. After a
- * crash during this, the next start finds the same damage again. After a crash behind it, the next
- * start finds a journal that begins with the new batch. */
-static enum journal_err reexec(struct salvage *s)
+/* Writes the replacement journal. The old one is set aside unchanged, so that it can be restored.
+ * After a crash before the switch, the next startup finds the same damage; after the switch, it
+ * finds a journal that starts with the new batch. */
+static enum journal_err rebuild(struct salvage *s)
 {
     struct journal *j = s->j;
     files_close(j);
@@ -264,14 +264,14 @@ enum journal_err journal_salvage(struct journal *j, struct raft_pos flushed,
     struct salvage s = { .j = j, .flushed = flushed, .recovery = recovery };
     s.why = recovery->error;
     s.scan = (struct journal_scan){ .salvages = true, .error = &recovery->error };
-    scanned_forget(j);
-    enum journal_err err = everything_read(&s);
+    scan_state_reset(j);
+    enum journal_err err = read_all(&s);
     if (err == JOURNAL_OK)
         err = hard_salvage(&s);
     if (err == JOURNAL_OK)
         err = entries_keep(&s);
     if (err == JOURNAL_OK)
-        err = reexec(&s);
+        err = rebuild(&s);
     journal_scan_done(&s.scan);
     if (err != JOURNAL_OK)
         return err;

@@ -21,13 +21,13 @@ static bool size_is_plausible(int64_t size)
            size % JOURNAL_ALIGN_BYTES == 0;
 }
 
-/* Reports a segment whose file has the wrong size. A salvage leaves the segment out: one that was
- * cut short cannot be part of a salvaged journal. */
+/* Reports a segment file of the wrong size. A salvage skips it, because a truncated segment cannot
+ * be used. */
 static enum journal_err size_refuse(struct journal *j, struct journal_scan *scan,
                                     struct journal_found_segment *found, int64_t size)
 {
     struct journal_segment *s = found->segment;
-    error_set(scan->error, "journal/%08u.seg has %lld bytes, not a segment's size", s->id,
+    error_set(scan->error, "journal/%08u.seg has an invalid size of %lld bytes", s->id,
               (long long)size);
     if (!scan->salvages)
         return JOURNAL_E_CORRUPT;
@@ -36,7 +36,7 @@ static enum journal_err size_refuse(struct journal *j, struct journal_scan *scan
     return JOURNAL_OK;
 }
 
-/* All segments have the same size, and have it from the moment when they get their names. */
+/* Checks that all segments have the same size. They reach it before getting their final names. */
 static enum journal_err sizes_check(struct journal *j, struct journal_scan *scan)
 {
     int64_t sizes[JOURNAL_SEGMENT_IDS_MAX];
@@ -78,7 +78,7 @@ static enum journal_err header_read(struct journal *j, struct journal_scan *scan
     bool foreign = found->verdict == JOURNAL_VERDICT_FOREIGN;
     error_set(scan->error, "journal/%08u.seg %s", s->id,
               foreign ? "belongs to another cluster or data directory"
-                      : "has a format that this version does not know");
+                      : "has an unsupported format version");
     return foreign ? JOURNAL_E_FOREIGN : JOURNAL_E_VERSION;
 }
 
@@ -146,7 +146,7 @@ static bool batch_push(struct journal_scan *scan, const struct journal_found_bat
     return true;
 }
 
-/* Takes note of what a header says. That counts even if the batch's payload is damaged. */
+/* Records what a header shows, which is valid even if the batch's payload is damaged. */
 static void header_note(struct journal_scan *scan, const struct journal_batch_header *header)
 {
     if (header->known_durable > scan->known_durable)
@@ -156,9 +156,8 @@ static void header_note(struct journal_scan *scan, const struct journal_batch_he
     scan->votes_agree = journal_hard_join(&scan->hard, header->hard) && scan->votes_agree;
 }
 
-/* Appends the batches of this segment that verify, in order of their offsets. Where bytes do not
- * verify, the search continues page by page, because later headers still say what was durable when
- * they were written. */
+/* Appends the segment's valid batches in offset order. After invalid data the scan continues page
+ * by page, because later headers still show what was durable when they were written. */
 static enum journal_err segment_walk(struct journal *j, struct journal_scan *scan,
                                      struct journal_segment *s)
 {
@@ -172,8 +171,8 @@ static enum journal_err segment_walk(struct journal *j, struct journal_scan *sca
         enum journal_verdict verdict = journal_batch_header_decode(rest, &j->owner, &found.header);
         if (verdict == JOURNAL_VERDICT_VERSION)
             return FAIL(scan->error, JOURNAL_E_VERSION,
-                        "journal/%08u.seg, byte %llu: a format that this version does not know",
-                        s->id, (unsigned long long)at);
+                        "journal/%08u.seg, byte %llu: unsupported format version", s->id,
+                        (unsigned long long)at);
         uint64_t step = JOURNAL_ALIGN_BYTES;
         if (verdict == JOURNAL_VERDICT_OK) {
             header_note(scan, &found.header);
@@ -189,11 +188,10 @@ static enum journal_err segment_walk(struct journal *j, struct journal_scan *sca
     return JOURNAL_OK;
 }
 
-/* Whether nothing was written to this segment since it was made or cleared. Looking at several
- * pages distinguishes that from a segment whose first blocks never reached the disk although later
- * ones did. */
-static enum journal_err beginning_is_zero(struct journal *j, const struct journal_segment *s,
-                                          bool *ret_is_zero)
+/* Checks whether the segment is unused since it was created or cleared. Several pages are read,
+ * because the first blocks of a write may have been lost while later ones reached the disk. */
+static enum journal_err prefix_is_zero(struct journal *j, const struct journal_segment *s,
+                                       bool *ret_is_zero)
 {
     size_t size = JOURNAL_BEGINNING_BYTES - JOURNAL_ALIGN_BYTES;
     int64_t got = j->io->ops->file_read(j->io, s->fd, j->buffer, size, JOURNAL_ALIGN_BYTES);
@@ -203,17 +201,17 @@ static enum journal_err beginning_is_zero(struct journal *j, const struct journa
     return JOURNAL_OK;
 }
 
-/* Segments whose header does not verify take no part in the chain. Their contents are still
- * evidence: a header and its first batch are one write, so behind a torn header (zeros or the
- * previous header) nothing after that first batch can exist. */
-static enum journal_err odd_segment_walk(struct journal *j, struct journal_scan *scan,
-                                         const struct journal_found_segment *found)
+/* Scans a segment with an invalid header. It is not part of the chain, but its contents are still
+ * evidence: the header and first batch are one write, so no later batch can follow a torn header
+ * (zeros, or the previous header). */
+static enum journal_err headerless_segment_walk(struct journal *j, struct journal_scan *scan,
+                                                const struct journal_found_segment *found)
 {
     size_t mark = scan->chain_count;
     bool spare = false;
     enum journal_err err = JOURNAL_OK;
     if (found->verdict == JOURNAL_VERDICT_BLANK)
-        err = beginning_is_zero(j, found->segment, &spare);
+        err = prefix_is_zero(j, found->segment, &spare);
     if (err != JOURNAL_OK || spare)
         return err;
     err = segment_walk(j, scan, found->segment);
@@ -233,8 +231,8 @@ bool journal_batch_continues(const struct journal_found_batch *older,
     return older->header.number + 1 == newer->header.number && older->sum == newer->header.prev_sum;
 }
 
-/* Moves the batches [from, end), which segment_walk has just appended, into the chain, newest
- * first. True when the chain ends here, either because it is whole or because it is broken. */
+/* Moves the batches [from, end), just appended by segment_walk, into the chain, newest first.
+ * Returns true if the chain ends here, whether complete or broken. */
 static bool chain_extend(struct journal_scan *scan, size_t from, uint64_t flushed_index)
 {
     size_t end = scan->chain_count;
@@ -260,9 +258,8 @@ static bool chain_extend(struct journal_scan *scan, size_t from, uint64_t flushe
     return false;
 }
 
-/* Keeps the payloads of the batches [from, count) of the chain, copied from the segment that
- * segment_walk has just read. This way a journal is read once, in requests as large as a segment,
- * and not again batch by batch. */
+/* Copies the payloads of chain batches [from, count) out of the segment that segment_walk has just
+ * read, so that the journal is read only once, a segment at a time. */
 static enum journal_err payloads_keep(const struct journal *j, struct journal_scan *scan,
                                       size_t from)
 {
@@ -287,7 +284,7 @@ enum journal_err journal_scan_chain(struct journal *j, struct journal_scan *scan
         const struct journal_found_segment *found = &scan->segments[i];
         enum journal_err err = JOURNAL_OK;
         if (found->verdict != JOURNAL_VERDICT_OK) {
-            err = odd_segment_walk(j, scan, found);
+            err = headerless_segment_walk(j, scan, found);
         } else if (!ended) {
             size_t from = scan->chain_count;
             err = segment_walk(j, scan, found->segment);

@@ -7,12 +7,12 @@
 
 enum {
     ZERO_BYTES = 256 << 10,
-    /* Pause after each write while the loop runs, because clients wait for other writes to the same
-     * disk. */
-    REST_US = 1000,
+    /* Pause after each write while the loop is running, because clients are waiting for other
+     * writes to the same disk. */
+    PAUSE_US = 1000,
 };
 
-/* A segment gets its final name only when it is whole. A file with this name was never finished. */
+/* A segment has this name until it is complete. */
 const char journal_segment_name_unfinished[] = "new.seg";
 
 void journal_segment_name(char *to, uint32_t id)
@@ -42,7 +42,7 @@ void journal_segment_forget(struct journal *j, struct journal_segment *s)
     free(s);
 }
 
-/* ---- making ---- */
+/* ---- creation ---- */
 
 static int zeros_write(const struct journal_new_segment *n, int fd)
 {
@@ -55,7 +55,7 @@ static int zeros_write(const struct journal_new_segment *n, int fd)
         size_t size = n->bytes - at < ZERO_BYTES ? (size_t)(n->bytes - at) : ZERO_BYTES;
         err = n->io->ops->file_write_now(n->io, fd, slice_of(zeros, size), at);
         if (n->rests)
-            n->io->ops->pause(n->io, REST_US);
+            n->io->ops->pause(n->io, PAUSE_US);
     }
     free(zeros);
     return err;
@@ -101,7 +101,7 @@ int journal_segment_make(const struct journal_new_segment *n)
         return fd;
     io->ops->file_close(io, fd);
     IGNORE(io->ops->file_remove(io, n->dir_fd, journal_segment_name_unfinished),
-           "gives the room back if it can; the next try removes it again");
+           "best effort; the next attempt removes it too");
     return err;
 }
 
@@ -111,14 +111,14 @@ static void maker_run(struct io_job *job)
     m->segment->fd = journal_segment_make(&m->wanted);
 }
 
-/* Errors that mean that no file was opened: nothing on the disk is in doubt, and descriptors or
- * memory may be available again soon. */
+/* Returns true for a lack of descriptors or memory, which is transient and leaves nothing on disk
+ * in doubt. */
 static bool is_shortage(int negative_errno)
 {
     return negative_errno == -EMFILE || negative_errno == -ENFILE || negative_errno == -ENOMEM;
 }
 
-/* A full disk and a shortage are temporary. Any other error may be a failed sync. */
+/* A full disk or a resource shortage is temporary. Any other error may be a failed sync. */
 static void maker_failed(struct journal *j, int negative_errno)
 {
     if (journal_err_of(negative_errno) != JOURNAL_E_NOSPACE && !is_shortage(negative_errno)) {
@@ -178,7 +178,7 @@ bool journal_spare_keep(struct journal *j)
     return j->free_count > 0 || j->maker.running || maker_begin(j);
 }
 
-/* ---- taking and releasing ---- */
+/* ---- activation and release ---- */
 
 void journal_segment_take(struct journal *j)
 {
@@ -190,13 +190,13 @@ void journal_segment_take(struct journal *j)
     s->prev_index_min = UINT64_MAX;
     list_push_back(&j->live, &s->link);
     j->live_count++;
-    IGNORE(journal_spare_keep(j), "without a spare the next switch says so");
+    IGNORE(journal_spare_keep(j), "the next segment switch reports the failure");
 }
 
-/* A batch whose prev.index is flushed needs nothing that was written before it. Recovery starts at
- * the newest such batch, so the segments before it are free. The highest entry index in a segment
- * would be the wrong measure: that entry may have been truncated away and never come back, and
- * writing the live tail again has to free the segments that it replaces. */
+/* A batch whose prev.index is flushed does not depend on earlier writes. Recovery starts at the
+ * newest such batch, so the segments before it are free. A segment's highest entry index would be
+ * the wrong criterion: that entry may have been truncated and never replaced, and rewriting the
+ * live tail must free the segments that it supersedes. */
 void journal_release(struct journal *j, uint64_t flushed_index)
 {
     if (flushed_index > j->flushed_index)
@@ -213,11 +213,11 @@ void journal_release(struct journal *j, uint64_t flushed_index)
     }
     if (j->free_count > 0 || io_now_ms(j->io) >= j->no_room_until_ms)
         j->no_room = false;
-    IGNORE(journal_spare_keep(j), "journal_usage shows what room there is");
+    IGNORE(journal_spare_keep(j), "journal_usage reports the free space");
     journal_write_resume(j);
 }
 
-/* The lowest flushed index at which the oldest segment becomes free. */
+/* Returns the lowest flushed index at which the oldest segment becomes free. */
 static uint64_t release_index(const struct journal *j)
 {
     uint64_t index = j->last.index;
@@ -234,12 +234,12 @@ struct journal_usage journal_usage(const struct journal *j)
 {
     struct journal_segment *current = journal_current(j);
     uint32_t count = j->live_count + j->free_count;
-    uint32_t to_make =
+    uint32_t to_create =
         j->no_room || count >= j->segment_count_max ? 0 : j->segment_count_max - count;
     uint64_t each = j->segment_bytes - JOURNAL_ALIGN_BYTES;
     return (struct journal_usage){
         .room_bytes = (current ? j->segment_bytes - current->end : 0) +
-                      ((uint64_t)j->free_count + to_make) * each,
+                      ((uint64_t)j->free_count + to_create) * each,
         .release_index = release_index(j),
         .size_bytes = count * j->segment_bytes,
         .written_bytes = j->written_bytes,

@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "storage/journal/internal.h"
 
-/* ---- one write ---- */
+/* ---- single writes ---- */
 
 static void op_done(void *owner, int32_t result)
 {
@@ -93,7 +93,7 @@ static enum journal_err slot_load(struct journal_slots *s, size_t i,
         j->io->ops->file_read(j->io, s->fd, s->page, JOURNAL_ALIGN_BYTES, i * JOURNAL_ALIGN_BYTES);
     if (got < 0)
         return JOURNAL_E_IO;
-    /* A file that is too short was still being made, so it holds nothing yet. */
+    /* A short file was still being created, so it holds no data yet. */
     if (got < JOURNAL_ALIGN_BYTES)
         memset(s->page + got, 0, JOURNAL_ALIGN_BYTES - (size_t)got);
     struct journal_page *page = &found->pages[i];
@@ -133,8 +133,8 @@ static int slot_write_now(struct journal_slots *s, const struct journal_page *pa
                                       slot_offset(next.number));
 }
 
-/* Fills both slots from the start, so that no later write makes the file grow. On a disk that has
- * filled up since, such a write would fail, and the journal with it. */
+/* Allocates both slots up front. A later write that had to extend the file would fail on a full
+ * disk, and take the journal with it. */
 static int slots_fill(struct journal_slots *s)
 {
     struct io *io = s->op.j->io;
@@ -162,7 +162,7 @@ enum journal_err journal_slots_repair(struct journal_slots *s, const struct jour
             return journal_err_of(s->fd);
     }
     int err = slots_fill(s);
-    /* The slot that was newest is overwritten only after the other one is durable. */
+    /* Overwrite the newest slot only after the other one is durable. */
     for (int i = 0; i < 2 && page && err == 0; i++) {
         err = slot_write_now(s, page);
         if (err == 0)
@@ -173,7 +173,7 @@ enum journal_err journal_slots_repair(struct journal_slots *s, const struct jour
     return err != 0 ? journal_err_of(err) : JOURNAL_OK;
 }
 
-/* ---- marks ---- */
+/* ---- watermark ---- */
 
 static void mark_write(struct journal *j, enum io_write_flags flags)
 {
@@ -183,7 +183,7 @@ static void mark_write(struct journal *j, enum io_write_flags flags)
     j->marked_number = j->number;
     j->unmarked_bytes = 0;
     IGNORE(journal_slots_write(&j->marks, &(struct journal_page){ .a = j->number }, flags),
-           "the journal has failed then, and says so at its next write");
+           "the next write reports the failure");
 }
 
 void journal_mark_timer_fn(void *owner)
@@ -198,7 +198,7 @@ void journal_mark_schedule(struct journal *j, uint64_t written_bytes)
         mark_write(j, 0);
     else if (j->mark_timer.heap_i == 0)
         IGNORE(io_timer_set(j->io, &j->mark_timer, io_now_ms(j->io) + JOURNAL_MARK_INTERVAL_MS),
-               "marks are a bonus: the next write tries again");
+               "the watermark is best effort; the next write retries");
 }
 
 void journal_mark_last(struct journal *j)

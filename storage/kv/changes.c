@@ -3,8 +3,8 @@
 #include "storage/kv/internal.h"
 #include "storage/tree/rev.h"
 
-/* Finds the oldest memtable that reaches `first`, and its first change from there on. A memtable is
- * always frozen between two revisions, so all changes before that one are in the store. */
+/* Finds the oldest memtable that reaches `first`, and its first change at or after that revision.
+ * Memtables are frozen only between revisions, so all earlier changes are in the store. */
 void kv_changes_begin(struct kv_changes *c, struct kv_view *view, int64_t first, int64_t last)
 {
     *c = (struct kv_changes){ .view = view, .at = { .main = first }, .last = last };

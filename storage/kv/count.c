@@ -1,23 +1,21 @@
-/* Counts the live keys of a range: blocks of the store, plus what the memtables change.
+/* Counts the live keys in a range: the store's block counts, plus the memtables' net change.
  *
- * The counts in a view's LMDB transaction are exact for its published revision. Each memtable is
- * published as a whole or not at all, because a flush publishes the revision at which its memtable
- * was frozen. So a memtable of the view adds to the count when its first record is newer than the
- * published revision. A memtable that was flushed between the two steps of opening the view is
- * already in the store's counts. */
+ * The counts in a view's LMDB transaction are exact at its published revision. A memtable is
+ * published entirely or not at all, because a flush publishes the revision at which it was frozen.
+ * So a memtable contributes to the count only if its first record is newer than the published
+ * revision. One that was flushed between the two steps of opening the view is already in the
+ * store's counts. */
 #include "storage/tree/count.h"
 #include "base/assert.h"
 #include "storage/kv/internal.h"
 #include "storage/tree/rev.h"
 
 enum {
-    NODES_A_STEP = 8,            /* nodes of a memtable per step: they are in memory and need no
-                                  * decoding */
-    KEYS_A_CHANGE = 8,           /* keys that can be walked in the time of reading one change from
-                                  * `rev` */
-    BYTES_A_STEP = 256,          /* of a change that is read from `rev` */
-    COMPARED_BYTES_A_STEP = 512, /* of a key in a memtable, against both ends of the range */
-    CHANGES_ALWAYS_MAX = 64 /* this many changes are always looked through, however few the keys */
+    NODES_PER_STEP = 8,            /* memtable nodes, which need no decoding */
+    KEYS_PER_CHANGE = 8,           /* keys scanned in the time of reading one change from `rev` */
+    BYTES_PER_STEP = 256,          /* of a change read from `rev` */
+    COMPARED_BYTES_PER_STEP = 512, /* of a memtable key, compared with both ends of the range */
+    CHANGES_ALWAYS_MAX = 64        /* always scan this many changes, however few the keys */
 };
 
 struct counting {
@@ -27,7 +25,7 @@ struct counting {
     bool on_loop;
     uint64_t steps_max;
     int64_t count;
-    bool is_known; /* false: no steps are left */
+    bool is_known; /* false: the step budget ran out */
 };
 
 static bool steps_take(struct counting *c, uint64_t steps)
@@ -37,7 +35,7 @@ static bool steps_take(struct counting *c, uint64_t steps)
     return c->is_known;
 }
 
-/* ---- what is published ---- */
+/* ---- published changes ---- */
 
 static enum store_err cursors_renew(struct kv_view *view)
 {
@@ -72,17 +70,18 @@ static enum store_err count_published(struct counting *c)
     return err;
 }
 
-/* ---- what is not ---- */
+/* ---- unpublished changes ---- */
 
 /* Charges for the i-th node of a walk. */
 static bool node_steps_take(struct counting *c, const struct memtable_node *node, uint64_t i)
 {
-    return steps_take(c, (i % NODES_A_STEP == 0) + memtable_key(node).size / COMPARED_BYTES_A_STEP);
+    return steps_take(c, (i % NODES_PER_STEP == 0) +
+                             memtable_key(node).size / COMPARED_BYTES_PER_STEP);
 }
 
-/* Takes back the changes of a memtable in the order of insertion, from `node` on. */
-static void changes_take_back(struct counting *c, const struct memtable *m,
-                              const struct memtable_node *node)
+/* Subtracts a memtable's changes from the count, in insertion order, starting at `node`. */
+static void changes_undo(struct counting *c, const struct memtable *m,
+                         const struct memtable_node *node)
 {
     for (uint64_t i = 1; node; i++, node = memtable_next_inserted(m, node)) {
         if (!node_steps_take(c, node, i))
@@ -93,7 +92,7 @@ static void changes_take_back(struct counting *c, const struct memtable *m,
     }
 }
 
-/* The loop inserts meanwhile. Records newer than the revision are left out. */
+/* Adds a memtable's changes up to the revision. The loop may be inserting concurrently. */
 static void changes_walk(struct counting *c, const struct memtable *m)
 {
     const struct memtable_node *node = memtable_seek(m, c->keys.start, INT64_MAX);
@@ -118,23 +117,23 @@ static void count_memtable(struct counting *c, const struct memtable *m)
     }
     c->count += memtable_live_change(m, &c->keys);
     if (memtable_newest(m) > c->revision)
-        changes_take_back(c, m, memtable_seek_inserted(m, c->revision));
+        changes_undo(c, m, memtable_seek_inserted(m, c->revision));
 }
 
-/* ---- what was published since ---- */
+/* ---- changes published after the revision ---- */
 
-/* Takes back the store's changes above the revision, one by one. *ret_done is false when there are
- * too many. Compaction has kept all of them, because they are newer than the compacted revision, as
- * the read is. */
-static enum store_err published_take_back(struct counting *c, bool *ret_done)
+/* Subtracts the store's changes above the revision, one at a time. *ret_done is false if there are
+ * too many. Compaction has kept them all, because the read is at or above the compacted
+ * revision. */
+static enum store_err published_undo(struct counting *c, bool *ret_done)
 {
-    uint64_t most = (uint64_t)c->count / KEYS_A_CHANGE + CHANGES_ALWAYS_MAX;
+    uint64_t changes_left = (uint64_t)c->count / KEYS_PER_CHANGE + CHANGES_ALWAYS_MAX;
     struct kv_revision at = { .main = c->revision + 1 };
     struct arena arena;
     arena_init(&arena, 2 * REV_TREE_RECORD_BYTES_MAX);
     enum store_err err = STORE_OK;
     *ret_done = false;
-    while (most-- > 0 && err == STORE_OK && steps_take(c, KEYS_A_CHANGE)) {
+    while (changes_left-- > 0 && err == STORE_OK && steps_take(c, KEYS_PER_CHANGE)) {
         struct kv_record record;
         bool found;
         arena_reset(&arena);
@@ -145,7 +144,7 @@ static enum store_err published_take_back(struct counting *c, bool *ret_done)
             *ret_done = true;
             break;
         }
-        if (!steps_take(c, (record.key.size + record.value_bytes) / BYTES_A_STEP))
+        if (!steps_take(c, (record.key.size + record.value_bytes) / BYTES_PER_STEP))
             break;
         int change = record.tombstone ? -1 : record.version == 1;
         if (change != 0 && key_interval_has(&c->keys, record.key))
@@ -189,7 +188,7 @@ static enum kv_err count_run(struct counting *c)
         return KV_OK;
     }
     bool done;
-    err = published_take_back(c, &done);
+    err = published_undo(c, &done);
     if (err != STORE_OK || done || !c->is_known)
         return kv_err_of_store(err);
     return keys_walk(c);

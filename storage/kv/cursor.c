@@ -1,11 +1,11 @@
-/* Ranges: the live keys of an interval at a revision. */
+/* Range cursors: the live keys of an interval at a revision. */
 #include "base/assert.h"
 #include "storage/kv/internal.h"
 
-enum { SEGMENTS_A_STEP = 4 };
+enum { SEGMENTS_PER_STEP = 4 };
 
-_Static_assert(KV_LONG_KEY_BYTES >= SEGMENTS_A_STEP * KEY_TREE_SEGMENT_BYTES,
-               "a long key takes a step, so its tombstone is returned");
+_Static_assert(KV_LONG_KEY_BYTES >= SEGMENTS_PER_STEP * KEY_TREE_SEGMENT_BYTES,
+               "a long key must cost a step, so that its tombstone is returned");
 
 struct kv_cursor {
     struct kv_merge merge;
@@ -13,7 +13,7 @@ struct kv_cursor {
     bool shows_deleted;
     bool at_end;
     bool has_value;
-    struct kv_record last; /* returned by the last kv_cursor_next, as its source has it */
+    struct kv_record last; /* the last result of kv_cursor_next, unmodified */
 };
 
 enum kv_err kv_cursor_open(struct kv_view *view, const struct kv_range *range, struct arena *arena,
@@ -43,7 +43,7 @@ enum kv_err kv_cursor_next(struct kv_cursor *cursor, struct kv_record *ret_recor
         if (err != KV_OK)
             return err;
         c->segments += kv_merge_take_segments(&c->merge);
-        bool took_a_step = keys == KV_DELETED_APART || c->segments >= SEGMENTS_A_STEP;
+        bool took_a_step = keys == KV_DELETED_APART || c->segments >= SEGMENTS_PER_STEP;
         if (!found || !key_interval_reaches(&c->merge.keys, c->last.key))
             c->at_end = true;
         else if (!c->last.tombstone || (c->shows_deleted && took_a_step))
@@ -59,14 +59,14 @@ enum kv_err kv_cursor_next(struct kv_cursor *cursor, struct kv_record *ret_recor
 
 uint64_t kv_cursor_take_steps(struct kv_cursor *cursor)
 {
-    uint64_t steps = cursor->segments / SEGMENTS_A_STEP;
-    cursor->segments %= SEGMENTS_A_STEP;
+    uint64_t steps = cursor->segments / SEGMENTS_PER_STEP;
+    cursor->segments %= SEGMENTS_PER_STEP;
     return steps;
 }
 
 uint64_t kv_key_steps(size_t key_bytes)
 {
-    return key_bytes / KEY_TREE_SEGMENT_BYTES / SEGMENTS_A_STEP;
+    return key_bytes / KEY_TREE_SEGMENT_BYTES / SEGMENTS_PER_STEP;
 }
 
 enum kv_err kv_cursor_value(struct kv_cursor *cursor, struct arena *arena, struct kv_record *record)

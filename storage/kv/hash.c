@@ -1,4 +1,4 @@
-/* HashKV: one number for everything that a reader can see between two revisions. */
+/* HashKV: a hash of everything that a reader can see between two revisions. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -13,7 +13,7 @@ enum { HASHED_SUM = 0, HASHED_MAIN = 8, HASHED_SUB = 16, HASHED_BYTES = 20 };
 struct hash {
     uint64_t value;
     int64_t compact_revision;
-    /* The key whose records are being visited. A copy, because the walk does not keep it. */
+    /* The current key, copied because the merge does not keep it. */
     struct buffer key;
     bool key_is_set;
     bool passed_compact; /* its newest record at or below compact_revision was visited */
@@ -29,8 +29,8 @@ static bool hash_key_set(struct hash *h, struct slice key)
     return true;
 }
 
-/* At or below the compacted revision only a key's newest record counts, and not if it is a
- * tombstone. The others may be compacted on one replica and still exist on another. */
+/* At or below the compacted revision, only a key's newest record counts, unless it is a tombstone.
+ * The others may be compacted on one replica and still exist on another. */
 static bool hash_wants(struct hash *h, const struct kv_record *record)
 {
     if (record->mod.main > h->compact_revision)
@@ -50,9 +50,10 @@ static void hash_add(struct hash *h, const struct kv_record *record)
     h->value = checksum(slice_of(bytes, sizeof bytes), h->value);
 }
 
-static enum kv_err hash_walk(struct hash *h, struct kv_merge *merge, const atomic_bool *is_given_up)
+static enum kv_err hash_walk(struct hash *h, struct kv_merge *merge,
+                             const atomic_bool *is_cancelled)
 {
-    while (!is_given_up || !atomic_load_explicit(is_given_up, memory_order_relaxed)) {
+    while (!is_cancelled || !atomic_load_explicit(is_cancelled, memory_order_relaxed)) {
         struct kv_record record;
         bool has_value;
         bool found;
@@ -70,7 +71,7 @@ static enum kv_err hash_walk(struct hash *h, struct kv_merge *merge, const atomi
 }
 
 enum kv_err kv_view_hash(struct kv_view *view, int64_t compact_revision, int64_t revision,
-                         const atomic_bool *is_given_up, uint64_t *ret_hash)
+                         const atomic_bool *is_cancelled, uint64_t *ret_hash)
 {
     ASSERT(compact_revision <= revision);
     struct kv_merge merge;
@@ -80,7 +81,7 @@ enum kv_err kv_view_hash(struct kv_view *view, int64_t compact_revision, int64_t
         return err;
     struct hash h = { .compact_revision = compact_revision,
                       .key = buffer_growable(REV_TREE_RECORD_BYTES_MAX) };
-    err = hash_walk(&h, &merge, is_given_up);
+    err = hash_walk(&h, &merge, is_cancelled);
     kv_merge_close(&merge);
     buffer_done(&h.key);
     if (err == KV_OK)

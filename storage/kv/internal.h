@@ -1,4 +1,4 @@
-/* internal.h: shared by the files of this folder. */
+/* internal.h: declarations shared within this directory. */
 #ifndef STORAGE_KV_INTERNAL_H
 #define STORAGE_KV_INTERNAL_H
 
@@ -10,8 +10,8 @@
 #include "storage/tree/key.h"
 
 enum {
-    /* Memory for one decrypted row. Rows must not accumulate: how many of them a view reads is up
-     * to clients, and running out of memory while applying an entry stops every member. */
+    /* Memory for one decrypted row. Rows must not accumulate, because clients control how many a
+     * view reads, and running out of memory during apply would stop every member. */
     KV_PART_BYTES_MAX = 2 * KV_ROW_BYTES_MAX,
 };
 
@@ -28,7 +28,7 @@ struct kv {
     uint32_t views_max;
     struct list idle_views;
     uint32_t open_count;
-    /* What the meta row publishes in the LMDB transaction visible_txn_id. Kept so that the row is
+    /* Cache of what the meta row publishes in LMDB transaction visible_txn_id, so that the row is
      * read only once per transaction. */
     size_t visible_txn_id;
     struct store_visible visible;
@@ -37,54 +37,53 @@ struct kv {
 struct kv_view {
     struct kv *kv;
     struct list link;                             /* idle views */
-    struct memtable *memtables[KV_MEMTABLES_MAX]; /* newest first; the view holds a reference to
-                                                   * each */
+    struct memtable *memtables[KV_MEMTABLES_MAX]; /* newest first; each holds a reference */
     size_t memtable_count;
-    MDB_txn *txn;                 /* kept for the life of the pool, reset while idle */
-    int64_t published;            /* records of the trees above this revision are not there (I3) */
-    int64_t published_index;      /* the same for rows beside the keys: a log index */
-    struct key_tree_cursor *rows; /* kept for the next walk; NULL before the first */
-    MDB_cursor *counts;           /* a cursor of the count tree, also kept */
-    MDB_cursor *values;           /* a cursor of the rev tree, also kept; stays at the last value */
-    bool values_are_ours;         /* `values` belongs to the view's transaction */
+    MDB_txn *txn;                 /* lives as long as the pool; reset while idle */
+    int64_t published;            /* tree records above this revision are invisible (I3) */
+    int64_t published_index;      /* likewise for table rows, as a log index */
+    struct key_tree_cursor *rows; /* reused by the next scan; NULL before the first */
+    MDB_cursor *counts;           /* reused cursor on the count tree */
+    MDB_cursor *values;           /* reused cursor on the rev tree; stays at the last value */
+    bool values_are_ours;         /* `values` is bound to the current transaction */
     uint64_t verified_end;        /* see end_verify in rows.c; kept while the view is idle */
     bool is_walking;
-    struct arena parts; /* decrypted rows beside the keys; until the view is closed */
+    struct arena parts; /* decrypted table rows, until the view is closed */
 };
 
 enum kv_err kv_err_of_store(enum store_err err);
 
-/* Loads key and value of a record that came from the key tree. They must match it. */
+/* Loads the key and value of a record from the key tree, and checks that they match it. */
 enum kv_err kv_view_load(struct kv_view *view, struct arena *arena, struct kv_record *record)
     MUST_USE;
 
-/* Makes view->values, or renews it once per transaction. */
+/* Opens view->values, or renews it once per transaction. */
 enum kv_err kv_view_values_open(struct kv_view *view) MUST_USE;
 
-/* Walks in key order over the records with mod.main <= revision from all sources of a view. Returns
- * the newest record of each key, or with every_version all of them, newest first; tombstones are
- * included. A record that is both in a memtable and in the tree is returned once. Only one walk per
- * view at a time. */
+/* Merges all sources of a view in key order, over the records with mod.main <= revision. Returns
+ * the newest record of each key, or with every_version all of them, newest first. Tombstones are
+ * included. A record in both a memtable and the tree is returned once. A view supports one merge at
+ * a time. */
 struct kv_merge {
     struct kv_view *view;
     struct key_interval keys;
     int64_t revision;
     bool every_version;
-    const struct memtable_node *nodes[KV_MEMTABLES_MAX]; /* NULL: this memtable is at its end */
+    const struct memtable_node *nodes[KV_MEMTABLES_MAX]; /* NULL: this memtable is exhausted */
     struct kv_record row;                                /* the tree's next record */
     bool row_found;
-    bool rows_alone;   /* all memtables are at their ends: only the tree continues */
+    bool rows_alone;   /* all memtables are exhausted; only the tree is left */
     uint32_t given;    /* bit i: the last record came from source i; the tree is the last source */
     uint64_t segments; /* of the keys returned since kv_merge_take_segments */
 };
 
-/* The walk spends no time on long keys beyond the interval's end, but may return a key from there:
- * the caller checks the end, too. */
+/* The merge spends no time on long keys past the end of the interval, but may still return such a
+ * key, so the caller must check the end too. */
 enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, const struct key_interval *keys,
                           int64_t revision, bool every_version) MUST_USE;
 
-/* When *ret_has_value is false the record comes from the key tree and its value is not loaded. The
- * key stays valid until the next call. */
+/* If *ret_has_value is false, the record comes from the key tree and its value is not loaded. The
+ * key is valid until the next call. */
 enum kv_err kv_merge_next(struct kv_merge *m, struct kv_record *ret_record, bool *ret_has_value,
                           bool *ret_found) MUST_USE;
 

@@ -34,7 +34,7 @@ enum kv_err kv_err_of_store(enum store_err err)
     return KV_E_IO;
 }
 
-/* Takes a reader slot for each view now, because taking one later needs a lock (I10). */
+/* Takes a reader slot for each view up front, because taking one needs a lock (I10). */
 static enum kv_err views_open(struct kv *kv)
 {
     for (uint32_t i = 0; i < kv->views_max; i++) {
@@ -184,9 +184,10 @@ bool kv_freeze(struct kv *kv)
     if (kv->frozen_count == KV_FROZEN_MAX)
         return false;
     struct memtable **from = kv->lower ? &kv->lower : &kv->active;
-    bool goes_on = !kv->lower || !kv->lower_is_ended;
-    struct memtable *next = goes_on ? memtable_new_pooled(kv_hash_seed_new(kv), &kv->pool) : NULL;
-    if (goes_on && !next)
+    bool needs_next = !kv->lower || !kv->lower_is_ended;
+    struct memtable *next =
+        needs_next ? memtable_new_pooled(kv_hash_seed_new(kv), &kv->pool) : NULL;
+    if (needs_next && !next)
         return false;
     kv->frozen[kv->frozen_count++] = *from;
     *from = next;

@@ -1,11 +1,12 @@
-/* One ordered walk over the memtables and the key tree of a view.
+/* Merges the memtables and the key tree of a view into one ordered scan.
  *
- * Each source stands at its next record. A step returns the first of them in order and remembers
- * which sources stand there. Only the next step moves these sources on, so the record's key stays
- * valid meanwhile.
+ * Each source is positioned at its next record. A step returns the smallest of these and remembers
+ * which sources are at it. They are not advanced until the next step, so the record's key stays
+ * valid until then.
  *
- * With one version per key, a source whose records of a key are all too new offers a tombstone of
- * revision 0 for it. So a step never passes more than one key, and callers can count their work. */
+ * When one version per key is wanted, a source whose records for a key are all too new offers a
+ * tombstone at revision 0. A step thus never skips more than one key, and callers can meter their
+ * work. */
 #include "base/assert.h"
 #include "storage/kv/internal.h"
 
@@ -21,9 +22,8 @@ static bool is_too_new(const struct kv_merge *m, const struct memtable_node *nod
     return memtable_revision(node) > m->revision;
 }
 
-/* Skips nodes that are newer than the revision. With one version per key, it stays at `first` if
- * its key has no other nodes. The loop's thread goes on inserting into the active memtable while a
- * job reads. */
+/* Skips nodes newer than the revision. With one version per key, stays at `first` if its key has no
+ * older node. The loop may be inserting into the active memtable while a job reads it. */
 static const struct memtable_node *node_settle(const struct kv_merge *m, size_t i,
                                                const struct memtable_node *first)
 {
@@ -54,7 +54,7 @@ static const struct memtable_node *node_after(const struct kv_merge *m, size_t i
     return node_settle(m, i, node);
 }
 
-static bool nodes_are_at_ends(const struct kv_merge *m)
+static bool memtables_are_exhausted(const struct kv_merge *m)
 {
     for (size_t i = 0; i < m->view->memtable_count; i++) {
         if (m->nodes[i])
@@ -88,7 +88,7 @@ enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, const struct
         return kv_err_of_store(err);
     for (size_t i = 0; i < view->memtable_count; i++)
         m->nodes[i] = node_settle(m, i, memtable_seek(view->memtables[i], keys->start, revision));
-    m->rows_alone = nodes_are_at_ends(m);
+    m->rows_alone = memtables_are_exhausted(m);
     view->is_walking = true;
     return KV_OK;
 }
@@ -106,26 +106,26 @@ void kv_merge_close(struct kv_merge *m)
     m->view->is_walking = false;
 }
 
-static enum kv_err sources_move_on(struct kv_merge *m)
+static enum kv_err sources_advance(struct kv_merge *m)
 {
     size_t count = m->view->memtable_count;
     for (size_t i = 0; i < count; i++) {
         if (m->given & (1U << i))
             m->nodes[i] = node_after(m, i);
     }
-    m->rows_alone = nodes_are_at_ends(m);
+    m->rows_alone = memtables_are_exhausted(m);
     if (!(m->given & (1U << count)))
         return KV_OK;
     return kv_err_of_store(key_tree_cursor_next(m->view->rows, &m->row, &m->row_found));
 }
 
-/* The first record of the sources in order. `given` has the sources that stand at it, or at any
- * record of its key when one version per key is wanted. */
+/* The smallest record among the sources. `given` has a bit for each source positioned at it, or at
+ * any record of its key if one version per key is wanted. */
 struct first {
     struct slice key;
     int64_t revision;
     size_t source;
-    uint32_t given; /* 0: all sources are at their ends */
+    uint32_t given; /* 0: all sources are exhausted */
 };
 
 static void first_offer(const struct kv_merge *m, struct first *f, size_t source, struct slice key,
@@ -139,9 +139,9 @@ static void first_offer(const struct kv_merge *m, struct first *f, size_t source
     }
     uint32_t bit = 1U << source;
     if (order < 0) {
-        uint32_t beside = same ? f->given : 0;
+        uint32_t others = same ? f->given : 0;
         *f = (struct first){ .key = key, .revision = revision, .source = source };
-        f->given = beside | bit;
+        f->given = others | bit;
     } else if (same) {
         f->given |= bit;
     }
@@ -153,7 +153,7 @@ struct offer {
     size_t source;
 };
 
-/* Keeps the offers sorted by the length of their keys, and otherwise in the order of sources. */
+/* Keeps the offers sorted by key length, then by source. */
 static void offer_insert(struct offer *offers, size_t count, struct offer offer)
 {
     for (; count > 0 && offers[count - 1].key.size > offer.key.size; count--)
@@ -161,8 +161,8 @@ static void offer_insert(struct offer *offers, size_t count, struct offer offer)
     offers[count] = offer;
 }
 
-/* Shorter keys are offered first, so no comparison reads more bytes than the winning key has.
- * Otherwise two sources that wait at long keys would be compared in full at every step. */
+/* Shorter keys are offered first, so that no comparison reads more bytes than the winning key has.
+ * Otherwise two sources positioned at long keys would be compared in full at every step. */
 static struct first first_find(const struct kv_merge *m)
 {
     struct offer offers[KV_MEMTABLES_MAX + 1];
@@ -183,7 +183,8 @@ static struct first first_find(const struct kv_merge *m)
     return f;
 }
 
-/* The same when only the tree is left, which is the usual case: most records are in the store. */
+/* Fast path for when only the tree is left, which is common because most records are in the
+ * store. */
 static enum kv_err row_next(struct kv_merge *m, struct kv_record *ret_record, bool *ret_has_value,
                             bool *ret_found)
 {
@@ -208,7 +209,7 @@ enum kv_err kv_merge_next(struct kv_merge *m, struct kv_record *ret_record, bool
 {
     if (m->rows_alone)
         return row_next(m, ret_record, ret_has_value, ret_found);
-    enum kv_err err = sources_move_on(m);
+    enum kv_err err = sources_advance(m);
     if (err != KV_OK)
         return err;
     struct first f = first_find(m);

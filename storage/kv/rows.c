@@ -1,12 +1,12 @@
-/* The rows beside the keys: changes since the last flush are read from the memtables, all others
- * from the part tree. */
+/* Table rows. Changes since the last flush are read from the memtables, and the rest from the table
+ * tree. */
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "storage/kv/internal.h"
 #include "storage/tree/table.h"
 
-_Static_assert((int)KV_ROW_KEY_BYTES_MAX == (int)PART_TREE_KEY_BYTES_MAX, "a key has one bound");
-_Static_assert((int)KV_ROW_BYTES_MAX == (int)PART_TREE_ROW_BYTES_MAX, "a row has one bound");
+_Static_assert((int)KV_ROW_KEY_BYTES_MAX == (int)PART_TREE_KEY_BYTES_MAX, "key limits must match");
+_Static_assert((int)KV_ROW_BYTES_MAX == (int)PART_TREE_ROW_BYTES_MAX, "row limits must match");
 
 static enum kv_err insert_row(struct memtable *memtable, struct kv_record *row)
 {
@@ -42,14 +42,14 @@ enum kv_err kv_view_row(struct kv_view *view, struct slice key, struct slice *re
     }
     struct kv_record row;
     arena_reset(&view->parts);
-    enum store_err err = part_tree_get(view->txn, view->kv->trees.part, key, view->published_index,
+    enum store_err err = part_tree_get(view->txn, view->kv->trees.table, key, view->published_index,
                                        &view->parts, &row, ret_found);
     if (err == STORE_OK && *ret_found)
         *ret_row = row.value;
     return kv_err_of_store(err);
 }
 
-/* ---- walking ---- */
+/* ---- scans ---- */
 
 enum { VERSIONS_BEFORE_SEEK = 8 }; /* nodes to step over before a search is cheaper */
 
@@ -63,7 +63,7 @@ enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slic
         const struct memtable *rows = memtable_rows(view->memtables[i]);
         walk->nodes[i] = rows ? memtable_seek(rows, start, INT64_MAX) : NULL;
     }
-    int rc = mdb_cursor_open(view->txn, view->kv->trees.part, &walk->cursor);
+    int rc = mdb_cursor_open(view->txn, view->kv->trees.table, &walk->cursor);
     if (rc != 0)
         return kv_err_of_store(store_err_of_mdb(rc));
     enum store_err err = part_tree_find(walk->cursor, start, PART_TREE_AT, view->published_index,
@@ -107,8 +107,8 @@ static enum store_err row_load(struct kv_rows *walk, struct kv_record *row)
     return part_tree_load(walk->cursor, &walk->decrypted, row);
 }
 
-/* Finds the lowest key at which any source stands, and returns its newest change. Memtables are
- * searched from the newest to the oldest, so the first one with that key has it. */
+/* Finds the lowest key among the sources and returns its newest change. Memtables are searched from
+ * newest to oldest, so the first match wins. */
 static bool lowest_find(const struct kv_rows *walk, struct kv_record *ret_row, bool *ret_is_loaded)
 {
     bool found = false;
@@ -128,7 +128,7 @@ static bool lowest_find(const struct kv_rows *walk, struct kv_record *ret_row, b
     return found;
 }
 
-/* A memtable may hold any number of changes of one row. */
+/* Skips all changes of one row, of which a memtable may hold any number. */
 static const struct memtable_node *node_after(const struct kv_rows *walk, size_t i,
                                               struct slice key)
 {
@@ -141,8 +141,8 @@ static const struct memtable_node *node_after(const struct kv_rows *walk, size_t
     return node;
 }
 
-/* Moves all sources past this key. */
-static enum store_err pass(struct kv_rows *walk, struct slice key)
+/* Advances all sources past this key. */
+static enum store_err sources_advance(struct kv_rows *walk, struct slice key)
 {
     for (size_t i = 0; i < walk->view->memtable_count; i++)
         walk->nodes[i] = node_after(walk, i, key);
@@ -152,9 +152,9 @@ static enum store_err pass(struct kv_rows *walk, struct slice key)
                           &walk->row, &walk->row_found);
 }
 
-/* Verifies the tree's row beyond the prefix, or a damaged key could end the walk early. Only the
- * key matters, so the view remembers it: the walks of many empty prefixes end at the same row,
- * which may be large. */
+/* Verifies the first tree row beyond the prefix, because a damaged key could otherwise end the scan
+ * early. Only the key matters, so the view caches the result: scans of many empty prefixes end at
+ * the same row, which may be large. */
 static enum store_err end_verify(struct kv_rows *walk)
 {
     if (!walk->row_found)
@@ -185,7 +185,7 @@ enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct sli
         steps_use(walk, &row);
         enum store_err err = is_loaded ? STORE_OK : row_load(walk, &row);
         if (err == STORE_OK)
-            err = pass(walk, row.key);
+            err = sources_advance(walk, row.key);
         if (err != STORE_OK)
             return kv_err_of_store(err);
         if (row.tombstone)

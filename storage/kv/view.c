@@ -1,13 +1,13 @@
-/* Views: a state of the key space that does not change while it is read. */
+/* Views: consistent read snapshots of the keyspace. */
 #include "base/assert.h"
 #include "storage/kv/internal.h"
 #include "storage/tree/rev.h"
 
-/* The memtables are taken before the LMDB transaction is renewed. Otherwise a memtable could slip
- * through:
- *   1. the view renews its transaction, which does not show the memtable yet
- *   2. the flush job publishes the memtable, and kv_flushed drops it
- *   3. the view takes the memtables: the records are in neither. */
+/* The memtables must be pinned before the LMDB transaction is renewed. Otherwise one could be
+ * missed:
+ *   1. The view renews its transaction, which does not contain the memtable yet.
+ *   2. The flush job publishes the memtable, and kv_flushed drops it.
+ *   3. The view pins the memtables, and the records are in neither place. */
 static void memtables_pin(struct kv_view *view)
 {
     struct kv *kv = view->kv;
@@ -45,7 +45,7 @@ enum kv_err kv_view_open(struct kv *kv, struct kv_view **ret_view)
 {
     if (list_is_empty(&kv->idle_views))
         return KV_E_BUSY;
-    /* The view that was closed last: its memory is still in the cache. */
+    /* Reuse the most recently closed view, whose memory is still in the CPU cache. */
     struct kv_view *view = LIST_ENTRY(kv->idle_views.prev, struct kv_view, link);
     memtables_pin(view);
     int code = mdb_txn_renew(view->txn);
@@ -100,10 +100,10 @@ void kv_let_go(struct kv *kv)
     kv->open_count--;
 }
 
-/* ---- one key ---- */
+/* ---- point lookups ---- */
 
-/* The memtables hold ranges of revisions in descending order, so the first hit is the newest. All
- * are newer than what is published, except one that has just been flushed. */
+/* The memtables cover descending revision ranges, so the first hit is the newest. All are newer
+ * than the published revision, except for one that has just been flushed. */
 static bool find_in_memtables(const struct kv_view *view, struct slice key, int64_t revision,
                               struct kv_record *ret_record)
 {
@@ -127,8 +127,8 @@ enum kv_err kv_view_values_open(struct kv_view *view)
     return kv_err_of_store(store_err_of_mdb(code));
 }
 
-/* Each row has its own checksum. This checks that the two rows belong together. */
-static bool belongs(const struct kv_record *loaded, const struct kv_record *record)
+/* Checks that the two rows describe the same change. Each has already passed its own checksum. */
+static bool records_match(const struct kv_record *loaded, const struct kv_record *record)
 {
     return loaded->sum == record->sum && slice_equal(loaded->key, record->key);
 }
@@ -142,7 +142,7 @@ enum kv_err kv_view_load(struct kv_view *view, struct arena *arena, struct kv_re
     err = kv_err_of_store(rev_tree_get(view->values, record->mod, arena, &loaded));
     if (err != KV_OK)
         return err;
-    if (!belongs(&loaded, record))
+    if (!records_match(&loaded, record))
         return KV_E_CORRUPT;
     *record = loaded;
     return KV_OK;
@@ -171,7 +171,7 @@ enum kv_err kv_batch_load(struct kv_view *view, struct arena *arena, struct kv_b
             continue;
         struct kv_record loaded;
         err = kv_err_of_store(rev_tree_load(view->values, record->mod, rows[i], arena, &loaded));
-        if (err == KV_OK && !belongs(&loaded, record))
+        if (err == KV_OK && !records_match(&loaded, record))
             err = KV_E_CORRUPT;
         if (err == KV_OK) {
             *record = loaded;

@@ -71,7 +71,7 @@ static struct chunk *pool_take(struct chunk_pool *pool)
     struct chunk *chunk = chunk_pop(&pool->spare);
     if (chunk)
         pool->bytes -= chunk->size;
-    /* Allocating trims, too, so the pool shrinks even if nobody calls chunk_pool_trim. */
+    /* Trim on allocation too, so that the pool shrinks even without calls to chunk_pool_trim. */
     chunk_pool_trim(pool);
     return chunk;
 }
@@ -114,10 +114,9 @@ void *chunks_alloc(struct chunks *c, size_t size)
     ASSERT(size <= SIZE_MAX / 2);
     size = (size + 7) & ~(size_t)7;
     if (size > c->room_bytes) {
-        if (size > c->next_bytes / 4) { /* a chunk of its own: a common chunk's rest would be
-                                         * wasted */
-            struct chunk *alone = chunks_grow(c, size);
-            return alone ? alone->data : NULL;
+        if (size > c->next_bytes / 4) { /* use a dedicated chunk, to avoid waste */
+            struct chunk *dedicated = chunks_grow(c, size);
+            return dedicated ? dedicated->data : NULL;
         }
         struct chunk *chunk = chunks_grow(c, c->next_bytes);
         if (!chunk)

@@ -1,4 +1,4 @@
-/* key_interval.h: the keys of [start, end). A value of borrowed slices. Thread: any. */
+/* key_interval.h: the key range [start, end), as borrowed slices. Thread: any. */
 #ifndef STORAGE_MEMORY_KEY_INTERVAL_H
 #define STORAGE_MEMORY_KEY_INTERVAL_H
 
@@ -7,10 +7,10 @@
 struct key_interval {
     struct slice start;
     struct slice end;
-    bool end_is_open; /* there is no upper end; `end` is ignored */
+    bool end_is_open; /* no upper bound; `end` is ignored */
 };
 
-/* Whether `key` lies before the end. */
+/* Returns whether `key` is before the end. */
 static inline bool key_interval_reaches(const struct key_interval *k, struct slice key)
 {
     return k->end_is_open || slice_compare(key, k->end) < 0;

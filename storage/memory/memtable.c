@@ -1,21 +1,18 @@
-/* An insert-only skip list (Pugh 1990), in the shape that LevelDB gave it: the only writer links
- * a finished node with a release store at each level, bottom up, and a reader that loads a link
- * with acquire sees the node whole. Nothing is unlinked, so readers need nothing else.
+/* An insert-only skip list (Pugh 1990), as in LevelDB: the single writer links a fully initialized
+ * node with a release store at each level, bottom up, and readers load links with acquire. Nodes
+ * are never unlinked, so readers need no other synchronization.
  *
- * A node lies in memory as
- *   links of the upper levels | link of level 0 | struct memtable_node | key | struct rest
- * so one cache line is mostly enough for a comparison: it has the link that led here, the first
- * bytes of the key as a number, the revision, and the key. Values are stored elsewhere, which keeps
- * the nodes dense.
+ * A node's memory layout is
+ *   upper-level links | level 0 link | struct memtable_node | key | struct rest
+ * so a comparison usually touches one cache line, which holds the link, the key prefix as an
+ * integer, the revision and the key. Values are stored separately to keep the nodes dense.
  *
- * Each link of an upper level has a sum beside it: that of the changes of all nodes from the link's
- * own node up to, but not including, the node that it leads to (the spans of Pugh's "A Skip List
- * Cookbook", 1990, §3.4, as in Redis' sorted sets). So one search gives the sum of all nodes before
- * a place. On level 0 the sum is the node's own change. Only the writer's thread reads sums, until
- * the table is frozen: then they no longer change.
+ * Each upper-level link carries a sum: the total change of the nodes from its own up to, but not
+ * including, its target (the spans of Pugh's "A Skip List Cookbook", 1990, §3.4, as in Redis sorted
+ * sets). One search thus yields the prefix sum at any position. At level 0, the sum is the node's
+ * own change. Only the writer reads sums until the memtable is frozen.
  *
- * A single key, which each put needs, is found by its hash (storage/memory/memtable_index.h).
- */
+ * The point lookup that each put needs uses a hash index (storage/memory/memtable_index.h). */
 #include "storage/memory/memtable.h"
 
 #include <stdatomic.h>
@@ -29,19 +26,19 @@
 
 enum {
     HEIGHT_MAX = 12,  /* a quarter of the nodes reach the next level: enough for 16 M nodes */
-    MARK_NODES = 128, /* nodes inserted between two marks */
-    VERSION_STEPS = 8 /* steps back from a key's newest node before a search is cheaper */
+    MARK_NODES = 128, /* nodes inserted per mark */
+    VERSION_STEPS = 8 /* older versions to step over before a search is cheaper */
 };
 
 struct memtable_node {
-    uint64_t prefix; /* the key's first 8 bytes as a number, zeros after its end */
+    uint64_t prefix; /* the key's first 8 bytes as an integer, zero-padded */
     int64_t main;
     uint32_t key_bytes;
-    int8_t change; /* change to the number of live keys: 1, 0 or -1 */
+    int8_t change; /* live key delta: 1, 0 or -1 */
     uint8_t key[];
 };
 
-/* Fields that comparisons do not need. They stand after the key, aligned. */
+/* Fields that comparisons do not need. They follow the key, aligned. */
 struct rest {
     _Atomic(struct memtable_node *) next_inserted;
     const uint8_t *value;
@@ -54,13 +51,13 @@ struct rest {
     bool tombstone;
 };
 
-/* Where the next insert continues, at one level. */
+/* The starting point for the next insert, at one level. */
 struct finger {
     struct memtable_node *node;
     int64_t sum; /* sum of all nodes before it */
 };
 
-/* Every MARK_NODES-th node in the order of insertion. */
+/* A sparse index of every MARK_NODES-th node in insertion order. */
 struct marks {
     const struct memtable_node **nodes;
     size_t count;
@@ -68,15 +65,15 @@ struct marks {
 };
 
 struct memtable {
-    struct memtable_node *head; /* stands before all nodes; has links only */
+    struct memtable_node *head; /* sentinel before all nodes; has links only */
     atomic_int height;          /* number of levels in use */
     struct memtable_index index;
-    /* Only the writer uses the fields from here on. At each level: the last node before the place
-     * of the last insert, or the inserted node itself. */
+    /* The following fields are private to the writer. The finger holds, at each level, the last
+     * inserted node or its predecessor. */
     struct finger finger[HEIGHT_MAX];
     struct marks marks;
     int64_t sum;         /* sum of all changes */
-    size_t change_count; /* number of changes that are not 0 */
+    size_t change_count; /* number of nonzero changes */
     struct prng prng;
     struct chunks nodes;
     struct chunks values;
@@ -85,10 +82,10 @@ struct memtable {
     struct kv_revision last_mod;
     size_t count;
     uint32_t refs;
-    _Atomic(struct memtable *) rows; /* the rows beside the keys; NULL: none changed */
+    _Atomic(struct memtable *) rows; /* table rows; NULL: none changed */
 };
 
-/* The place that a search looks for. */
+/* The position that a search is looking for. */
 struct target {
     uint64_t prefix;
     struct slice key;
@@ -102,7 +99,7 @@ static size_t round_up(size_t size)
     return (size + 7) & ~(size_t)7;
 }
 
-/* The links stand before the node: level 0 next to it, and beside each other link its sum. */
+/* Links precede the node, with level 0 nearest. Each upper-level link is next to its sum. */
 static _Atomic(struct memtable_node *) *link_at(const struct memtable_node *node, int level)
 {
     return (_Atomic(struct memtable_node *) *)node - 1 - 2 * level;
@@ -113,7 +110,7 @@ static int64_t *sum_at(const struct memtable_node *node, int level)
     return (int64_t *)(uintptr_t)node - 2 * level;
 }
 
-/* Sum of the nodes from this one up to the next one of the level. */
+/* Returns the sum of the nodes from this one up to its successor at this level. */
 static int64_t span_sum(const struct memtable_node *node, int level)
 {
     return level == 0 ? node->change : *sum_at(node, level);
@@ -172,7 +169,7 @@ static struct memtable_node *node_alloc(struct memtable *m, size_t key_bytes, in
     return node;
 }
 
-/* A put with version 1 creates a key. A deletion always ends a live one. */
+/* A put with version 1 creates a key, and a tombstone always deletes a live one. */
 static int8_t change_of(const struct kv_record *record)
 {
     if (record->tombstone)
@@ -209,7 +206,7 @@ static struct memtable_node *node_new(struct memtable *m, const struct kv_record
     return node;
 }
 
-/* ---- the table ---- */
+/* ---- the memtable ---- */
 
 struct memtable *memtable_new_pooled(struct hash_seed seed, struct chunk_pool *pool)
 {
@@ -219,8 +216,8 @@ struct memtable *memtable_new_pooled(struct hash_seed seed, struct chunk_pool *p
     m->refs = 1;
     chunks_init(&m->nodes, pool);
     chunks_init(&m->values, pool);
-    /* A client that could predict the heights could give all tall nodes to one end of the key
-     * space, and make searches at the other end linear. */
+    /* A client that could predict the heights could put all tall nodes at one end of the keyspace,
+     * making searches at the other end linear. */
     m->prng = prng_seeded(hash_bytes(seed, slice_of(NULL, 0)));
     atomic_init(&m->height, 1);
     m->head = node_alloc(m, 0, HEIGHT_MAX);
@@ -278,9 +275,8 @@ size_t memtable_count(const struct memtable *m)
     return m->count;
 }
 
-/* One step of a search: loads the node that the link leads to. Most steps reach a node that is too
- * far, and the search continues one level lower; that level's node is prefetched during the
- * comparison. */
+/* Follows a link during a search. Most steps overshoot and drop down a level, so prefetch that
+ * level's node during the comparison. */
 static struct memtable_node *link_try(const struct memtable_node *node, int level)
 {
     if (level > 0)
@@ -288,12 +284,11 @@ static struct memtable_node *link_try(const struct memtable_node *node, int leve
     return link_load(node, level);
 }
 
-/* The first node that is not before the target. */
+/* Returns the first node at or after the target. */
 static struct memtable_node *find(const struct memtable *m, const struct target *t)
 {
     struct memtable_node *at = m->head;
-    const struct memtable_node *too_far = NULL; /* already known to be too far, from the level
-                                                 * above */
+    const struct memtable_node *too_far = NULL; /* overshoot from the level above */
     int level = atomic_load_explicit(&m->height, memory_order_relaxed) - 1;
     for (;;) {
         struct memtable_node *next = link_try(at, level);
@@ -327,8 +322,8 @@ static void fingers_find(const struct memtable *m, const struct target *t, struc
     }
 }
 
-/* Keys often arrive in order. If the target belongs right after the last insert, the finger is
- * right at every level: no node lies between the last insert and its successor. */
+/* Keys often arrive in order. If the target immediately follows the last insert, the finger is
+ * valid at every level, because no node lies between that insert and its successor. */
 static bool finger_fits(const struct memtable *m, const struct target *t)
 {
     const struct memtable_node *last = m->finger[0].node;
@@ -338,7 +333,7 @@ static bool finger_fits(const struct memtable *m, const struct target *t)
     return !next || !node_is_before(next, t);
 }
 
-/* One in four nodes of a level goes up to the next. */
+/* Draws a random height. One node in four reaches the next level. */
 static int height_draw(struct prng *p)
 {
     uint64_t top = (uint64_t)1 << (2 * (HEIGHT_MAX - 1));
@@ -351,14 +346,13 @@ static void height_raise(struct memtable *m, int height)
     if (height <= before)
         return;
     for (int level = before; level < height; level++)
-        *sum_at(m->head, level) = m->sum; /* the head's empty link passes over all nodes */
-    /* A reader that sees the old height still finds everything, one level lower. A reader that sees
-     * the new height before the links finds the head's empty link. */
+        *sum_at(m->head, level) = m->sum; /* the head's NULL link spans all nodes */
+    /* A reader that sees the old height still finds everything, one level lower. One that sees the
+     * new height before the links finds the head's NULL link. */
     atomic_store_explicit(&m->height, height, memory_order_relaxed);
 }
 
-/* The new node divides the span that it falls into at its own levels, and adds to the spans
- * above. */
+/* Splits the spans that the new node falls into at its own levels, and adds to the spans above. */
 static void sums_add(struct memtable *m, struct memtable_node *node, int height)
 {
     int64_t before = m->finger[0].sum + m->finger[0].node->change;
@@ -465,12 +459,12 @@ void memtable_prefetch_get(const struct memtable *m, const struct slice *keys, s
         memtable_index_prefetch(&m->index, keys[i]);
 }
 
-/* One of several searches that run side by side. */
+/* One of several interleaved searches. */
 struct descent {
     struct target target;
     const struct memtable_node *at;
     const struct memtable_node *too_far;
-    int level; /* -1: the search has ended */
+    int level; /* -1: finished */
 };
 
 static void descend(struct descent *d)
@@ -580,7 +574,7 @@ const struct memtable_node *memtable_next_inserted(const struct memtable *m,
 
 const struct memtable_node *memtable_seek_inserted(const struct memtable *m, int64_t revision)
 {
-    /* The last mark that is not too new, otherwise the first mark. */
+    /* Find the last mark that is not too new, or else the first mark. */
     size_t low = 0;
     size_t high = m->marks.count;
     while (high - low > 1) {
@@ -598,7 +592,7 @@ const struct memtable_node *memtable_seek_inserted(const struct memtable *m, int
 
 /* ---- live keys ---- */
 
-/* The sum of all nodes whose keys are before `key`. */
+/* Returns the sum of all nodes whose keys are before `key`. */
 static int64_t sum_before(const struct memtable *m, struct slice key)
 {
     struct target t = target_of(key, INT64_MAX);

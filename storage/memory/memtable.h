@@ -1,15 +1,15 @@
 /* memtable.h: the changes since the last flush, ordered by key, then newest revision first.
  *
- * Insert-only: nothing in it is changed or removed, and it is freed as a whole. It also keeps the
- * order of insertion, which is the order of revisions.
- * Owner:  reference-counted; memtable_new gives the first reference. References are taken and
- *         dropped on the loop's thread.
- * Thread: one writer (the loop). Readers on other threads need no lock while a reference is held
- *         for them. They see everything that was inserted before they began, and perhaps later
- *         inserts. Live keys are counted on the loop's thread only, or on any thread once the table
- *         is frozen.
- * Bounds: the caller watches memtable_bytes and freezes the table in time. Inserting fails only
- *         when memory is exhausted, and then the node stops. */
+ * A memtable is insert-only and is freed all at once. It also tracks insertion order, which is
+ * revision order.
+ *
+ * Owner:  reference-counted; memtable_new returns the first reference. References are taken and
+ *         dropped on the event loop.
+ * Thread: one writer, the loop. Readers on other threads need no lock while a reference is held
+ *         for them. They see everything inserted before they started, and possibly more. Live keys
+ *         may be counted only on the loop until the memtable is frozen.
+ * Bounds: the caller monitors memtable_bytes and freezes the memtable in time. An insert fails
+ *         only when out of memory, which stops the node. */
 #ifndef STORAGE_MEMORY_MEMTABLE_H
 #define STORAGE_MEMORY_MEMTABLE_H
 
@@ -22,76 +22,72 @@ struct chunk_pool;
 struct memtable;
 struct memtable_node; /* one record; lives as long as its memtable */
 
-/* The seed decides the places in the hash index and the heights in the skip list. It affects speed
- * and memtable_bytes, never the contents or their order. */
+/* The seed determines hash index slots and skip list heights. It affects speed and memtable_bytes,
+ * but never the contents or their order. */
 struct memtable *memtable_new(struct hash_seed seed);
-/* Takes its memory from the pool and returns it there; the pool must outlive the memtable. NULL
- * when memory is exhausted. */
+/* Allocates from the pool, which must outlive the memtable. Returns NULL if out of memory. */
 struct memtable *memtable_new_pooled(struct hash_seed seed, struct chunk_pool *pool);
 struct memtable *memtable_ref(struct memtable *m);
-void memtable_unref(struct memtable *m); /* NULL is fine */
+void memtable_unref(struct memtable *m); /* accepts NULL */
 
-/* Copies the record. Revisions ascend from call to call, and one revision changes a key once. Of a
- * value without data only the size is kept, and it comes back so. False when memory is exhausted.
- */
+/* Copies the record. Revisions must ascend, and a revision may change a key only once. If
+ * value.data is NULL, only the size is stored and returned. Returns false if out of memory. */
 bool memtable_insert(struct memtable *m, const struct kv_record *record) MUST_USE;
 
-/* Inserts a row of the state beside the keys (storage/tree/table.h) that changed in the same
- * period. These rows are in a separate table, which the first of them creates and which is freed
- * together with this one. mod.main is the log index of the change; apart from it, only key, value,
- * tombstone and sum are used. A row may change twice at one index: the later change then counts as
- * the newer one. False when memory is exhausted. */
+/* Inserts a change to a table row (storage/tree/table.h). Rows go into a nested memtable that is
+ * created on demand and freed with this one. mod.main is the log index of the change; the only
+ * other fields used are key, value, tombstone and sum. If a row changes twice at one index, the
+ * later change wins. Returns false if out of memory. */
 bool memtable_insert_row(struct memtable *m, struct kv_record *row) MUST_USE;
 const struct memtable *memtable_rows(const struct memtable *m); /* NULL: none changed */
 
-size_t memtable_bytes(const struct memtable *m); /* memory held, including that of the rows */
-size_t memtable_filled_bytes(const struct memtable *m); /* the part of it that records take */
+size_t memtable_bytes(const struct memtable *m);        /* memory held, including table rows */
+size_t memtable_filled_bytes(const struct memtable *m); /* the part occupied by records */
 size_t memtable_count(const struct memtable *m);
 
-/* The newest version of exactly `key` with mod.main <= revision, or NULL. Uses the key's hash: much
- * cheaper than a search, especially when there is none. */
+/* Returns the newest version of `key` with mod.main <= revision, or NULL. Uses the hash index,
+ * which is much cheaper than a search, especially for a miss. */
 const struct memtable_node *memtable_get(const struct memtable *m, struct slice key,
                                          int64_t revision);
 
-/* Prefetches what inserting or looking up these keys will read. Up to MEMTABLE_PREFETCH_MAX
- * searches run side by side and wait for memory together; one at a time they would wait at every
- * step. Writer's thread only. */
+/* Prefetches the memory that inserts or lookups of these keys will read. Up to
+ * MEMTABLE_PREFETCH_MAX searches are interleaved, so that their cache misses overlap. Writer's
+ * thread only. */
 enum { MEMTABLE_PREFETCH_MAX = 16 };
 void memtable_prefetch(const struct memtable *m, const struct slice *keys, size_t count);
-/* The same when the keys will only be looked up. */
+/* Like memtable_prefetch, for lookups only. */
 void memtable_prefetch_get(const struct memtable *m, const struct slice *keys, size_t count);
 
-/* The first node at or after (key, revision): the newest one of `key` with mod.main <= revision,
- * otherwise the newest one of the next key. NULL at the end. */
+/* Returns the first node at or after (key, revision): the newest node of `key` with mod.main <=
+ * revision, or else the newest node of the next key. Returns NULL at the end. */
 const struct memtable_node *memtable_seek(const struct memtable *m, struct slice key,
                                           int64_t revision);
 const struct memtable_node *memtable_next(const struct memtable_node *node);
 
-/* Single fields of the record, without touching the others. */
+/* Return single fields of the record without touching the others. */
 struct slice memtable_key(const struct memtable_node *node);
 int64_t memtable_revision(const struct memtable_node *node);
-int memtable_change(const struct memtable_node *node); /* change to the number of live keys: 1, 0 or
-                                                        * -1 */
+int memtable_change(const struct memtable_node *node); /* live key delta: 1, 0 or -1 */
 
-/* The whole record; key and value are views into the memtable. */
+/* Returns the whole record. Key and value point into the memtable. */
 struct kv_record memtable_record(const struct memtable_node *node);
 
-/* The next node in the order of insertion. NULL starts at the first; returns NULL at the end. */
+/* Returns the next node in insertion order, or NULL at the end. Pass NULL to get the first. */
 const struct memtable_node *memtable_next_inserted(const struct memtable *m,
                                                    const struct memtable_node *node);
 
-/* ---- the loop's thread alone, unless the table is frozen ---- */
+/* ---- event loop only, unless the memtable is frozen ---- */
 
-/* How much all its changes add to the number of live keys in `keys`, which must not be empty. Costs
- * two searches. */
+/* Returns the net change in the number of live keys in `keys`, which must not be empty. Costs two
+ * searches. */
 int64_t memtable_live_change(const struct memtable *m, const struct key_interval *keys);
 
-/* Number of records that create or end a key. */
+/* Returns the number of records that create or delete a key. */
 size_t memtable_change_count(const struct memtable *m);
 
 int64_t memtable_newest(const struct memtable *m); /* the newest revision; 0: empty */
 
-/* The first node, in the order of insertion, with a newer revision; NULL: none. */
+/* Returns the first node in insertion order with a newer revision, or NULL. */
 const struct memtable_node *memtable_seek_inserted(const struct memtable *m, int64_t revision);
 
 #endif

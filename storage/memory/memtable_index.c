@@ -1,35 +1,34 @@
-/* Extendible hashing (Fagin, Nievergelt, Pippenger and Strong 1979). A directory, addressed by the
- * upper bits of a key's hash, leads to segments, which are small tables with linear probing. A
- * segment that is half full is split in two by the next bit of the hash. If the directory does not
- * use that bit yet, the directory is doubled first, which copies only pointers. So a put moves at
- * most one segment and one directory. Rehashing one large table would hold up the loop for
- * milliseconds (I10).
+/* Extendible hashing (Fagin, Nievergelt, Pippenger and Strong 1979). A directory indexed by the
+ * upper bits of a key's hash points to segments, which are small tables with linear probing. A
+ * half-full segment is split in two by the next bit of the hash. If the directory does not use that
+ * bit yet, it is doubled first, which copies only pointers. A put therefore copies at most one
+ * segment and one directory, whereas rehashing a large table would stall the loop for milliseconds
+ * (I10).
  *
- * A slot is one word: 0, or
- *   the address of a node, without its lowest three bits, which are 0 | a tag of 19 bits
- * A key that is not there mostly costs one cache miss, and no node is looked at.
+ * A slot is one word, either 0 or
+ *   node address without its three low zero bits | 19-bit tag
+ * so a miss usually costs one cache miss and touches no node.
  *
- * 21 bits of a key's hash count:
- *   12 that the directory may use | 7 for the place in the segment | the 2 upper bits of that place
- * The tag has all but the last two. A key is always near its place, so slot and tag together give
- * that place (`place_at`), and a segment can be split without reading the nodes.
+ * 21 bits of the hash are used:
+ *   12 for the directory | low 7 bits of the home slot | high 2 bits of the home slot
+ * The tag holds all but the last two. A key is always close to its home slot, so its slot and tag
+ * determine the home slot (`home_at`), and a segment can be split without reading the nodes.
  *
- * Readers take no lock. A slot goes from 0 to the first node of its key, and then to each newer
- * node, by release stores. A reader that loads it with acquire sees the node and its links, and so
- * all older versions of the key.
+ * Readers take no lock. Release stores change a slot from 0 to its key's first node, and then to
+ * each newer node. A reader that loads it with acquire sees the node and its links, and hence all
+ * older versions of the key.
  *
- * The writer fills a new segment or directory first and then publishes it with a release store. The
- * old one stays in memory, unchanged, because readers may still use it. Readers miss nothing:
- *   1. a reader loads the directory once, then one of its entries once
- *   2. so it gets the directory that was current when it began, or a later one, and from it the
- *      segment that the entry named then, or a later one
- *   3. keys that were put before are in each of these: a put stores into the current segment, and
- *      every later segment is filled from it before it is published.
- * Several entries lead to one segment and change one after the other. That does no harm, because
- * nothing is put meanwhile.
+ * The writer fills a new segment or directory before publishing it with a release store. The old
+ * one stays in memory, unchanged, for readers that still use it. Readers miss nothing:
+ *   1. A reader loads the directory once, and then one of its entries once.
+ *   2. So it gets a directory, and from it a segment, at least as new as when it started.
+ *   3. Any such segment has the keys put earlier, because a put stores into the current segment,
+ *      and every later segment is filled from it before being published.
+ * The entries that share a segment are updated one at a time, which is harmless because no put runs
+ * concurrently.
  *
- * An index that gives up publishes NULL before any key is missing from the segments. A reader that
- * still gets a directory began before that. */
+ * To disable the index, the writer publishes a NULL directory before any key is missing from the
+ * segments. A reader that still gets a directory started earlier. */
 #include "storage/memory/memtable_index.h"
 
 #include "base/assert.h"
@@ -39,31 +38,29 @@ enum {
     ADDRESS_BITS = 48, /* of user-space addresses on x86-64 and aarch64 */
     ALIGN_BITS = 3,
     TAG_BITS = 64 - ADDRESS_BITS + ALIGN_BITS,
-    QUARTER_BITS = 2, /* bits of the place that the tag lacks: they select a quarter of the
-                       * segment */
+    QUARTER_BITS = 2, /* home slot bits that the tag lacks */
     HASH_BITS = TAG_BITS + QUARTER_BITS,
     SEGMENT_BITS = 9,
     SEGMENT_SLOTS = 1 << SEGMENT_BITS,
     NEAR_BITS = SEGMENT_BITS - QUARTER_BITS,
     DEPTH_MAX = HASH_BITS - SEGMENT_BITS,
     SPLIT_KEYS = SEGMENT_SLOTS / 2,
-    /* Segments of depth DEPTH_MAX cannot be split any more and may hold more than SPLIT_KEYS
-     * keys. */
+    /* Segments at DEPTH_MAX cannot be split, and may hold more than SPLIT_KEYS keys. */
     SEGMENT_KEYS_MAX = SEGMENT_SLOTS / 4 * 3,
     KEYS_MAX = SPLIT_KEYS << DEPTH_MAX
 };
 
 _Static_assert(sizeof(uintptr_t) == sizeof(uint64_t), "a word holds an address");
-_Static_assert(INDEX_PROBES_MAX <= 1 << NEAR_BITS, "place_at needs it");
+_Static_assert(INDEX_PROBES_MAX <= 1 << NEAR_BITS, "home_at depends on this");
 
 struct index_segment {
-    /* Only the writer uses the fields from here on. */
+    /* depth and count are private to the writer. */
     uint32_t depth; /* number of upper hash bits that all its keys share */
     uint32_t count; /* number of keys */
     _Atomic(uint64_t) slots[SEGMENT_SLOTS];
 };
 
-/* 2^depth entries; 2^(depth - segment->depth) neighbouring entries lead to the same segment. */
+/* Has 2^depth entries, of which 2^(depth - segment->depth) adjacent ones share a segment. */
 struct index_directory {
     uint32_t depth;
     _Atomic(struct index_segment *) entries[];
@@ -86,7 +83,7 @@ static uint64_t tag_of(uint64_t hash)
     return hash >> QUARTER_BITS;
 }
 
-static uint64_t place_of(uint64_t hash)
+static uint64_t home_of(uint64_t hash)
 {
     return low_bits(hash, QUARTER_BITS) << NEAR_BITS | low_bits(tag_of(hash), NEAR_BITS);
 }
@@ -103,15 +100,15 @@ static uint64_t word_of(const struct memtable_node *node, uint64_t hash)
     return word;
 }
 
-static bool word_is_of(uint64_t word, uint64_t hash, struct slice key)
+static bool word_matches(uint64_t word, uint64_t hash, struct slice key)
 {
     return low_bits(word ^ tag_of(hash), TAG_BITS) == 0 &&
            slice_equal(memtable_key(word_node(word)), key);
 }
 
-/* The tag has the lower bits of the place that the hash names. The word is less than a quarter of
- * the segment behind that place, so these bits are enough. */
-static uint64_t place_at(uint64_t slot, uint64_t word)
+/* Recovers a word's home slot. The tag has its low bits, which suffice because the word is less
+ * than a quarter of the segment past it. */
+static uint64_t home_at(uint64_t slot, uint64_t word)
 {
     return slot - low_bits(slot - word, NEAR_BITS);
 }
@@ -128,22 +125,22 @@ static struct index_segment *segment_new(struct chunks *memory, uint32_t depth)
     return s;
 }
 
-/* A place past the end continues at the start. */
-static _Atomic(uint64_t) *slot_at(struct index_segment *s, uint64_t place)
+/* Wraps around at the end of the segment. */
+static _Atomic(uint64_t) *slot_at(struct index_segment *s, uint64_t position)
 {
-    return &s->slots[low_bits(place, SEGMENT_BITS)];
+    return &s->slots[low_bits(position, SEGMENT_BITS)];
 }
 
-/* Finds the key's slot and its word, or the empty slot where the key would go and 0. NULL: neither
- * is within reach. */
+/* Returns the key's slot and its word, or the empty slot where it belongs and 0. Returns NULL if
+ * neither is within the probe limit. */
 static _Atomic(uint64_t) *slot_find(struct index_segment *s, uint64_t hash, struct slice key,
                                     uint64_t *ret_word)
 {
-    uint64_t place = place_of(hash);
+    uint64_t position = home_of(hash);
     for (uint64_t i = 0; i < INDEX_PROBES_MAX; i++) {
-        _Atomic(uint64_t) *slot = slot_at(s, place + i);
+        _Atomic(uint64_t) *slot = slot_at(s, position + i);
         uint64_t word = atomic_load_explicit(slot, memory_order_acquire);
-        if (word == 0 || word_is_of(word, hash, key)) {
+        if (word == 0 || word_matches(word, hash, key)) {
             *ret_word = word;
             return slot;
         }
@@ -151,32 +148,32 @@ static _Atomic(uint64_t) *slot_find(struct index_segment *s, uint64_t hash, stru
     return NULL;
 }
 
-/* Stores a word for a key that is not there yet, in a segment that is not published yet. */
-static void word_take(struct index_segment *s, uint64_t place, uint64_t word)
+/* Stores the word for a new key in an unpublished segment. */
+static void word_insert(struct index_segment *s, uint64_t position, uint64_t word)
 {
-    uint64_t end = place + INDEX_PROBES_MAX;
-    while (atomic_load_explicit(slot_at(s, place), memory_order_relaxed) != 0)
-        place++;
-    ASSERT(place < end);
-    atomic_store_explicit(slot_at(s, place), word, memory_order_relaxed);
+    uint64_t end = position + INDEX_PROBES_MAX;
+    while (atomic_load_explicit(slot_at(s, position), memory_order_relaxed) != 0)
+        position++;
+    ASSERT(position < end);
+    atomic_store_explicit(slot_at(s, position), word, memory_order_relaxed);
     s->count++;
 }
 
-/* Copies words in the order of slots, beginning at an empty one. Each word then gets the slot that
- * it had, or one nearer to its place, because the words before it left that slot free. So both
- * halves always have room. */
+/* Copies the words in slot order, starting at an empty slot. Each word then lands in its old slot
+ * or closer to its home slot, because the earlier words leave that slot free, so both halves always
+ * have space. */
 static void halves_fill(struct index_segment *const halves[2], struct index_segment *from)
 {
     ASSERT(from->count < SEGMENT_SLOTS);
     ASSERT(from->depth < DEPTH_MAX);
     uint32_t shift = TAG_BITS - 1 - from->depth;
-    uint64_t start = SEGMENT_SLOTS; /* one full turn ahead, so that places do not become negative */
+    uint64_t start = SEGMENT_SLOTS; /* offset by a full wrap to avoid negative positions */
     while (atomic_load_explicit(slot_at(from, start), memory_order_relaxed) != 0)
         start++;
     for (uint64_t slot = start; slot < start + SEGMENT_SLOTS; slot++) {
         uint64_t word = atomic_load_explicit(slot_at(from, slot), memory_order_relaxed);
         if (word != 0)
-            word_take(halves[word >> shift & 1], place_at(slot, word), word);
+            word_insert(halves[word >> shift & 1], home_at(slot, word), word);
     }
 }
 
@@ -206,7 +203,7 @@ static void directory_publish(struct memtable_index *x, struct index_directory *
     atomic_store_explicit(&x->directory, d, memory_order_release);
 }
 
-/* NULL when memory is exhausted. */
+/* Returns NULL if out of memory. */
 static struct index_directory *directory_double(struct memtable_index *x,
                                                 const struct index_directory *from)
 {
@@ -236,10 +233,8 @@ bool memtable_index_init(struct memtable_index *x, struct hash_seed seed, struct
     return true;
 }
 
-/* Splits the segment that the hash leads to, once. Nothing rules out that all keys end
- * up in one half; the next put then splits that one. Returns the segment that the hash leads to
- * afterwards. It is the same as before when memory is exhausted or the directory may not use more
- * bits. */
+/* Splits the hash's segment once. All keys may end up in one half, which the next put then splits.
+ * Returns the hash's new segment, or the old one if out of memory or at DEPTH_MAX. */
 static struct index_segment *segment_split(struct memtable_index *x, uint64_t hash)
 {
     struct index_directory *d = atomic_load_explicit(&x->directory, memory_order_relaxed);
@@ -258,7 +253,7 @@ static struct index_segment *segment_split(struct memtable_index *x, uint64_t ha
             return full;
     }
     halves_fill(halves, full);
-    uint32_t half_bits = d->depth - full->depth - 1; /* 2^half_bits entries lead to each half */
+    uint32_t half_bits = d->depth - full->depth - 1; /* 2^half_bits entries point to each half */
     uint64_t first = entry_of(d, hash) >> (half_bits + 1) << (half_bits + 1);
     for (uint64_t i = 0; i >> (half_bits + 1) == 0; i++)
         atomic_store_explicit(&d->entries[first + i], halves[i >> half_bits], memory_order_release);
@@ -296,7 +291,7 @@ void memtable_index_prefetch(const struct memtable_index *x, struct slice key)
     if (!d)
         return;
     uint64_t hash = hash_of(x, key);
-    __builtin_prefetch(slot_at(segment_of(d, hash), place_of(hash)));
+    __builtin_prefetch(slot_at(segment_of(d, hash), home_of(hash)));
 }
 
 bool memtable_index_get(const struct memtable_index *x, struct slice key,

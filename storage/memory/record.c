@@ -4,9 +4,9 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 
-/* The layout that is hashed. It is part of every row on disk and of HashKV, so changing it needs a
- * new row format. Key and value are hashed separately first: otherwise a byte could move from one
- * to the other unnoticed. */
+/* The layout that is hashed. The result is part of every row on disk and of HashKV, so changing it
+ * requires a new row format. Key and value are hashed separately, so that a byte cannot move from
+ * one to the other unnoticed. */
 enum {
     SUM_KEY = 0,
     SUM_VALUE = 8,

@@ -1,11 +1,11 @@
-/* record.h: one change of one key, as memtables, trees and views pass it around. A value. */
+/* record.h: one change to one key, passed by value between memtables, trees and views. */
 #ifndef STORAGE_MEMORY_RECORD_H
 #define STORAGE_MEMORY_RECORD_H
 
 #include "base/slice.h"
 
-/* A revision is the number of the change (etcd's "main"). sub counts the keys that the same
- * transaction changed before this one. */
+/* `main` is the revision, as in etcd. `sub` counts the keys that the same transaction changed
+ * before this one. */
 struct kv_revision {
     int64_t main;
     uint32_t sub;
@@ -20,10 +20,10 @@ struct kv_record {
     int64_t lease;           /* 0: no lease */
     bool tombstone;
     uint32_t value_bytes; /* set even when the value itself is not loaded */
-    uint64_t sum;         /* kv_record_sum: travels with the record and is checked on reads */
+    uint64_t sum;         /* kv_record_sum; stored with the record and checked on reads */
 };
 
-/* Covers key, value and all numbers. Equal on every replica. */
+/* Returns a checksum of the key, value and all numeric fields. It is the same on every replica. */
 uint64_t kv_record_sum(const struct kv_record *record);
 
 #endif

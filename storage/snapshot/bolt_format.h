@@ -1,14 +1,14 @@
-/* bolt_format.h: the pages of a bbolt file, in which etcd keeps its state (go.etcd.io/bbolt, format
+/* bolt_format.h: the page format of bbolt, in which etcd stores its state (go.etcd.io/bbolt, format
  * version 2). Little-endian.
  *
- * A page's number is its position in the file. A page that is too long for one position continues
- * in the pages after it. All pages begin with:
+ * A page's number is its position in the file. An oversized page continues in overflow pages that
+ * directly follow it. Every page starts with:
  *   offset size
- *        0    8  number of the page
+ *        0    8  page number
  *        8    2  kind (enum bolt_page_kind)
  *       10    2  number of elements
- *       12    4  number of further pages in which it continues
- * Pages 0 and 1 are meta pages; the one with the higher transaction number counts:
+ *       12    4  number of overflow pages
+ * Pages 0 and 1 are meta pages, and the one with the higher transaction number is current:
  *       16    4  magic
  *       20    4  version, 2
  *       24    4  page size
@@ -18,19 +18,18 @@
  *       48    8  page of the free list; BOLT_NO_FREELIST: none was written
  *       56    8  number of pages; the rest of the file is free
  *       64    8  transaction
- *       72    8  FNV-1a, 64 bits, of [16, 72)
- * A leaf has elements of 16 bytes, then their keys and values. Offsets count from the element:
- *        0    4  flags: 1: the value is a bucket
- *        4    4  offset of the key; the value follows the key
+ *       72    8  64-bit FNV-1a of [16, 72)
+ * A leaf has 16-byte elements, then their keys and values. Offsets are relative to the element:
+ *        0    4  flags; 1: the value is a bucket
+ *        4    4  offset of the key, which the value follows
  *        8    4  key bytes
  *       12    4  value bytes
- * A branch:
- *        0    4  offset of the key: the child has no lower keys
+ * A branch element:
+ *        0    4  offset of the key, a lower bound for the child's keys
  *        4    4  key bytes
  *        8    8  page of the child
- * The value of a bucket is {page of its root (8), sequence (8)}. If the page is 0, the bucket is a
- * single leaf, which follows in the value itself.
- */
+ * A bucket's value is {root page (8), sequence (8)}. If the root page is 0, the bucket is a single
+ * leaf that follows inline. */
 #ifndef STORAGE_SNAPSHOT_BOLT_FORMAT_H
 #define STORAGE_SNAPSHOT_BOLT_FORMAT_H
 
@@ -60,7 +59,7 @@ enum {
     BOLT_AT_SUM = 72,
     BOLT_META_BYTES = 80,
 
-    BOLT_ELEMENT_BYTES = 16, /* of an element, in leaves and branches */
+    BOLT_ELEMENT_BYTES = 16, /* in both leaves and branches */
     BOLT_ELEMENT_IS_BUCKET = 1,
     BOLT_BUCKET_BYTES = 16,
 
@@ -69,7 +68,7 @@ enum {
 #define BOLT_MAGIC       0xED0CDAEDu
 #define BOLT_NO_FREELIST UINT64_MAX
 
-/* The checksum of the meta page at the beginning of `page`. */
+/* Returns the checksum of a meta page. */
 static inline uint64_t bolt_meta_sum(const uint8_t *page)
 {
     uint64_t hash = 0xcbf29ce484222325u;

@@ -39,14 +39,14 @@ static enum bolt_err bytes_read(struct bolt_file *file, uint64_t offset, uint8_t
     if (got >= 0 && (uint64_t)got == size)
         return BOLT_OK;
     error_set(&file->error, "%s at offset %llu",
-              got < 0 ? strerror((int)-got) : "the file ends early", (unsigned long long)offset);
+              got < 0 ? strerror((int)-got) : "unexpected end of file", (unsigned long long)offset);
     return got < 0 ? BOLT_E_IO : BOLT_E_DAMAGED;
 }
 
 /* ---- the meta pages ---- */
 
-/* True when `page` is a meta page that verifies and describes this file. */
-static bool meta_take(struct bolt_file *file, const uint8_t *page, uint64_t offset)
+/* Returns true if `page` is a valid meta page for this file, and adopts it if it is the newest. */
+static bool meta_load(struct bolt_file *file, const uint8_t *page, uint64_t offset)
 {
     uint32_t page_bytes = get_le32(page + BOLT_AT_PAGE_BYTES);
     uint64_t page_count = get_le64(page + BOLT_AT_PAGE_COUNT);
@@ -73,11 +73,11 @@ static enum bolt_err no_meta(struct bolt_file *file, const uint8_t *first)
         return BOLT_E_FOREIGN;
     if (get_le32(first + BOLT_AT_VERSION) != BOLT_VERSION)
         return BOLT_E_VERSION;
-    return damaged(file, "both meta pages at its begin fail their checksums");
+    return damaged(file, "both meta pages have bad checksums");
 }
 
-/* The offset of the second meta page is the page size. Only a sound first meta page tells what that
- * is, so otherwise all possible sizes are tried. */
+/* The second meta page starts at an offset equal to the page size, which is known only if the first
+ * is intact. Otherwise, try all possible sizes. */
 enum bolt_err bolt_file_open(struct bolt_file *file, struct io *io, int fd, uint64_t file_bytes)
 {
     *file = (struct bolt_file){ .io = io, .fd = fd, .file_bytes = file_bytes };
@@ -86,30 +86,27 @@ enum bolt_err bolt_file_open(struct bolt_file *file, struct io *io, int fd, uint
     if (file_bytes < 2 * PAGE_BYTES_MIN)
         return BOLT_E_FOREIGN;
     enum bolt_err err = bytes_read(file, 0, first, sizeof first);
-    bool any = err == BOLT_OK && meta_take(file, first, 0);
+    bool any = err == BOLT_OK && meta_load(file, first, 0);
     for (uint64_t at = PAGE_BYTES_MIN; at <= PAGE_BYTES_MAX && err == BOLT_OK; at *= 2) {
         if (at + sizeof second > file_bytes || (any && at > file->page_bytes))
             break;
         err = bytes_read(file, at, second, sizeof second);
-        any = err == BOLT_OK && (meta_take(file, second, at) || any);
+        any = err == BOLT_OK && (meta_load(file, second, at) || any);
     }
     if (err != BOLT_OK)
         return err;
     if (!any)
         return no_meta(file, first);
     if (file->page_count > file_bytes / file->page_bytes)
-        return damaged(file,
-                       "it ends after %llu bytes, and should have %llu pages of %u bytes: it was "
-                       "cut off",
-                       (unsigned long long)file_bytes, (unsigned long long)file->page_count,
-                       file->page_bytes);
+        return damaged(
+            file, "it is truncated: it has %llu bytes, but should have %llu pages of %u bytes",
+            (unsigned long long)file_bytes, (unsigned long long)file->page_count, file->page_bytes);
     return BOLT_OK;
 }
 
 /* ---- pages ---- */
 
-/* Checks the page's kind and count, and that the elements fit into the page. `page` is used only
- * for the message. */
+/* Checks the page's kind, and that its elements fit in it. `page` is used only in messages. */
 static enum bolt_err frame_begin(struct bolt_file *file, struct bolt_frame *frame, uint64_t page)
 {
     uint16_t kind = get_le16(frame->bytes.data + BOLT_AT_KIND);
@@ -120,7 +117,8 @@ static enum bolt_err frame_begin(struct bolt_file *file, struct bolt_frame *fram
     if (kind != BOLT_LEAF && kind != BOLT_BRANCH)
         return damaged(file, "page %llu is neither a branch nor a leaf", (unsigned long long)page);
     if (frame->count > (frame->bytes.size - BOLT_PAGE_HEADER_BYTES) / BOLT_ELEMENT_BYTES)
-        return damaged(file, "page %llu has more elements than room", (unsigned long long)page);
+        return damaged(file, "page %llu has more elements than fit in it",
+                       (unsigned long long)page);
     return BOLT_OK;
 }
 
@@ -128,10 +126,10 @@ static enum bolt_err page_read(struct bolt_walk *walk, struct bolt_frame *frame,
 {
     struct bolt_file *file = walk->file;
     if (page < 2 || page >= file->page_count)
-        return damaged(file, "a reference to page %llu, and there are %llu",
+        return damaged(file, "reference to page %llu, but there are only %llu pages",
                        (unsigned long long)page, (unsigned long long)file->page_count);
-    if (walk->pages_read >= file->page_count) /* a long page may have led past it */
-        return damaged(file, "page %llu is referred to in a circle", (unsigned long long)page);
+    if (walk->pages_read >= file->page_count) /* overflow pages may overshoot */
+        return damaged(file, "page %llu is part of a cycle", (unsigned long long)page);
     buffer_truncate(&frame->bytes, 0);
     uint8_t *to = buffer_extend(&frame->bytes, file->page_bytes);
     if (to == NULL)
@@ -141,11 +139,12 @@ static enum bolt_err page_read(struct bolt_walk *walk, struct bolt_frame *frame,
     if (err != BOLT_OK)
         return err;
     if (get_le64(frame->bytes.data + BOLT_AT_ID) != page)
-        return damaged(file, "page %llu says it is page %llu", (unsigned long long)page,
+        return damaged(file, "page %llu claims to be page %llu", (unsigned long long)page,
                        (unsigned long long)get_le64(frame->bytes.data + BOLT_AT_ID));
     const uint64_t pages = 1 + (uint64_t)get_le32(frame->bytes.data + BOLT_AT_OVERFLOW);
     if (pages > file->page_count - page || pages > BOLT_PAGE_RUN_BYTES_MAX / file->page_bytes)
-        return damaged(file, "page %llu goes on behind the end", (unsigned long long)page);
+        return damaged(file, "page %llu extends past the end of the file",
+                       (unsigned long long)page);
     size_t rest_bytes = (size_t)(pages - 1) * file->page_bytes;
     to = buffer_extend(&frame->bytes, rest_bytes);
     if (to == NULL)
@@ -156,7 +155,7 @@ static enum bolt_err page_read(struct bolt_walk *walk, struct bolt_frame *frame,
     return err == BOLT_OK ? frame_begin(file, frame, page) : err;
 }
 
-/* Finds a slice whose `offset` counts from the element. */
+/* Locates a slice whose `offset` is relative to the element. */
 static bool element_slice(const struct bolt_frame *frame, uint32_t i, uint64_t offset,
                           uint64_t size, struct slice *ret_slice)
 {
@@ -176,13 +175,13 @@ static enum bolt_err element_key(struct bolt_file *file, const struct bolt_frame
     uint32_t key_bytes = get_le32(element + (frame->is_leaf ? 8 : 4));
     if (element_slice(frame, i, get_le32(at), key_bytes, ret_key))
         return BOLT_OK;
-    return damaged(file, "element %u of page %llu lies outside of it", i,
+    return damaged(file, "element %u of page %llu is out of bounds", i,
                    (unsigned long long)frame->page);
 }
 
 /* ---- the walk ---- */
 
-/* Checks a key against the range that the branch above gives for the current child. */
+/* Checks a key against the bounds that the parent branch sets for the current child. */
 static enum bolt_err bounds_check(struct bolt_walk *walk, struct slice key)
 {
     if (walk->depth < 2)
@@ -197,7 +196,7 @@ static enum bolt_err bounds_check(struct bolt_walk *walk, struct slice key)
     }
     if (err != BOLT_OK || is_within)
         return err;
-    return damaged(walk->file, "page %llu has keys that belong elsewhere",
+    return damaged(walk->file, "page %llu has keys outside its range",
                    (unsigned long long)walk->frames[walk->depth - 1].page);
 }
 
@@ -205,7 +204,7 @@ static enum bolt_err order_check(struct bolt_walk *walk, struct slice key)
 {
     struct slice last = buffer_slice(&walk->last_key);
     if (walk->any && slice_compare(key, last) <= 0)
-        return damaged(walk->file, "the keys of page %llu do not ascend",
+        return damaged(walk->file, "the keys of page %llu are out of order",
                        (unsigned long long)walk->frames[walk->depth - 1].page);
     buffer_truncate(&walk->last_key, 0);
     if (!buffer_add(&walk->last_key, key))
@@ -246,7 +245,7 @@ static enum bolt_err element_next(struct bolt_walk *walk, uint32_t *ret_flags,
             return err;
         uint64_t value_at = (uint64_t)get_le32(element + 4) + ret_key->size;
         if (!element_slice(frame, i, value_at, get_le32(element + 12), ret_value))
-            return damaged(walk->file, "element %u of page %llu lies outside of it", i,
+            return damaged(walk->file, "element %u of page %llu is out of bounds", i,
                            (unsigned long long)frame->page);
         *ret_flags = get_le32(element);
         *ret_found = true;
@@ -262,7 +261,7 @@ enum bolt_err bolt_walk_next(struct bolt_walk *walk, struct slice *ret_key, stru
     uint32_t flags = 0;
     enum bolt_err err = element_next(walk, &flags, ret_key, ret_value, ret_found);
     if (err == BOLT_OK && *ret_found && flags != 0)
-        return damaged(walk->file, "page %llu has a bucket among its rows",
+        return damaged(walk->file, "page %llu has an unexpected nested bucket",
                        (unsigned long long)walk->frames[walk->depth - 1].page);
     return err;
 }
@@ -283,12 +282,12 @@ void bolt_walk_close(struct bolt_walk *walk)
     *walk = (struct bolt_walk){ 0 };
 }
 
-/* A small bucket is stored as a leaf within its own entry. */
+/* Opens a small bucket, which is stored inline as a leaf. */
 static enum bolt_err inline_open(struct bolt_walk *walk, struct slice leaf, uint64_t page)
 {
     struct bolt_frame *frame = &walk->frames[0];
     if (leaf.size < BOLT_PAGE_HEADER_BYTES)
-        return damaged(walk->file, "page %llu has a bucket without its rows",
+        return damaged(walk->file, "page %llu has an inline bucket without a header",
                        (unsigned long long)page);
     buffer_truncate(&frame->bytes, 0);
     if (!buffer_add(&frame->bytes, leaf))
@@ -296,7 +295,7 @@ static enum bolt_err inline_open(struct bolt_walk *walk, struct slice leaf, uint
     walk->depth = 1;
     enum bolt_err err = frame_begin(walk->file, frame, page);
     if (err == BOLT_OK && !frame->is_leaf)
-        return damaged(walk->file, "page %llu has a bucket that is no leaf",
+        return damaged(walk->file, "page %llu has an inline bucket that is not a leaf",
                        (unsigned long long)page);
     return err;
 }
@@ -306,8 +305,7 @@ static enum bolt_err bucket_open(struct bolt_walk *walk, const struct bolt_walk 
 {
     uint64_t page = root->frames[root->depth - 1].page;
     if (value.size < BOLT_BUCKET_BYTES)
-        return damaged(walk->file, "page %llu has a bucket that is cut short",
-                       (unsigned long long)page);
+        return damaged(walk->file, "page %llu has a truncated bucket", (unsigned long long)page);
     uint64_t first = get_le64(value.data);
     return first != 0
                ? descend(walk, first)

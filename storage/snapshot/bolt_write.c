@@ -7,13 +7,13 @@
 #include "base/bytes.h"
 
 enum {
-    LEVELS_MAX = 32, /* enough, as a branch has at least two children */
+    LEVELS_MAX = 32, /* enough, since a branch has at least two children */
     FIRST_PAGES = 3, /* two meta pages and an empty free list */
 };
 
 /* The elements of a page that is not full yet. */
 struct level {
-    struct buffer elements; /* with offsets from the beginning of `data` */
+    struct buffer elements; /* with offsets relative to `data` */
     struct buffer data;     /* keys and values; empty in a measuring writer */
     struct buffer first_key;
     size_t data_bytes;
@@ -48,8 +48,8 @@ static size_t level_bytes(const struct level *level)
     return BOLT_PAGE_HEADER_BYTES + (size_t)level->count * BOLT_ELEMENT_BYTES + level->data_bytes;
 }
 
-/* Copies the elements to their page. In the file, an offset counts from the element itself to its
- * data. So the bytes of this element and of those after it are added. */
+/* Copies the elements into their page. On disk, an offset is relative to its element, so add the
+ * size of this element and the ones after it. */
 static void elements_place(uint8_t *to, const struct level *level, bool is_leaf)
 {
     size_t at_offset = is_leaf ? 4 : 0;
@@ -60,7 +60,7 @@ static void elements_place(uint8_t *to, const struct level *level, bool is_leaf)
     }
 }
 
-/* Writes the page collected on a level; *ret_page is its number. */
+/* Writes the level's pending page, and returns its number in *ret_page. */
 static bool level_write(struct bolt_writer *w, struct level *level, uint64_t *ret_page)
 {
     bool is_leaf = level == &w->levels[0];
@@ -110,16 +110,15 @@ static bool level_flush(struct bolt_writer *w, uint32_t at)
     return ok;
 }
 
-/* Makes room for an element of this size. If it does not fit into the current page, it goes into
- * the next one. */
+/* Adds an element of this size, starting a new page if it does not fit in the current one. */
 static uint8_t *element_add(struct bolt_writer *w, uint32_t at, struct slice key,
                             size_t value_bytes)
 {
     struct level *level = &w->levels[at];
-    size_t room = at == 0 ? BOLT_LEAF_BYTES : BOLT_PAGE_BYTES;
+    size_t capacity = at == 0 ? BOLT_LEAF_BYTES : BOLT_PAGE_BYTES;
     uint32_t count_min = at == 0 ? 1 : 2;
-    size_t wanted = BOLT_ELEMENT_BYTES + key.size + value_bytes;
-    if (level->count >= count_min && level_bytes(level) + wanted > room && !level_flush(w, at))
+    size_t needed = BOLT_ELEMENT_BYTES + key.size + value_bytes;
+    if (level->count >= count_min && level_bytes(level) + needed > capacity && !level_flush(w, at))
         return NULL;
     if (level->count == 0 && !buffer_add(&level->first_key, key))
         return NULL;
@@ -158,7 +157,7 @@ static bool leaf_add(struct bolt_writer *w, struct slice key, struct slice value
     return true;
 }
 
-/* Ends a bucket: writes the levels from the leaves up, until a level has a single page. */
+/* Finishes a bucket by writing its levels bottom up, until one has a single page. */
 static bool tree_end(struct bolt_writer *w, uint64_t *ret_root)
 {
     uint32_t at = 0;

@@ -1,15 +1,15 @@
-/* bolt_write.h: writes a bbolt file from front to back, in bounded memory.
+/* bolt_write.h: writes a bbolt file sequentially, in bounded memory.
  *
- * bbolt's first pages say where the file's root and end are, and that is known only after
- * everything else is written. So the rows are passed twice: a first writer measures, and a second
- * one is told the result. Both get the same rows in the same order. The bytes depend on these rows
- * alone, so a file can be written again from any point on.
+ * bbolt's first pages record the file's root and size, which are known only at the end. So there
+ * are two passes over the same rows in the same order: one writer measures, and a second one is
+ * given the result. The output depends only on the rows, so a file can be regenerated from any
+ * offset.
  *
- * Owner:   the caller. What it passes is copied.
+ * Owner:   the caller. Its input is copied.
  * Thread:  one at a time. Nothing blocks.
- * Bounds:  memory: BOLT_LEAF_BYTES or one row, a page for each level above, and the output that the
- *          caller has not taken yet. Each call adds the pages of one row and a few more.
- * Errors:  false: out of memory, or the rows differ from those that were measured. Final. */
+ * Bounds:  in memory, BOLT_LEAF_BYTES or one row, one page per upper level, and any output not
+ *          yet taken. Each call adds the pages of one row and a few more.
+ * Errors:  false if out of memory, or if the rows differ from those measured. Errors are final. */
 #ifndef STORAGE_SNAPSHOT_BOLT_WRITE_H
 #define STORAGE_SNAPSHOT_BOLT_WRITE_H
 
@@ -18,19 +18,19 @@
 
 enum {
     BOLT_PAGE_BYTES = 4096,
-    BOLT_LEAF_BYTES = 4 * BOLT_PAGE_BYTES, /* longer leaves waste less on rows of a kilobyte */
+    BOLT_LEAF_BYTES = 4 * BOLT_PAGE_BYTES, /* larger leaves waste less space with 1 KiB rows */
     BOLT_BUCKETS_MAX = 32,
 };
 
 struct bolt_writer;
 
-/* page_count: the result of a writer that measured these rows. 0: this writer measures, and writes
- * nothing. Returns NULL when out of memory. */
+/* page_count is the result of the measuring pass, or 0 to create a measuring writer, which produces
+ * no output. Returns NULL if out of memory. */
 struct bolt_writer *bolt_writer_new(uint64_t page_count);
 
-void bolt_writer_free(struct bolt_writer *w); /* NULL is fine */
+void bolt_writer_free(struct bolt_writer *w); /* accepts NULL */
 
-/* Begins a bucket, to which the following rows belong. Names must ascend (ASSERT). */
+/* Starts a bucket for the following rows. Names must ascend (asserted). */
 bool bolt_writer_bucket(struct bolt_writer *w, const char *name) MUST_USE;
 
 /* Keys must ascend within a bucket. A measuring writer does not need value.data. */
@@ -39,10 +39,10 @@ bool bolt_writer_put(struct bolt_writer *w, struct slice key, struct slice value
 /* Call after the last row. */
 bool bolt_writer_end(struct bolt_writer *w) MUST_USE;
 
-/* Number of pages so far; after bolt_writer_end, that of the whole file. */
+/* Returns the number of pages so far; after bolt_writer_end, the total for the file. */
 uint64_t bolt_writer_page_count(const struct bolt_writer *w);
 
-/* The output that was not taken yet; valid until the next call that adds rows. */
+/* Returns the output not yet taken, valid until the next call that adds rows. */
 struct slice bolt_writer_output(const struct bolt_writer *w);
 void bolt_writer_output_taken(struct bolt_writer *w);
 

@@ -29,7 +29,7 @@ static int64_t revision_of(struct slice value)
     return revision <= INT64_MAX ? (int64_t)revision : 0;
 }
 
-static void meta_take(struct etcd_file *file, struct slice key, struct slice value)
+static void meta_row_parse(struct etcd_file *file, struct slice key, struct slice value)
 {
     if (slice_equal(key, slice_of_text("consistent_index")))
         file->applied_index = number_of(value);
@@ -55,7 +55,7 @@ static enum bolt_err meta_load(struct etcd_file *file)
         struct slice value;
         err = bolt_walk_next(&walk, &key, &value, &found);
         if (err == BOLT_OK && found)
-            meta_take(file, key, value);
+            meta_row_parse(file, key, value);
     }
     bolt_walk_close(&walk);
     if (file->compact_revision < file->compacted_revision)
@@ -87,8 +87,8 @@ enum bolt_err etcd_walk_open(struct etcd_walk *walk, struct etcd_file *file)
     return err == BOLT_OK && !found ? BOLT_E_FOREIGN : err;
 }
 
-/* A put and a deletion can have different rows with the same revision. Only a forged file has both,
- * and nothing that takes changes in order can take them. */
+/* A put and a delete at the same revision would have distinct row keys. Only a forged file has
+ * both, and consumers need strictly ascending revisions. */
 static bool change_is_new(struct etcd_walk *walk, const struct kv_record *record)
 {
     const struct kv_revision last = walk->change;
@@ -114,7 +114,7 @@ enum bolt_err etcd_walk_next(struct etcd_walk *walk, struct kv_record *ret_recor
         return BOLT_OK;
     const struct bolt_frame *leaf = &walk->rows.frames[walk->rows.depth - 1];
     struct bolt_file *file = walk->rows.file;
-    return FAIL(&file->error, BOLT_E_DAMAGED, "element %u of page %llu is no change of a key",
+    return FAIL(&file->error, BOLT_E_DAMAGED, "element %u of page %llu is not a valid key change",
                 leaf->next - 1, (unsigned long long)leaf->page);
 }
 
@@ -124,7 +124,7 @@ void etcd_walk_close(struct etcd_walk *walk)
     arena_done(&walk->arena);
 }
 
-/* The newest change may have been compacted away, so the compact revision counts, too. A new etcd
+/* The newest change may have been compacted away, so consider the compact revision too. A new etcd
  * cluster is at revision 1. */
 int64_t etcd_file_revision(const struct etcd_file *file, const struct etcd_walk *walk)
 {

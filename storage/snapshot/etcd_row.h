@@ -1,12 +1,11 @@
-/* etcd_row.h: how etcd keeps a change of a key in its database: one row of the bucket `key`.
+/* etcd_row.h: etcd's encoding of a key change, as one row of the bucket `key`.
  *
  *   key    revision (8, BE) | '_' | sub (8, BE) | 't' if the key was deleted
- *   value  mvccpb.KeyValue; for a deletion it contains only the key
- * `etcdutl snapshot restore --bump-revision` leaves a row without a value. That row only marks a
- * revision, and changes nothing.
+ *   value  mvccpb.KeyValue; for a delete, it contains only the key
+ * `etcdutl snapshot restore --bump-revision` leaves a row without a value, which marks a revision
+ * but changes nothing.
  *
- * Thread: any; no state. Errors: as listed.
- */
+ * Thread: any; stateless. */
 #ifndef STORAGE_SNAPSHOT_ETCD_ROW_H
 #define STORAGE_SNAPSHOT_ETCD_ROW_H
 
@@ -19,7 +18,7 @@ enum { ETCD_ROW_KEY_BYTES_MAX = 18 };
 /* Returns the size of the key. */
 size_t etcd_row_key(const struct kv_record *record, uint8_t to[ETCD_ROW_KEY_BYTES_MAX]);
 
-/* `to` must have room for etcd_row_value_size bytes. */
+/* `to` must hold etcd_row_value_size bytes. */
 size_t etcd_row_value_size(const struct kv_record *record);
 void etcd_row_value_pack(const struct kv_record *record, uint8_t *to);
 
@@ -29,8 +28,8 @@ enum etcd_row_kind {
     ETCD_ROW_BAD,  /* not a row of this bucket, or larger than the arena allows */
 };
 
-/* Key and value are copies in the arena. All other fields, including the sum, are derived from the
- * row. */
+/* Parses a row, copying key and value into the arena. All other fields, including the sum, are
+ * derived from the row. */
 enum etcd_row_kind etcd_row_parse(struct slice key, struct slice value, struct arena *arena,
                                   struct kv_record *ret_record) MUST_USE;
 

@@ -25,9 +25,9 @@ static enum bolt_err bucket_hash(struct etcd_file *file, const char *name, uint3
     return err;
 }
 
-/* By how much a change alters the number of live keys. Of compacted history, each key has only its
- * newest version left. So that version creates the key whatever its version number is, and a
- * deletion there ends no key. */
+/* Returns a change's effect on the number of live keys. Compacted history keeps only each key's
+ * newest version, so there a put creates the key whatever its version, and a tombstone deletes
+ * nothing. */
 static int keys_change(const struct etcd_file *file, const struct kv_record *record)
 {
     if (record->mod.main <= file->compacted_revision)
@@ -66,12 +66,11 @@ enum bolt_err etcd_status_read(struct etcd_file *file, struct etcd_status *ret_s
 
 /* ---- the history ---- */
 
-/* etcd hashes all changes after the last compaction. Of the changes before it, etcd hashes only
- * those that the next compaction, at the requested revision, would keep. That way members get the
- * same hash even if their compactions have progressed differently. (If no key is live there, all
- * changes are hashed.) */
+/* etcd hashes all changes after the last compaction, but of the earlier ones only those that a
+ * compaction at the requested revision would keep. Members thus get the same hash however far their
+ * compactions have progressed. (If no key is live at that revision, all changes are hashed.) */
 struct kept {
-    struct map revisions; /* by the hash of the key; a value is the revision, not a pointer */
+    struct map revisions; /* key hash -> revision, stored in place of a pointer */
     int64_t key_count;    /* number of live keys */
 };
 
@@ -80,9 +79,9 @@ static void *value_of(const struct kv_record *record)
     return (void *)(uintptr_t)record->mod.main;
 }
 
-/* False when memory is exhausted. */
-static bool kept_take(struct kept *kept, const struct etcd_file *file,
-                      const struct kv_record *record)
+/* Returns false if out of memory. */
+static bool kept_update(struct kept *kept, const struct etcd_file *file,
+                        const struct kv_record *record)
 {
     uint64_t key = map_key_of(&kept->revisions, record->key);
     kept->key_count += keys_change(file, record);
@@ -92,8 +91,8 @@ static bool kept_take(struct kept *kept, const struct etcd_file *file,
     return true;
 }
 
-static bool counts(const struct kept *kept, const struct etcd_file *file,
-                   const struct kv_record *record)
+static bool is_hashed(const struct kept *kept, const struct etcd_file *file,
+                      const struct kv_record *record)
 {
     if (record->mod.main > file->compact_revision)
         return true;
@@ -117,8 +116,8 @@ static enum bolt_err history_pass(struct etcd_file *file, struct kept *kept, boo
         if (err != BOLT_OK || !found || (hash->revision != 0 && record.mod.main > hash->revision))
             break;
         if (!hashes)
-            has_memory = kept_take(kept, file, &record);
-        else if (counts(kept, file, &record))
+            has_memory = kept_update(kept, file, &record);
+        else if (is_hashed(kept, file, &record))
             hash->hash = crc32c(crc32c(hash->hash, walk.row_key), walk.row_value);
     }
     if (hash->revision == 0)

@@ -1,9 +1,8 @@
-/* etcd_status.h: computes what etcdutl prints about a database with `snapshot status` and `hashkv`;
- * the numbers are the same.
+/* etcd_status.h: computes the same results as `etcdutl snapshot status` and `etcdutl hashkv`.
  *
  * Thread: one at a time; blocking. Both functions read the whole file.
- * Bounds: etcd_hash_kv_read needs up to 64 bytes of memory for each compacted key.
- * Errors: bolt_err; file->bolt.error says where the damage is. */
+ * Bounds: etcd_hash_kv_read needs up to 64 bytes of memory per compacted key.
+ * Errors: bolt_err; file->bolt.error locates the damage. */
 #ifndef STORAGE_SNAPSHOT_ETCD_STATUS_H
 #define STORAGE_SNAPSHOT_ETCD_STATUS_H
 
@@ -20,13 +19,12 @@ struct etcd_status {
 enum bolt_err etcd_status_read(struct etcd_file *file, struct etcd_status *ret_status) MUST_USE;
 
 struct etcd_hash_kv {
-    uint32_t
-        hash; /* CRC-32C of the history after a compaction: equal on all members of a cluster */
+    uint32_t hash; /* CRC-32C of the history; the same on all members */
     int64_t revision;
     int64_t compact_revision; /* -1: never compacted */
 };
 
-/* Hashes the history up to `revision`; 0: all of it. */
+/* Hashes the history up to `revision`, or all of it if that is 0. */
 enum bolt_err etcd_hash_kv_read(struct etcd_file *file, int64_t revision,
                                 struct etcd_hash_kv *ret_hash) MUST_USE;
 

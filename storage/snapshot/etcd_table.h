@@ -1,17 +1,16 @@
-/* etcd_table.h: converts rows beside the keys (storage/tree/table.h) that etcd keeps in a bucket of
- * their own. */
+/* etcd_table.h: maps a table (storage/tree/table.h) to the bucket in which etcd keeps its rows. */
 #ifndef STORAGE_SNAPSHOT_ETCD_TABLE_H
 #define STORAGE_SNAPSHOT_ETCD_TABLE_H
 
 #include "base/arena.h"
 #include "base/slice.h"
 
-/* An element of a list that ends with { NULL }. */
+/* An element of an array terminated by { NULL }. */
 struct etcd_table {
     const char *bucket;
-    uint8_t number; /* first byte of its rows' keys; the `key` below omits it */
-    /* Converts a row to etcd's form; the order of the rows stays the same. The slices are views of
-     * the row or the arena. False: the row is invalid, or memory is exhausted. */
+    uint8_t number; /* first byte of its row keys; `key` below omits it */
+    /* Converts a row to etcd's format, preserving the row order. The slices point into the row or
+     * the arena. Returns false if the row is invalid, or if out of memory. */
     bool (*to_etcd)(struct slice key, struct slice row, struct arena *arena, struct slice *ret_key,
                     struct slice *ret_value);
 };

@@ -16,37 +16,37 @@ enum {
     ROW_ARENA_BYTES_MAX = 2 * REV_TREE_RECORD_BYTES_MAX,
     STEP_BYTES = 4 << 20, /* of rows read in one transaction */
     STEPS_MAX = 8,        /* per job */
-    ROW_STEP_BYTES = 64,  /* the least that a row counts, however small it is */
-    PART_STEP_ROWS = 10000,
+    ROW_STEP_BYTES = 64,  /* minimum charge per row */
+    TABLE_STEP_ROWS = 10000,
 };
 
 /* One pass over all rows. */
 struct pass {
     struct bolt_writer *writer;
-    uint32_t bucket;       /* the bucket that comes next, or is being written */
-    struct kv_revision at; /* the next row of the bucket `key` */
-    int64_t last_revision; /* the newest revision of the rows so far */
-    size_t part_key_bytes; /* size of part_key, the last row put; 0: none in this bucket yet */
-    uint8_t part_key[PART_TREE_KEY_BYTES_MAX];
+    uint32_t bucket;        /* the current or next bucket */
+    struct kv_revision at;  /* the next row of the bucket `key` */
+    int64_t last_revision;  /* the newest revision of the rows so far */
+    size_t table_key_bytes; /* size of table_key, the last row written; 0: none in this bucket */
+    uint8_t table_key[PART_TREE_KEY_BYTES_MAX];
     bool ended;
 };
 
 struct snapshot_export {
     struct store *store;
-    const struct etcd_table *parts;
+    const struct etcd_table *tables;
     struct store_hold hold;
     struct store_state state;
     struct snapshot_export_read *reading;
-    uint64_t offset; /* offset in the file of the next piece to return */
+    uint64_t offset; /* file offset of the next chunk to return */
 
-    /* Fields of the job while it runs. */
+    /* Owned by the job while it runs. */
     struct arena arena;   /* for one row */
-    struct buffer packed; /* the row's value in etcd's form */
+    struct buffer packed; /* the row's value in etcd's format */
     struct pass pass;
     uint64_t pages_bytes; /* 0: not measured yet */
     struct seal_writer *seal;
-    uint64_t waiting_offset; /* offset in the file at which `waiting` begins */
-    struct slice waiting;    /* made but not returned yet; memory of the writer or the seal */
+    uint64_t waiting_offset; /* file offset of `waiting` */
+    struct slice waiting;    /* generated but not yet returned; owned by the writer or the seal */
 };
 
 /* ---- rows ---- */
@@ -68,8 +68,7 @@ static enum snapshot_err record_put(struct snapshot_export *e, const struct kv_r
     return ok ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
-/* If the newest revision has no row (any more), writes the row that etcdutl uses to mark such a
- * revision. */
+/* If the newest revision has no row, writes the marker row that etcdutl uses for this case. */
 static enum snapshot_err revision_mark(struct snapshot_export *e)
 {
     if (e->pass.last_revision >= e->state.revision || e->state.revision <= 1)
@@ -81,7 +80,7 @@ static enum snapshot_err revision_mark(struct snapshot_export *e)
     return ok ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
-/* Writes some of the rows of keys, in a read transaction of its own. */
+/* Writes a batch of key rows, in its own read transaction. */
 static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
 {
     MDB_txn *txn;
@@ -113,48 +112,48 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
     return err;
 }
 
-/* ---- rows beside the keys ---- */
+/* ---- table rows ---- */
 
-static enum snapshot_err part_row_put(struct snapshot_export *e, const struct etcd_table *part,
-                                      MDB_cursor *rows, bool *ret_ended)
+static enum snapshot_err table_row_put(struct snapshot_export *e, const struct etcd_table *table,
+                                       MDB_cursor *rows, bool *ret_ended)
 {
     struct pass *pass = &e->pass;
-    bool is_begun = pass->part_key_bytes > 0;
-    struct slice from =
-        is_begun ? slice_of(pass->part_key, pass->part_key_bytes) : slice_of(&part->number, 1);
+    bool has_started = pass->table_key_bytes > 0;
+    struct slice from = has_started ? slice_of(pass->table_key, pass->table_key_bytes)
+                                    : slice_of(&table->number, 1);
     struct kv_record row;
     bool found;
     arena_reset(&e->arena);
-    enum store_err err = part_tree_seek(rows, from, is_begun ? PART_TREE_BEHIND : PART_TREE_AT,
+    enum store_err err = part_tree_seek(rows, from, has_started ? PART_TREE_BEHIND : PART_TREE_AT,
                                         (int64_t)e->state.applied.index, &e->arena, &row, &found);
     if (err != STORE_OK)
         return snapshot_err_of_store(err);
-    *ret_ended = !found || row.key.data[0] != part->number;
+    *ret_ended = !found || row.key.data[0] != table->number;
     if (*ret_ended)
         return SNAPSHOT_OK;
     struct slice key;
     struct slice value;
-    if (!part->to_etcd(slice_of(row.key.data + 1, row.key.size - 1), row.value, &e->arena, &key,
-                       &value))
+    if (!table->to_etcd(slice_of(row.key.data + 1, row.key.size - 1), row.value, &e->arena, &key,
+                        &value))
         return SNAPSHOT_E_CORRUPT;
-    memcpy(pass->part_key, row.key.data, row.key.size);
-    pass->part_key_bytes = row.key.size;
+    memcpy(pass->table_key, row.key.data, row.key.size);
+    pass->table_key_bytes = row.key.size;
     return bolt_writer_put(pass->writer, key, value) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
-/* Writes some of the rows, in a read transaction of its own. */
-static enum snapshot_err part_put(struct snapshot_export *e, const struct etcd_table *part,
-                                  bool *ret_ended)
+/* Writes a batch of table rows, in its own read transaction. */
+static enum snapshot_err table_put(struct snapshot_export *e, const struct etcd_table *table,
+                                   bool *ret_ended)
 {
     MDB_txn *txn;
     MDB_cursor *rows;
     int rc = mdb_txn_begin(e->store->env, NULL, MDB_RDONLY, &txn);
     if (rc != MDB_SUCCESS)
         return snapshot_err_of_store(store_err_of_mdb(rc));
-    rc = mdb_cursor_open(txn, e->store->trees.part, &rows);
+    rc = mdb_cursor_open(txn, e->store->trees.table, &rows);
     enum snapshot_err err = snapshot_err_of_store(store_err_of_mdb(rc));
-    for (int i = 0; i < PART_STEP_ROWS && err == SNAPSHOT_OK && !*ret_ended; i++) {
-        err = part_row_put(e, part, rows, ret_ended);
+    for (int i = 0; i < TABLE_STEP_ROWS && err == SNAPSHOT_OK && !*ret_ended; i++) {
+        err = table_row_put(e, table, rows, ret_ended);
         if (bolt_writer_output(e->pass.writer).size >= SNAPSHOT_EXPORT_PIECE_BYTES)
             break;
     }
@@ -164,17 +163,17 @@ static enum snapshot_err part_put(struct snapshot_export *e, const struct etcd_t
     return err;
 }
 
-static const struct etcd_table *part_of(const struct snapshot_export *e, const char *bucket)
+static const struct etcd_table *table_of(const struct snapshot_export *e, const char *bucket)
 {
-    const struct etcd_table *part = e->parts;
-    while (part->bucket != NULL && strcmp(part->bucket, bucket) != 0)
-        part++;
-    return part->bucket != NULL ? part : NULL;
+    const struct etcd_table *table = e->tables;
+    while (table->bucket != NULL && strcmp(table->bucket, bucket) != 0)
+        table++;
+    return table->bucket != NULL ? table : NULL;
 }
 
 /* ---- all buckets ---- */
 
-/* Writes a plain number. The function below writes a revision as in the keys of rows. */
+/* Writes a plain integer, whereas meta_revision_put encodes a revision like a row key. */
 static bool meta_number_put(struct snapshot_export *e, const char *name, uint64_t number)
 {
     uint8_t value[8];
@@ -191,9 +190,8 @@ static bool meta_revision_put(struct snapshot_export *e, const char *name, int64
            bolt_writer_put(e->pass.writer, slice_of_text(name), slice_of(value, size));
 }
 
-/* Leaves out `storageVersion`, which etcd 3.6 and later write. These versions take a database with
- * a term but no version for one of etcd 3.5, and upgrade it. So every version from 3.4 on can
- * restore the file. */
+/* Omits `storageVersion`, which etcd 3.6 and later write. They treat a database with a term but no
+ * version as 3.5 and upgrade it, so every version from 3.4 on can restore the file. */
 static enum snapshot_err meta_put(struct snapshot_export *e, bool *ret_ended)
 {
     *ret_ended = true;
@@ -204,9 +202,9 @@ static enum snapshot_err meta_put(struct snapshot_export *e, bool *ret_ended)
     return ok ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
-/* etcd's buckets, in the order of their names. `put` writes some rows of the bucket and says
- * whether these were the last. NULL: the bucket's rows stand beside the keys, or it has none. A
- * restore does not keep the members, so these are left out. */
+/* etcd's buckets, sorted by name. `put` writes a batch of rows and reports whether it was the last.
+ * It is NULL if the bucket is empty or comes from a table. Members are omitted, because a restore
+ * does not keep them. */
 static const struct {
     const char *name;
     enum snapshot_err (*put)(struct snapshot_export *e, bool *ret_ended);
@@ -242,16 +240,16 @@ static enum snapshot_err pass_begin(struct snapshot_export *e)
 static enum snapshot_err pass_advance(struct snapshot_export *e)
 {
     struct pass *pass = &e->pass;
-    const struct etcd_table *part = part_of(e, buckets[pass->bucket].name);
-    bool ended = buckets[pass->bucket].put == NULL && part == NULL;
+    const struct etcd_table *table = table_of(e, buckets[pass->bucket].name);
+    bool ended = buckets[pass->bucket].put == NULL && table == NULL;
     enum snapshot_err err = SNAPSHOT_OK;
-    if (part != NULL)
-        err = part_put(e, part, &ended);
+    if (table != NULL)
+        err = table_put(e, table, &ended);
     else if (!ended)
         err = buckets[pass->bucket].put(e, &ended);
     if (err != SNAPSHOT_OK || !ended)
         return err;
-    pass->part_key_bytes = 0;
+    pass->table_key_bytes = 0;
     pass->bucket++;
     pass->ended = pass->bucket == BUCKET_COUNT;
     bool ok = pass->ended ? bolt_writer_end(pass->writer)
@@ -264,7 +262,7 @@ static uint64_t file_bytes(const struct snapshot_export *e)
     return e->pages_bytes + seal_bytes(e->pages_bytes);
 }
 
-/* Makes the next part of the file and puts it into `waiting`. */
+/* Generates the next part of the file into `waiting`. */
 static enum snapshot_err file_advance(struct snapshot_export *e)
 {
     e->waiting_offset += e->waiting.size;
@@ -281,7 +279,7 @@ static enum snapshot_err file_advance(struct snapshot_export *e)
     return err;
 }
 
-/* True when the next piece to return has been made. */
+/* Returns true if the next chunk has been generated. */
 static bool has_next(const struct snapshot_export *e)
 {
     return e->pages_bytes > 0 && e->offset >= e->waiting_offset &&
@@ -304,8 +302,8 @@ static void read_run(struct io_job *job)
     struct snapshot_export_read *read = LIST_ENTRY(job, struct snapshot_export_read, job);
     struct snapshot_export *e = read->from;
     for (int i = 0; i < STEPS_MAX && !has_next(e) && read->err == SNAPSHOT_OK; i++) {
-        bool is_behind = e->pages_bytes > 0 && e->offset >= file_bytes(e);
-        read->err = is_behind ? SNAPSHOT_E_SEQ : advance(e);
+        bool is_past_end = e->pages_bytes > 0 && e->offset >= file_bytes(e);
+        read->err = is_past_end ? SNAPSHOT_E_SEQ : advance(e);
     }
     if (read->err != SNAPSHOT_OK || !has_next(e))
         return;
@@ -315,19 +313,19 @@ static void read_run(struct io_job *job)
     read->bytes = slice_of(e->waiting.data + from, size);
 }
 
-/* ---- the loop's side ---- */
+/* ---- event loop side ---- */
 
 enum snapshot_err snapshot_export_open(struct snapshot_export **ret_export, struct store *store,
-                                       const struct etcd_table *parts, uint64_t hold_until_ms)
+                                       const struct etcd_table *tables, uint64_t hold_until_ms)
 {
     struct snapshot_export *e = calloc(1, sizeof *e);
     if (e == NULL)
         return SNAPSHOT_E_NOMEM;
     e->store = store;
-    e->parts = parts;
+    e->tables = tables;
     e->packed = buffer_growable(BUFFER_UNCAPPED); /* one record */
     e->state = *store_published(store);
-    e->state.membership = slice_of(NULL, 0); /* the store's own copy changes with the next flush */
+    e->state.membership = slice_of(NULL, 0); /* the store's copy changes with the next flush */
     e->hold.until_ms = hold_until_ms;
     e->hold.index = (int64_t)e->state.applied.index;
     list_init(&e->hold.link);
@@ -365,8 +363,8 @@ void snapshot_export_seek(struct snapshot_export *e, uint64_t offset)
     e->offset = offset;
 }
 
-/* If a flush ended the hold meanwhile, it may have removed rows that the job was reading. An error
- * that the job reports then does not mean damage. */
+/* If a flush has ended the hold, it may have removed rows that the job was reading, so an error
+ * from the job does not mean damage. */
 static void read_done(struct io_job *job)
 {
     struct snapshot_export_read *read = LIST_ENTRY(job, struct snapshot_export_read, job);
@@ -391,7 +389,7 @@ void snapshot_export_read(struct snapshot_export *e, struct snapshot_export_read
     read->bytes = slice_of(NULL, 0);
     read->last = false;
     read->remaining_bytes = 0;
-    /* Behind long reads (IO_LANE_READ), each piece could wait for a minute. */
+    /* Queued behind long reads (IO_LANE_READ), each chunk could wait for a minute. */
     read->job = (struct io_job){
         .run = read_run, .done = read_done, .lane = IO_LANE_CHUNK, .is_first = true
     };

@@ -38,7 +38,7 @@ enum {
     ROW_AT_SUM = 48,
 };
 
-enum { MAGIC_BYTES = 8, ROW_RECORD = 1, ROW_PART = 2, ROW_TOMBSTONE = 1 };
+enum { MAGIC_BYTES = 8, ROW_RECORD = 1, ROW_TABLE = 2, ROW_TOMBSTONE = 1 };
 
 static const char magic[MAGIC_BYTES + 1] = "HFSNAPCH";
 
@@ -108,7 +108,7 @@ void snapshot_chunk_seal(uint8_t *to, struct snapshot_chunk_header *header, uint
     put_le64(to + AT_SUM, chunk_sum(slice_of(to, SNAPSHOT_HEADER_BYTES + body_bytes)));
 }
 
-/* Checks properties that every header of this format has. */
+/* Checks the invariants of a header in this format. */
 static bool header_is_sane(const struct snapshot_chunk_header *h, size_t size)
 {
     bool is_first = (h->flags & SNAPSHOT_FIRST) != 0;
@@ -126,7 +126,7 @@ enum snapshot_err snapshot_chunk_decode(struct slice in, struct snapshot_chunk_h
         memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
         get_le64(in.data + AT_SUM) != chunk_sum(in))
         return SNAPSHOT_E_BAD;
-    /* The checksum was right, so an unknown format means that another version wrote this. */
+    /* The checksum is valid, so an unknown format comes from another version. */
     if (get_le32(in.data + AT_FORMAT) != SNAPSHOT_FORMAT)
         return SNAPSHOT_E_VERSION;
     struct snapshot_chunk_header header = {
@@ -230,7 +230,7 @@ enum snapshot_err snapshot_meta_decode(struct slice bytes, struct arena *arena,
 
 void snapshot_row_encode(uint8_t *to, const struct kv_record *record)
 {
-    to[ROW_AT_FORMAT] = record->mod.main == 0 ? ROW_PART : ROW_RECORD;
+    to[ROW_AT_FORMAT] = record->mod.main == 0 ? ROW_TABLE : ROW_RECORD;
     to[ROW_AT_FLAGS] = record->tombstone ? ROW_TOMBSTONE : 0;
     put_le16(to + ROW_AT_ZERO, 0);
     put_le32(to + ROW_AT_KEY_BYTES, (uint32_t)record->key.size);
@@ -243,14 +243,14 @@ void snapshot_row_encode(uint8_t *to, const struct kv_record *record)
     put_le64(to + ROW_AT_SUM, record->sum);
 }
 
-static enum snapshot_err record_judge(const struct kv_record *record)
+static enum snapshot_err record_check(const struct kv_record *record)
 {
     bool is_sane = record->mod.main > 0 && record->create_revision >= 0 &&
                    record->create_revision <= record->mod.main && record->version >= 0;
     return is_sane ? SNAPSHOT_OK : SNAPSHOT_E_BAD;
 }
 
-static enum snapshot_err part_row_judge(const struct kv_record *row)
+static enum snapshot_err table_row_check(const struct kv_record *row)
 {
     bool is_sane = row->key.size <= PART_TREE_KEY_BYTES_MAX &&
                    row->value.size <= PART_TREE_ROW_BYTES_MAX && !row->tombstone &&
@@ -263,9 +263,9 @@ enum snapshot_err snapshot_row_decode(const uint8_t *in, struct kv_record *ret_r
 {
     uint32_t key_bytes = get_le32(in + ROW_AT_KEY_BYTES);
     uint32_t value_bytes = get_le32(in + ROW_AT_VALUE_BYTES);
-    bool is_part = in[ROW_AT_FORMAT] == ROW_PART;
-    if ((!is_part && in[ROW_AT_FORMAT] != ROW_RECORD) || (in[ROW_AT_FLAGS] & ~ROW_TOMBSTONE) != 0 ||
-        get_le16(in + ROW_AT_ZERO) != 0)
+    bool is_table_row = in[ROW_AT_FORMAT] == ROW_TABLE;
+    if ((!is_table_row && in[ROW_AT_FORMAT] != ROW_RECORD) ||
+        (in[ROW_AT_FLAGS] & ~ROW_TOMBSTONE) != 0 || get_le16(in + ROW_AT_ZERO) != 0)
         return SNAPSHOT_E_BAD;
     if (key_bytes == 0 || key_bytes > REV_TREE_RECORD_BYTES_MAX ||
         value_bytes > REV_TREE_RECORD_BYTES_MAX - key_bytes)
@@ -282,5 +282,5 @@ enum snapshot_err snapshot_row_decode(const uint8_t *in, struct kv_record *ret_r
         .value_bytes = value_bytes,
         .sum = get_le64(in + ROW_AT_SUM),
     };
-    return is_part ? part_row_judge(ret_record) : record_judge(ret_record);
+    return is_table_row ? table_row_check(ret_record) : record_check(ret_record);
 }

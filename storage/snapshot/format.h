@@ -1,11 +1,10 @@
-/* format.h: the format of a snapshot: a logical, versioned stream of rows in chunks.
+/* format.h: the snapshot format: a logical, versioned stream of rows, sent in chunks.
  *
- * The rows of a snapshot are one run of bytes: first the rows beside the keys
- * (storage/tree/table.h), in the order of their keys, then every retained record of the `rev` tree
- * up to the snapshot's revision, in order of (revision, sub), one after the other. A chunk carries
- * the next piece of that run, which may be cut anywhere: a long value continues in the next chunks.
- * The first chunk also carries the state machine's own state at that position. Raw pages are never
- * sent, so sender and receiver may differ in version, word size and page size.
+ * The rows form one byte stream: first the table rows (storage/tree/table.h) in key order, then
+ * every retained record of the `rev` tree up to the snapshot's revision, in (revision, sub) order.
+ * The stream may be cut into chunks anywhere, so a long value spans several. The first chunk also
+ * carries the state machine's metadata at that position. Raw pages are never sent, so sender and
+ * receiver may differ in version, word size and page size.
  *
  * A chunk, little-endian:
  *   offset size
@@ -13,7 +12,7 @@
  *        8    8  magic "HFSNAPCH"
  *       16    4  format, 3
  *       20    4  flags: 1 first, 2 last
- *       24    8  snapshot id
+ *       24    8  snapshot ID
  *       32    8  sequence number, from 0
  *       40    4  meta bytes; 0 in all but the first chunk
  *       44    4  row bytes
@@ -22,8 +21,8 @@
  *       64    8  chain: checksum of meta and row bytes, seeded with the previous chain
  *       72    8  zero
  *       80    -  meta: holdfastpb.SnapshotMeta (proto/snapshot.proto), then the row bytes
- * The chain of the last chunk is a checksum over the whole stream. The first chunk's chain is
- * seeded with the snapshot id.
+ * The first chunk's chain is seeded with the snapshot ID, and the last one's covers the whole
+ * stream.
  *
  * A row:
  *        0    1  format, 1
@@ -36,17 +35,17 @@
  *       24    8  create revision
  *       32    8  version
  *       40    8  lease
- *       48    8  sum: kv_record_sum, kept from apply to every read of every replica
+ *       48    8  sum: kv_record_sum, computed at apply and checked end to end
  *       56    -  key, value
  *
- * A row beside the keys has format 2 and the same layout, but all its numbers except for the sizes
- * and the sum are 0. For the receiver, it changed at the snapshot's log index.
+ * A table row has format 2 and the same layout, but all numbers except the sizes and the sum are 0.
+ * The receiver treats it as changed at the snapshot's log index.
  *
- * Later formats must keep the offsets of checksum, magic and format, and the range that is summed.
- * That way a newer stream can be told from a damaged one. Within a format, new fields go into the
- * meta message: a receiver skips fields that it does not know.
- * Thread: any; no state. Errors: as listed.
- */
+ * Future formats must keep the offsets of the checksum, magic and format, and the range that the
+ * checksum covers, so that a newer stream can be distinguished from a damaged one. Within a format,
+ * new fields go into the meta message, where receivers skip unknown ones.
+ *
+ * Thread: any; stateless. Errors: SNAPSHOT_ERRORS. */
 #ifndef STORAGE_SNAPSHOT_FORMAT_H
 #define STORAGE_SNAPSHOT_FORMAT_H
 
@@ -69,15 +68,15 @@ enum {
     X(SNAPSHOT_OK, "ok")                                                                        \
     X(SNAPSHOT_E_NOMEM, "out of memory")                                                        \
     X(SNAPSHOT_E_IO, "the store cannot be read or written")                                     \
-    X(SNAPSHOT_E_NOSPACE, "no room on the disk for a snapshot")                                 \
-    X(SNAPSHOT_E_CORRUPT, "a row of the store fails its checksum")                              \
+    X(SNAPSHOT_E_NOSPACE, "no disk space for a snapshot")                                       \
+    X(SNAPSHOT_E_CORRUPT, "a row in the store has a bad checksum")                              \
     X(SNAPSHOT_E_BUSY, "a flush is running, or too many snapshots are being sent")              \
-    X(SNAPSHOT_E_EXPIRED, "the snapshot was held for too long and is gone")                     \
-    X(SNAPSHOT_E_BAD, "a chunk of the snapshot is damaged or not valid")                        \
+    X(SNAPSHOT_E_EXPIRED, "the snapshot was held for too long and has expired")                 \
+    X(SNAPSHOT_E_BAD, "a snapshot chunk is damaged or invalid")                                 \
     X(SNAPSHOT_E_VERSION,                                                                       \
       "the snapshot was written by a newer version of this program, or by a development build") \
     X(SNAPSHOT_E_FOREIGN, "the chunk belongs to another cluster or snapshot")                   \
-    X(SNAPSHOT_E_SEQ, "a chunk of the snapshot is missing or out of order")
+    X(SNAPSHOT_E_SEQ, "a snapshot chunk is missing or out of order")
 
 #define SNAPSHOT_ENUM_ENTRY(name, text) name,
 enum snapshot_err { SNAPSHOT_ERRORS(SNAPSHOT_ENUM_ENTRY) };
@@ -92,7 +91,7 @@ enum snapshot_flags { SNAPSHOT_FIRST = 1, SNAPSHOT_LAST = 2 };
 struct snapshot_chunk_header {
     uint64_t id;
     uint64_t seq;
-    unsigned flags; /* enum snapshot_flags, ored */
+    unsigned flags; /* bitmask of enum snapshot_flags */
     uint32_t meta_bytes;
     uint32_t row_bytes;
     uint64_t rows_total;
@@ -100,50 +99,50 @@ struct snapshot_chunk_header {
     uint64_t chain;
 };
 
-/* The value with which the chain of the first chunk begins. */
+/* Returns the seed for the first chunk's chain. */
 uint64_t snapshot_chain_start(uint64_t id);
 
-/* Completes a chunk whose meta and row bytes already stand, one after the other, at to +
- * SNAPSHOT_HEADER_BYTES. Writes the header, and sets header->chain to the chain that continues
- * chain_before. */
+/* Completes a chunk whose meta and row bytes are already in place after the header. Writes the
+ * header, and sets header->chain to the continuation of chain_before. */
 void snapshot_chunk_seal(uint8_t *to, struct snapshot_chunk_header *header, uint64_t chain_before);
 
-/* Verifies all bytes of the chunk. Returns SNAPSHOT_E_BAD or _VERSION if that fails. The slices are
- * views of `in`. The receiver must check that seq, totals and chain continue the previous chunk. */
+/* Verifies the whole chunk, returning SNAPSHOT_E_BAD or _VERSION on failure. The slices point into
+ * `in`. The caller must check that seq, totals and chain continue the previous chunk. */
 enum snapshot_err snapshot_chunk_decode(struct slice in, struct snapshot_chunk_header *ret_header,
                                         struct slice *ret_meta, struct slice *ret_rows) MUST_USE;
 
-/* How long the chunk at the beginning of `in` is, by its own account; `in` may hold more. 0: that
- * is no chunk, or not all of it. */
+/* Returns the declared size of the chunk at the start of `in`, which may hold more. Returns 0 if it
+ * is incomplete or not a chunk. */
 size_t snapshot_chunk_size(struct slice in);
 
-/* True when `header` continues chain_before with these bytes. */
+/* Returns true if `header` continues chain_before with these bytes. */
 bool snapshot_chain_holds(const struct snapshot_chunk_header *header, struct slice meta,
                           struct slice rows, uint64_t chain_before);
 
-/* What the first chunk says about the whole snapshot. */
+/* Snapshot metadata, carried by the first chunk. */
 struct snapshot_meta {
     uint64_t cluster_id;
     /* Contains applied, revisions, hashes, feature_level and membership. log_start equals `applied`
-     * and there are no terms, because the receiver's log begins there. */
+     * and there are no terms, because the receiver's log starts there. */
     struct store_state state;
     uint64_t bytes_estimate; /* of all row bytes, for progress */
 };
 
-/* Encodes into the arena. False when memory is exhausted, or past SNAPSHOT_META_BYTES_MAX. */
+/* Encodes into the arena. Returns false if out of memory or over SNAPSHOT_META_BYTES_MAX. */
 bool snapshot_meta_encode(const struct snapshot_meta *meta, struct arena *arena,
                           struct slice *ret_bytes) MUST_USE;
 
-/* membership is a copy in the arena. SNAPSHOT_E_BAD: the fields contradict each other.
- * SNAPSHOT_E_NOMEM. */
+/* Decodes the metadata, copying membership into the arena. Returns SNAPSHOT_E_BAD if the fields are
+ * inconsistent, or SNAPSHOT_E_NOMEM. */
 enum snapshot_err snapshot_meta_decode(struct slice bytes, struct arena *arena,
                                        struct snapshot_meta *ret_meta) MUST_USE;
 
-/* Writes only the header, of SNAPSHOT_ROW_HEADER_BYTES. A row beside the keys has mod.main 0. */
+/* Writes only the SNAPSHOT_ROW_HEADER_BYTES of the header. A table row has mod.main 0. */
 void snapshot_row_encode(uint8_t *to, const struct kv_record *record);
 
-/* `in` has SNAPSHOT_ROW_HEADER_BYTES. Of key and value only the sizes are set. SNAPSHOT_E_BAD:
- * sizes past REV_TREE_RECORD_BYTES_MAX, an unknown format or flag, or impossible revisions. */
+/* Decodes the SNAPSHOT_ROW_HEADER_BYTES at `in`, setting only the sizes of key and value. Returns
+ * SNAPSHOT_E_BAD for sizes over REV_TREE_RECORD_BYTES_MAX, an unknown format or flag, or impossible
+ * revisions. */
 enum snapshot_err snapshot_row_decode(const uint8_t *in, struct kv_record *ret_record) MUST_USE;
 
 #endif

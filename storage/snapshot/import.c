@@ -19,13 +19,13 @@ struct snapshot_import {
     struct slice meta_bytes;
     uint64_t reported_bytes;
 
-    const struct memtable_node *part_row; /* the next row beside the keys; NULL: none */
-    struct etcd_walk walk;                /* for the second pass */
+    const struct memtable_node *table_row; /* the next table row; NULL: none */
+    struct etcd_walk walk;                 /* for the second pass */
     bool walks;
     struct snapshot_chunk_header header; /* of the previous chunk */
-    struct kv_record row;                /* the row that is being put into chunks */
-    uint64_t row_offset;                 /* how much of it is in chunks already */
-    bool row_is_there;
+    struct kv_record row;                /* the row being copied into chunks */
+    uint64_t row_offset;                 /* bytes of it already copied */
+    bool has_row;
     bool rows_ended;
     uint8_t chunk[SNAPSHOT_CHUNK_BYTES_MAX];
 };
@@ -41,9 +41,8 @@ static void progress_report(struct snapshot_import *import, uint64_t bytes, bool
 
 /* ---- the first pass ---- */
 
-/* The row as it stands in a snapshot. The receiver does not need to know at which index it
- * changed. */
-static struct kv_record part_record(const struct memtable_node *node)
+/* Converts a table row to its snapshot form, which omits the index of the change. */
+static struct kv_record table_record(const struct memtable_node *node)
 {
     struct kv_record changed = memtable_record(node);
     struct kv_record row = { .key = changed.key, .value = changed.value };
@@ -59,13 +58,13 @@ static void row_count(struct snapshot_import *import, const struct kv_record *ro
     import->meta.bytes_estimate += SNAPSHOT_ROW_HEADER_BYTES + row->key.size + row->value.size;
 }
 
-/* Determines what depends on all rows: the revision, and a checksum of all rows, which serves as
- * the hash of the state. */
+/* Computes the values that depend on all rows: the revision, and a checksum that serves as the
+ * state hash. */
 static enum bolt_err rows_survey(struct snapshot_import *import)
 {
     struct etcd_walk walk;
-    for (const struct memtable_node *at = import->part_row; at; at = memtable_next(at)) {
-        struct kv_record row = part_record(at);
+    for (const struct memtable_node *at = import->table_row; at; at = memtable_next(at)) {
+        struct kv_record row = table_record(at);
         row_count(import, &row);
     }
     enum bolt_err err = etcd_walk_open(&walk, import->file);
@@ -84,16 +83,15 @@ static enum bolt_err rows_survey(struct snapshot_import *import)
     return err;
 }
 
-/* Watches break when revisions go down. So a restored cluster starts at a revision far above any
- * that a client may have seen, and reports the history below as compacted. */
-static enum bolt_err revision_raise(struct snapshot_import *import)
+/* Bumps the revision. Watches break if revisions go backwards, so a restored cluster starts far
+ * above any revision that a client may have seen, and reports earlier history as compacted. */
+static enum bolt_err revision_bump(struct snapshot_import *import)
 {
     struct store_state *state = &import->meta.state;
     const uint64_t bump = import->options.bump_revisions;
-    const int64_t revision_max = INT64_MAX / 2; /* the cluster needs room for more */
+    const int64_t revision_max = INT64_MAX / 2; /* leave headroom for new revisions */
     if (state->revision > revision_max || bump > (uint64_t)(revision_max - state->revision)) {
-        error_set(&import->file->bolt.error,
-                  "its revision %lld, raised by %llu, leaves no room for more",
+        error_set(&import->file->bolt.error, "its revision %lld is too high to bump by %llu",
                   (long long)state->revision, (unsigned long long)bump);
         return BOLT_E_DAMAGED;
     }
@@ -104,12 +102,12 @@ static enum bolt_err revision_raise(struct snapshot_import *import)
     return BOLT_OK;
 }
 
-static enum bolt_err meta_make(struct snapshot_import *import)
+static enum bolt_err meta_build(struct snapshot_import *import)
 {
     struct store_state *state = &import->meta.state;
     enum bolt_err err = rows_survey(import);
     if (err == BOLT_OK)
-        err = revision_raise(import);
+        err = revision_bump(import);
     if (err != BOLT_OK)
         return err;
     state->state_hash = checksum_u64(state->state_hash, (uint64_t)state->revision);
@@ -138,10 +136,10 @@ enum bolt_err snapshot_import_open(struct snapshot_import **ret_import, struct e
                    .membership = options->membership },
     };
     if (options->rows != NULL)
-        import->part_row = memtable_seek(options->rows, slice_of(NULL, 0), INT64_MAX);
+        import->table_row = memtable_seek(options->rows, slice_of(NULL, 0), INT64_MAX);
     import->header.chain = snapshot_chain_start(options->id);
     arena_init(&import->meta_arena, META_ARENA_BYTES_MAX);
-    enum bolt_err err = meta_make(import);
+    enum bolt_err err = meta_build(import);
     if (err == BOLT_OK) {
         import->walks = true;
         err = etcd_walk_open(&import->walk, file);
@@ -171,8 +169,8 @@ const struct store_state *snapshot_import_state(const struct snapshot_import *im
 
 /* ---- the second pass ---- */
 
-/* Copies as much of the row as there is room for, starting where the previous chunk ended. */
-static size_t row_copy(struct snapshot_import *import, uint8_t *to, size_t room)
+/* Copies as much of the row as fits, resuming where the previous chunk ended. */
+static size_t row_copy(struct snapshot_import *import, uint8_t *to, size_t space)
 {
     uint8_t header[SNAPSHOT_ROW_HEADER_BYTES];
     snapshot_row_encode(header, &import->row);
@@ -180,12 +178,12 @@ static size_t row_copy(struct snapshot_import *import, uint8_t *to, size_t room)
                                    import->row.value };
     uint64_t begin = 0;
     size_t copied = 0;
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0] && copied < room; i++) {
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0] && copied < space; i++) {
         uint64_t end = begin + parts[i].size;
         if (import->row_offset < end) {
             size_t from = (size_t)(import->row_offset - begin);
             size_t size = parts[i].size - from;
-            size = size < room - copied ? size : room - copied;
+            size = size < space - copied ? size : space - copied;
             memcpy(to + copied, parts[i].data + from, size);
             copied += size;
             import->row_offset += size;
@@ -194,7 +192,7 @@ static size_t row_copy(struct snapshot_import *import, uint8_t *to, size_t room)
     }
     if (import->row_offset ==
         SNAPSHOT_ROW_HEADER_BYTES + import->row.key.size + import->row.value.size) {
-        import->row_is_there = false;
+        import->has_row = false;
         import->header.rows_total++;
     }
     return copied;
@@ -203,15 +201,15 @@ static size_t row_copy(struct snapshot_import *import, uint8_t *to, size_t room)
 static enum bolt_err row_next(struct snapshot_import *import)
 {
     import->row_offset = 0;
-    import->row_is_there = import->part_row != NULL;
-    if (import->row_is_there) {
-        import->row = part_record(import->part_row);
-        import->part_row = memtable_next(import->part_row);
+    import->has_row = import->table_row != NULL;
+    if (import->has_row) {
+        import->row = table_record(import->table_row);
+        import->table_row = memtable_next(import->table_row);
         return BOLT_OK;
     }
     bool found;
     enum bolt_err err = etcd_walk_next(&import->walk, &import->row, &found);
-    import->row_is_there = err == BOLT_OK && found;
+    import->has_row = err == BOLT_OK && found;
     import->rows_ended = err == BOLT_OK && !found;
     progress_report(import, import->walk.read_bytes, import->rows_ended);
     return err;
@@ -228,8 +226,8 @@ enum bolt_err snapshot_import_next(struct snapshot_import *import, struct slice 
     if (is_first)
         memcpy(meta, import->meta_bytes.data, import->meta_bytes.size);
     size_t size = 0;
-    while (size < SNAPSHOT_ROW_BYTES_MAX || !import->row_is_there) {
-        enum bolt_err err = import->row_is_there ? BOLT_OK : row_next(import);
+    while (size < SNAPSHOT_ROW_BYTES_MAX || !import->has_row) {
+        enum bolt_err err = import->has_row ? BOLT_OK : row_next(import);
         if (err != BOLT_OK)
             return err;
         if (import->rows_ended || size == SNAPSHOT_ROW_BYTES_MAX)

@@ -1,17 +1,17 @@
-/* import.h: turns a file in etcd's format into the chunks of a snapshot, for a snapshot_sink.
+/* import.h: converts a file in etcd's format into snapshot chunks for a snapshot_sink.
  *
- * So a new store is built from a file in the same way as a member builds one from its leader's
- * state, and with the same checks. Opening first reads and checks the whole file, so a damaged file
- * is refused before anything is written.
+ * A store is thus built from a file with the same code and checks as from a leader's snapshot.
+ * Opening reads and validates the whole file, so a damaged one is rejected before anything is
+ * written.
  *
- * The chunks depend only on the rows, the compact revisions and the options. So members start with
- * equal stores if they are restored from copies of one file, or from databases of one cluster at
- * the same revision.
+ * The chunks depend only on the rows, the compact revisions and the options. Members therefore
+ * start with identical stores if they are restored from copies of one file, or from databases of
+ * one cluster at the same revision.
  *
  * Owner:    the caller; the file outlives the import.
  * Thread:   one at a time; blocking.
- * Bounds:   memory: a row and a chunk.
- * Errors:   bolt_err; file->bolt.error says where the damage is. */
+ * Bounds:   one row and one chunk in memory.
+ * Errors:   bolt_err; file->bolt.error locates the damage. */
 #ifndef STORAGE_SNAPSHOT_IMPORT_H
 #define STORAGE_SNAPSHOT_IMPORT_H
 
@@ -25,14 +25,13 @@ struct snapshot_import_options {
     uint64_t id;             /* of the snapshot */
     uint64_t cluster_id;     /* of the new cluster */
     struct slice membership; /* holdfastpb.Membership; copied */
-    struct raft_pos applied; /* the position where its log begins */
+    struct raft_pos applied; /* where the new log starts */
     uint32_t feature_level;
-    /* The rows beside the keys, with the keys that they have in the `part` tree; NULL: none. The
-     * table must outlive the import. */
+    /* The table rows, keyed as in the table tree; NULL: none. Must outlive the import. */
     const struct memtable *rows;
-    uint64_t bump_revisions; /* added to the file's revision; if above 0, all history counts as
-                              * compacted */
-    /* Called with the number of row bytes done, in each of the two passes. May be NULL. */
+    /* added to the file's revision; if nonzero, all history is marked as compacted */
+    uint64_t bump_revisions;
+    /* Called with the row bytes processed so far in each of the two passes. May be NULL. */
     void (*progress)(void *owner, uint64_t bytes);
     void *progress_owner;
 };
@@ -40,9 +39,9 @@ struct snapshot_import_options {
 enum bolt_err snapshot_import_open(struct snapshot_import **ret_import, struct etcd_file *file,
                                    const struct snapshot_import_options *options) MUST_USE;
 
-void snapshot_import_close(struct snapshot_import *import); /* NULL is fine */
+void snapshot_import_close(struct snapshot_import *import); /* accepts NULL */
 
-/* The state with which the new cluster begins. */
+/* Returns the initial state of the new cluster. */
 const struct store_state *snapshot_import_state(const struct snapshot_import *import);
 
 /* Returns the next chunk, which is valid until the next call. Call it until *ret_last is true. */

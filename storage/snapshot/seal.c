@@ -16,8 +16,7 @@ enum {
     AT_PAGES_BYTES = 24,
     AT_SEAL_BYTES = 32,
     MAGIC_BYTES = 8,
-    SECTOR_BYTES =
-        512, /* etcd knows that a file has a hash when its size is 32 above a multiple of this */
+    SECTOR_BYTES = 512, /* etcd assumes a hash if size % 512 == 32 */
 };
 
 static const uint8_t magic[MAGIC_BYTES] = "HFSEAL\0";
@@ -47,7 +46,7 @@ static uint64_t trailer_sum(const uint8_t *trailer, size_t size)
     return checksum(slice_of(trailer, size - SEAL_FOOTER_BYTES), seed);
 }
 
-/* ---- sums of blocks ---- */
+/* ---- block checksums ---- */
 
 /* Continues a block's checksum over more pages. */
 static uint64_t pages_sum(struct slice pages, uint64_t sum)
@@ -140,10 +139,11 @@ static enum seal_verdict read_at(const struct check *c, uint64_t offset, uint8_t
     if (got >= 0 && (uint64_t)got == size)
         return SEAL_WHOLE;
     return FAIL(c->error, SEAL_UNREADABLE, "%s at offset %llu",
-                got < 0 ? strerror((int)-got) : "the file ends early", (unsigned long long)offset);
+                got < 0 ? strerror((int)-got) : "unexpected end of file",
+                (unsigned long long)offset);
 }
 
-/* Loads the seal. If none verifies, only the hash says whether the file is whole. */
+/* Loads the seal. Without a valid one, only the hash is checked. */
 static enum seal_verdict trailer_load(struct check *c)
 {
     uint8_t footer[SEAL_FOOTER_BYTES];
@@ -171,7 +171,7 @@ static enum seal_verdict trailer_load(struct check *c)
     return SEAL_WHOLE;
 }
 
-/* Checks a block of the file that was just read. The last block may end with a part of the seal. */
+/* Checks a block that was just read. The last block may include part of the seal. */
 static enum seal_verdict block_check(const struct check *c, uint64_t offset, struct slice block)
 {
     if (c->trailer == NULL || offset >= c->pages_bytes)
@@ -186,21 +186,20 @@ static enum seal_verdict block_check(const struct check *c, uint64_t offset, str
                 (unsigned long long)(c->hashed_bytes + SEAL_HASH_BYTES));
 }
 
-static enum seal_verdict hash_judge(const struct check *c, EVP_MD_CTX *hash)
+static enum seal_verdict hash_check(const struct check *c, EVP_MD_CTX *hash)
 {
-    uint8_t is[EVP_MAX_MD_SIZE];
-    uint8_t wanted[SEAL_HASH_BYTES];
-    EVP_DigestFinal_ex(hash, is, NULL);
-    enum seal_verdict verdict = read_at(c, c->hashed_bytes, wanted, sizeof wanted);
-    if (verdict != SEAL_WHOLE || memcmp(is, wanted, sizeof wanted) == 0)
+    uint8_t actual[EVP_MAX_MD_SIZE];
+    uint8_t expected[SEAL_HASH_BYTES];
+    EVP_DigestFinal_ex(hash, actual, NULL);
+    enum seal_verdict verdict = read_at(c, c->hashed_bytes, expected, sizeof expected);
+    if (verdict != SEAL_WHOLE || memcmp(actual, expected, sizeof expected) == 0)
         return verdict;
     if (c->trailer != NULL)
-        error_set(c->error, "its data is whole, but the SHA-256 in its last %d bytes is damaged",
+        error_set(c->error, "its data is intact, but the SHA-256 in its last %d bytes is damaged",
                   SEAL_HASH_BYTES);
     else
         error_set(c->error,
-                  "its SHA-256 is another one than stands at its end; where it is damaged cannot "
-                  "be told");
+                  "its SHA-256 does not match the one at its end; the damage cannot be located");
     return SEAL_DAMAGED;
 }
 
@@ -219,7 +218,7 @@ static enum seal_verdict blocks_check(const struct check *c, EVP_MD_CTX *hash, u
         if (progress != NULL)
             progress(owner, at + size);
     }
-    return hash_judge(c, hash);
+    return hash_check(c, hash);
 }
 
 enum seal_verdict seal_check(struct io *io, int fd, uint64_t file_bytes,

@@ -13,10 +13,10 @@ enum {
     META_ARENA_BYTES_MAX = 4 * SNAPSHOT_META_BYTES_MAX,
 };
 
-/* A member that is this far behind has nothing more urgent to do. */
+/* A member this far behind has nothing more urgent to do. */
 static const enum io_lane sink_lane = IO_LANE_COLD;
 
-/* Records that wait for the rev tree. They come in its order. */
+/* Records waiting to be written to the rev tree, already in its order. */
 struct pending {
     struct arena arena;
     struct list records;
@@ -28,29 +28,29 @@ struct pending_record {
 };
 
 struct snapshot_sink {
-    uint64_t tombstone_bytes; /* of the keys that are written so far */
+    uint64_t tombstone_bytes; /* of the keys written so far */
     struct snapshot_sink_options options;
     char *data_dir;
     char path[STORE_PATH_BYTES_MAX]; /* path of store.new */
     struct snapshot_add *adding;
     bool is_complete;
     bool has_meta;            /* for the loop: the first chunk was accepted */
-    enum snapshot_err failed; /* no chunk is accepted after it */
+    enum snapshot_err failed; /* once set, no more chunks are accepted */
     struct io_job end_job;
     bool keep;
     void (*end_fn)(void *owner);
     void *end_owner;
 
-    /* Fields of the job while it runs. */
-    struct store *store; /* the new store; NULL: not made yet, or complete and closed */
+    /* Owned by the job while it runs. */
+    struct store *store; /* the new store; NULL: not yet created, or complete and closed */
     struct arena meta_arena;
     struct snapshot_meta meta;
-    struct memtable *memtable; /* records without their values, and rows beside the keys */
+    struct memtable *memtable; /* records without their values, and table rows */
     struct pending pending;
-    struct buffer partial;                          /* a row of which only a part has arrived */
-    struct kv_revision last;                        /* revision of the last record so far */
-    uint8_t last_part_key[PART_TREE_KEY_BYTES_MAX]; /* of the last row beside the keys */
-    size_t last_part_key_bytes;
+    struct buffer partial;                           /* a partially received row */
+    struct kv_revision last;                         /* revision of the last record so far */
+    uint8_t last_table_key[PART_TREE_KEY_BYTES_MAX]; /* of the last table row */
+    size_t last_table_key_bytes;
     uint64_t next_seq;
     uint64_t rows_total;
     uint64_t bytes_total;
@@ -58,7 +58,7 @@ struct snapshot_sink {
     struct snapshot_progress progress; /* the loop's copy */
 };
 
-/* ---- rows to LMDB ---- */
+/* ---- writing rows to LMDB ---- */
 
 static bool pending_add(struct pending *p, const struct kv_record *record)
 {
@@ -72,7 +72,7 @@ static bool pending_add(struct pending *p, const struct kv_record *record)
            arena_copy(&p->arena, record->value, &copy->record.value);
 }
 
-/* Keys in random order cost a cache miss at each step of their search, so some search together. */
+/* Prefetches several searches together, since keys in random order miss the cache at every step. */
 static void pending_prefetch(const struct pending *p, const struct memtable *memtable)
 {
     struct slice keys[MEMTABLE_PREFETCH_MAX];
@@ -83,7 +83,7 @@ static void pending_prefetch(const struct pending *p, const struct memtable *mem
     memtable_prefetch(memtable, keys, count);
 }
 
-/* Records go to the rev tree, and without their values to the memtable. */
+/* Writes the records to the rev tree, and inserts them into the memtable without their values. */
 static enum store_err pending_write(struct pending *p, struct store_writer *w,
                                     struct memtable *memtable)
 {
@@ -140,24 +140,24 @@ static enum store_err batch_write(struct snapshot_sink *sink, bool is_last)
     return err;
 }
 
-/* Rows beside the keys must come in the order of their keys, and before all records. */
-static bool part_row_follows(const struct snapshot_sink *sink, const struct kv_record *row)
+/* Table rows must arrive in key order, and before all records. */
+static bool table_row_follows(const struct snapshot_sink *sink, const struct kv_record *row)
 {
-    struct slice last = slice_of(sink->last_part_key, sink->last_part_key_bytes);
+    struct slice last = slice_of(sink->last_table_key, sink->last_table_key_bytes);
     return sink->last.main == 0 && row->key.data[0] > 0 && slice_compare(last, row->key) < 0;
 }
 
-static enum snapshot_err part_row_take(struct snapshot_sink *sink, struct kv_record row)
+static enum snapshot_err table_row_add(struct snapshot_sink *sink, struct kv_record row)
 {
-    if (!part_row_follows(sink, &row) || kv_record_sum(&row) != row.sum)
+    if (!table_row_follows(sink, &row) || kv_record_sum(&row) != row.sum)
         return SNAPSHOT_E_BAD;
-    memcpy(sink->last_part_key, row.key.data, row.key.size);
-    sink->last_part_key_bytes = row.key.size;
+    memcpy(sink->last_table_key, row.key.data, row.key.size);
+    sink->last_table_key_bytes = row.key.size;
     row.mod.main = (int64_t)sink->meta.state.applied.index;
     return memtable_insert_row(sink->memtable, &row) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
-static enum snapshot_err record_take(struct snapshot_sink *sink, const struct kv_record *record)
+static enum snapshot_err record_add(struct snapshot_sink *sink, const struct kv_record *record)
 {
     const struct kv_revision *last = &sink->last;
     bool ascends = record->mod.main > last->main ||
@@ -169,14 +169,14 @@ static enum snapshot_err record_take(struct snapshot_sink *sink, const struct kv
     return pending_add(&sink->pending, record) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
-static enum snapshot_err row_take(struct snapshot_sink *sink, const struct kv_record *record)
+static enum snapshot_err row_add(struct snapshot_sink *sink, const struct kv_record *record)
 {
     if (sink->memtable == NULL)
         sink->memtable = memtable_new(hash_seed_random(sink->options.io));
     if (sink->memtable == NULL)
         return SNAPSHOT_E_NOMEM;
     enum snapshot_err err =
-        record->mod.main == 0 ? part_row_take(sink, *record) : record_take(sink, record);
+        record->mod.main == 0 ? table_row_add(sink, *record) : record_add(sink, record);
     if (err != SNAPSHOT_OK)
         return err;
     sink->rows_total++;
@@ -185,10 +185,10 @@ static enum snapshot_err row_take(struct snapshot_sink *sink, const struct kv_re
     return snapshot_err_of_store(batch_write(sink, false));
 }
 
-/* ---- bytes to rows ---- */
+/* ---- parsing rows ---- */
 
-/* Measures the row at the beginning of `bytes`. *ret_size is the row's size, header included; 0
- * while the header is incomplete. */
+/* Sets *ret_size to the size, including the header, of the row at the start of `bytes`, or to 0 if
+ * the header is incomplete. */
 static enum snapshot_err row_measure(struct slice bytes, struct kv_record *ret_record,
                                      size_t *ret_size)
 {
@@ -206,10 +206,10 @@ static enum snapshot_err row_parse(struct snapshot_sink *sink, const uint8_t *by
 {
     record->key.data = bytes + SNAPSHOT_ROW_HEADER_BYTES;
     record->value.data = record->key.data + record->key.size;
-    return row_take(sink, record);
+    return row_add(sink, record);
 }
 
-/* Continues a row that began in an earlier chunk, as far as `rest` reaches. */
+/* Continues a row from an earlier chunk with bytes from `rest`. */
 static enum snapshot_err partial_fill(struct snapshot_sink *sink, struct slice *rest)
 {
     struct buffer *p = &sink->partial;
@@ -219,8 +219,8 @@ static enum snapshot_err partial_fill(struct snapshot_sink *sink, struct slice *
         enum snapshot_err err = row_measure(buffer_slice(p), &record, &row_bytes);
         if (err != SNAPSHOT_OK)
             return err;
-        size_t wanted = (row_bytes > 0 ? row_bytes : SNAPSHOT_ROW_HEADER_BYTES) - p->size;
-        size_t size = wanted < rest->size ? wanted : rest->size;
+        size_t needed = (row_bytes > 0 ? row_bytes : SNAPSHOT_ROW_HEADER_BYTES) - p->size;
+        size_t size = needed < rest->size ? needed : rest->size;
         if (!buffer_add(p, slice_of(rest->data, size)))
             return SNAPSHOT_E_NOMEM;
         *rest = slice_of(rest->data + size, rest->size - size);
@@ -233,7 +233,7 @@ static enum snapshot_err partial_fill(struct snapshot_sink *sink, struct slice *
     return SNAPSHOT_OK;
 }
 
-static enum snapshot_err rows_take(struct snapshot_sink *sink, struct slice rest)
+static enum snapshot_err rows_add(struct snapshot_sink *sink, struct slice rest)
 {
     if (sink->partial.size > 0) {
         enum snapshot_err err = partial_fill(sink, &rest);
@@ -258,7 +258,7 @@ static enum snapshot_err rows_take(struct snapshot_sink *sink, struct slice rest
 
 /* ---- the environment ---- */
 
-static enum snapshot_err environment_make(struct snapshot_sink *sink)
+static enum snapshot_err environment_create(struct snapshot_sink *sink)
 {
     enum store_err err = store_dir_remove(sink->data_dir, STORE_DIR_NEW);
     const struct store_options options = {
@@ -277,16 +277,16 @@ static enum snapshot_err environment_make(struct snapshot_sink *sink)
     return snapshot_err_of_store(err);
 }
 
-static enum snapshot_err first_take(struct snapshot_sink *sink, struct slice meta)
+static enum snapshot_err first_chunk_add(struct snapshot_sink *sink, struct slice meta)
 {
     enum snapshot_err err = snapshot_meta_decode(meta, &sink->meta_arena, &sink->meta);
     if (err == SNAPSHOT_OK && sink->meta.cluster_id != sink->options.cluster_id)
         err = SNAPSHOT_E_FOREIGN;
-    return err == SNAPSHOT_OK ? environment_make(sink) : err;
+    return err == SNAPSHOT_OK ? environment_create(sink) : err;
 }
 
 /* Publishes everything in one synced transaction, and closes the environment. */
-static enum snapshot_err last_take(struct snapshot_sink *sink)
+static enum snapshot_err stream_finish(struct snapshot_sink *sink)
 {
     if (sink->partial.size > 0)
         return SNAPSHOT_E_BAD; /* the snapshot ends within a row */
@@ -300,7 +300,7 @@ static enum snapshot_err last_take(struct snapshot_sink *sink)
     return snapshot_err_of_store(err);
 }
 
-static enum snapshot_err chunk_take(struct snapshot_sink *sink, struct slice chunk, bool *ret_last)
+static enum snapshot_err chunk_add(struct snapshot_sink *sink, struct slice chunk, bool *ret_last)
 {
     struct snapshot_chunk_header header;
     struct slice meta;
@@ -316,14 +316,14 @@ static enum snapshot_err chunk_take(struct snapshot_sink *sink, struct slice chu
         header.row_bytes_total - header.row_bytes != sink->bytes_total)
         return SNAPSHOT_E_BAD;
     if (header.seq == 0)
-        err = first_take(sink, meta);
+        err = first_chunk_add(sink, meta);
     if (err == SNAPSHOT_OK)
-        err = rows_take(sink, rows);
+        err = rows_add(sink, rows);
     if (err == SNAPSHOT_OK && sink->rows_total != header.rows_total)
         err = SNAPSHOT_E_BAD;
     *ret_last = (header.flags & SNAPSHOT_LAST) != 0;
     if (err == SNAPSHOT_OK && *ret_last)
-        err = last_take(sink);
+        err = stream_finish(sink);
     if (err != SNAPSHOT_OK)
         return err;
     sink->next_seq++;
@@ -337,10 +337,10 @@ static void add_run(struct io_job *job)
     struct snapshot_add *add = LIST_ENTRY(job, struct snapshot_add, job);
     struct snapshot_sink *sink = add->sink;
     if (add->err == SNAPSHOT_OK)
-        add->err = chunk_take(sink, add->chunk, &add->complete);
+        add->err = chunk_add(sink, add->chunk, &add->complete);
 }
 
-/* ---- the loop's side ---- */
+/* ---- event loop side ---- */
 
 enum snapshot_err snapshot_sink_open(struct snapshot_sink **ret_sink,
                                      const struct snapshot_sink_options *options)
@@ -351,9 +351,9 @@ enum snapshot_err snapshot_sink_open(struct snapshot_sink **ret_sink,
     sink->options = *options;
     sink->chain = snapshot_chain_start(options->id);
     arena_init(&sink->meta_arena, META_ARENA_BYTES_MAX);
-    arena_init(&sink->pending.arena, SIZE_MAX); /* row_take bounds it */
+    arena_init(&sink->pending.arena, SIZE_MAX); /* bounded by row_add */
     list_init(&sink->pending.records);
-    sink->partial = buffer_growable(BUFFER_UNCAPPED); /* row_measure bounds it */
+    sink->partial = buffer_growable(BUFFER_UNCAPPED); /* bounded by row_measure */
     sink->data_dir = strdup(options->data_dir);
     int size = snprintf(sink->path, sizeof sink->path, "%s/" STORE_DIR_NEW, options->data_dir);
     if (sink->data_dir == NULL || size < 0 || (size_t)size >= sizeof sink->path) {
@@ -410,7 +410,7 @@ struct snapshot_progress snapshot_sink_progress(const struct snapshot_sink *sink
     return sink->progress;
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
 static void end_run(struct io_job *job)
 {
@@ -420,7 +420,7 @@ static void end_run(struct io_job *job)
     arena_done(&sink->pending.arena);
     if (!sink->is_complete || !sink->keep)
         IGNORE(store_dir_remove(sink->data_dir, STORE_DIR_NEW),
-               "the next sink, or the next start, removes it");
+               "the next sink or the next startup removes it");
 }
 
 static void end_done(struct io_job *job)

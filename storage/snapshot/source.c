@@ -12,15 +12,14 @@ enum {
     META_ARENA_BYTES_MAX = 2 * SNAPSHOT_META_BYTES_MAX,
 };
 
-/* Where a chunk begins. The chunk's contents depend on nothing else. */
+/* The start of a chunk, which fully determines its contents. */
 struct cursor {
-    struct kv_revision mod; /* revision of the next row, or one before it that has no row */
-    uint64_t offset;        /* how much of that row is in earlier chunks */
-    /* The rows beside the keys come first. part_key is the last of them that was begun or
-     * finished. */
-    bool parts_ended;
-    uint32_t part_key_bytes; /* 0: none yet */
-    uint8_t part_key[PART_TREE_KEY_BYTES_MAX];
+    struct kv_revision mod; /* revision of the next row, or a lower bound for it */
+    uint64_t offset;        /* bytes of that row in earlier chunks */
+    /* Table rows come first. table_key is the last one that was started. */
+    bool tables_ended;
+    uint32_t table_key_bytes; /* 0: none yet */
+    uint8_t table_key[PART_TREE_KEY_BYTES_MAX];
     uint64_t rows_total;
     uint64_t bytes_total;
     uint64_t chain;
@@ -36,30 +35,30 @@ struct snapshot_source {
     struct slice meta; /* for the first chunk */
     uint64_t bytes_estimate;
 
-    /* The window of chunks that may be read: cursors[i % (SNAPSHOT_WINDOW_MAX + 1)] for i in
-     * [acked, next]. There is one more cursor than chunks, because reading a chunk also determines
-     * where the next one begins. */
+    /* The window of readable chunks: cursors[i % (SNAPSHOT_WINDOW_MAX + 1)] for i in [acked, next].
+     * There is one more cursor than chunks, because reading a chunk also determines where the next
+     * one starts. */
     struct cursor cursors[SNAPSHOT_WINDOW_MAX + 1];
     uint64_t acked; /* every chunk below this one is acknowledged */
-    uint64_t next;  /* the lowest chunk that was never read */
+    uint64_t next;  /* the lowest chunk not yet read */
     bool ended;     /* chunk next - 1 is the last */
     struct snapshot_read *reading;
 
-    /* Fields of the job while it runs. */
+    /* Owned by the job while it runs. */
     struct cursor from;
     struct cursor to;
     struct arena arena;    /* for one row */
-    struct kv_record kept; /* a row in the arena that goes on in the next chunk; mod.main 0: none */
+    struct kv_record kept; /* arena row that continues in the next chunk; mod.main 0: none */
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static struct cursor *cursor_at(struct snapshot_source *source, uint64_t seq)
 {
     return &source->cursors[seq % (SNAPSHOT_WINDOW_MAX + 1)];
 }
 
-static bool meta_make(struct snapshot_source *source)
+static bool meta_build(struct snapshot_source *source)
 {
     source->bytes_estimate = store_usage(source->store).in_use_bytes;
     const struct snapshot_meta meta = {
@@ -89,7 +88,7 @@ enum snapshot_err snapshot_source_open(struct snapshot_source **ret_source, stru
     arena_init(&source->arena, ARENA_BYTES_MAX);
     arena_init(&source->meta_arena, META_ARENA_BYTES_MAX);
     cursor_at(source, 0)->chain = snapshot_chain_start(options->id);
-    enum snapshot_err err = meta_make(source) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
+    enum snapshot_err err = meta_build(source) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
     source->hold.index = (int64_t)source->state.applied.index;
     if (err == SNAPSHOT_OK && !store_hold_begin(store, &source->hold))
         err = SNAPSHOT_E_BUSY;
@@ -137,21 +136,21 @@ struct snapshot_progress snapshot_source_progress(const struct snapshot_source *
 
 /* ---- the job: one chunk ---- */
 
-/* Copies as much of the row as there is room for, from `offset` on. Header, key and value count as
- * one run of bytes. */
-static size_t row_copy(const struct kv_record *record, uint64_t offset, uint8_t *to, size_t room)
+/* Copies as much of the row as fits, starting at `offset` in the concatenated header, key and
+ * value. */
+static size_t row_copy(const struct kv_record *record, uint64_t offset, uint8_t *to, size_t space)
 {
     uint8_t header[SNAPSHOT_ROW_HEADER_BYTES];
     snapshot_row_encode(header, record);
     const struct slice parts[] = { slice_of(header, sizeof header), record->key, record->value };
     size_t copied = 0;
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0] && copied < room; i++) {
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0] && copied < space; i++) {
         if (offset >= parts[i].size) {
             offset -= parts[i].size;
             continue;
         }
         size_t left = parts[i].size - (size_t)offset;
-        size_t size = left < room - copied ? left : room - copied;
+        size_t size = left < space - copied ? left : space - copied;
         memcpy(to + copied, parts[i].data + offset, size);
         copied += size;
         offset = 0;
@@ -159,31 +158,31 @@ static size_t row_copy(const struct kv_record *record, uint64_t offset, uint8_t 
     return copied;
 }
 
-/* Finds the row beside the keys at the cursor, or the first one behind it. */
-static enum store_err part_row_find(struct snapshot_source *source, MDB_txn *txn,
-                                    struct kv_record *ret_row, bool *ret_found)
+/* Finds the table row at the cursor, or the first one after it. */
+static enum store_err table_row_find(struct snapshot_source *source, MDB_txn *txn,
+                                     struct kv_record *ret_row, bool *ret_found)
 {
     static const uint8_t first_key[] = { 1 };
     const struct cursor *at = &source->to;
-    struct slice key = slice_of(at->part_key, at->part_key_bytes);
-    bool is_begun = at->offset > 0;
+    struct slice key = slice_of(at->table_key, at->table_key_bytes);
+    bool has_started = at->offset > 0;
     MDB_cursor *rows;
     arena_reset(&source->arena);
-    int rc = mdb_cursor_open(txn, source->store->trees.part, &rows);
+    int rc = mdb_cursor_open(txn, source->store->trees.table, &rows);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     enum store_err err =
         part_tree_seek(rows, key.size > 0 ? key : slice_of(first_key, sizeof first_key),
-                       key.size == 0 || is_begun ? PART_TREE_AT : PART_TREE_BEHIND,
+                       key.size == 0 || has_started ? PART_TREE_AT : PART_TREE_BEHIND,
                        (int64_t)source->state.applied.index, &source->arena, ret_row, ret_found);
     mdb_cursor_close(rows);
     ret_row->mod.main = 0; /* the receiver does not need the index of the change */
-    if (err == STORE_OK && is_begun && !(*ret_found && slice_equal(ret_row->key, key)))
-        return STORE_E_CORRUPT; /* a part of the row was sent already */
+    if (err == STORE_OK && has_started && !(*ret_found && slice_equal(ret_row->key, key)))
+        return STORE_E_CORRUPT; /* part of the row was already sent */
     return err;
 }
 
-/* Finds the record at the cursor. A long record that the previous chunk began is still in the
+/* Finds the record at the cursor. A long record started by the previous chunk is still in the
  * arena. */
 static enum store_err record_find(struct snapshot_source *source, MDB_txn *txn,
                                   struct kv_record *ret_record, bool *ret_found)
@@ -204,65 +203,65 @@ static enum store_err record_find(struct snapshot_source *source, MDB_txn *txn,
     *ret_found = *ret_found && ret_record->mod.main <= source->state.revision;
     bool is_same =
         *ret_found && ret_record->mod.main == at->mod.main && ret_record->mod.sub == at->mod.sub;
-    return at->offset > 0 && !is_same ? STORE_E_CORRUPT : STORE_OK; /* half of it is sent */
+    return at->offset > 0 && !is_same ? STORE_E_CORRUPT : STORE_OK; /* partly sent already */
 }
 
 static enum store_err row_find(struct snapshot_source *source, MDB_txn *txn,
                                struct kv_record *ret_record, bool *ret_found)
 {
     *ret_found = false;
-    if (!source->to.parts_ended) {
-        enum store_err err = part_row_find(source, txn, ret_record, ret_found);
+    if (!source->to.tables_ended) {
+        enum store_err err = table_row_find(source, txn, ret_record, ret_found);
         if (err != STORE_OK || *ret_found)
             return err;
-        source->to.parts_ended = true;
+        source->to.tables_ended = true;
     }
     return record_find(source, txn, ret_record, ret_found);
 }
 
-/* Moves the cursor after `copied` more bytes of this row. Returns true when the row is finished. */
+/* Advances the cursor by `copied` bytes of this row. Returns true if the row is finished. */
 static bool cursor_move(struct snapshot_source *source, const struct kv_record *record,
                         size_t copied)
 {
     struct cursor *at = &source->to;
     at->bytes_total += copied;
     at->offset += copied;
-    if (at->parts_ended) {
+    if (at->tables_ended) {
         at->mod = record->mod;
     } else {
-        memcpy(at->part_key, record->key.data, record->key.size);
-        at->part_key_bytes = (uint32_t)record->key.size;
+        memcpy(at->table_key, record->key.data, record->key.size);
+        at->table_key_bytes = (uint32_t)record->key.size;
     }
     if (at->offset < SNAPSHOT_ROW_HEADER_BYTES + record->key.size + record->value.size) {
-        /* Only a record that takes several rows of the tree is a copy in the arena. */
-        if (at->parts_ended && record->key.size + record->value.size > REV_TREE_CHUNK_BYTES)
+        /* Only a record that spans several tree rows is copied into the arena. */
+        if (at->tables_ended && record->key.size + record->value.size > REV_TREE_CHUNK_BYTES)
             source->kept = *record;
         return false;
     }
-    at->mod.sub += at->parts_ended;
+    at->mod.sub += at->tables_ended;
     at->offset = 0;
     at->rows_total++;
     return true;
 }
 
-/* Fills the chunk's row bytes, beginning at source->to, and moves that cursor along. */
+/* Fills the chunk's row bytes, starting at source->to and advancing it. */
 static enum store_err rows_fill(struct snapshot_source *source, MDB_txn *txn, uint8_t *to,
                                 bool *ret_last)
 {
     struct cursor *at = &source->to;
-    size_t room = source->row_bytes_max;
+    size_t space = source->row_bytes_max;
     *ret_last = false;
-    while (room > 0 || at->offset == 0) { /* without room: only checks for a next row */
+    while (space > 0 || at->offset == 0) { /* when full, only check for another row */
         struct kv_record record;
         bool found;
         enum store_err err = row_find(source, txn, &record, &found);
         if (err != STORE_OK)
             return err;
         *ret_last = !found;
-        if (!found || room == 0)
+        if (!found || space == 0)
             return STORE_OK;
-        size_t copied = row_copy(&record, at->offset, to + source->row_bytes_max - room, room);
-        room -= copied;
+        size_t copied = row_copy(&record, at->offset, to + source->row_bytes_max - space, space);
+        space -= copied;
         if (!cursor_move(source, &record, copied))
             return STORE_OK;
     }
@@ -310,21 +309,21 @@ static void read_run(struct io_job *job)
         read->block == NULL ? SNAPSHOT_E_NOMEM : snapshot_err_of_store(chunk_fill(source, read));
 }
 
-/* ---- the loop's side ---- */
+/* ---- event loop side ---- */
 
-/* Chunks that are not acknowledged may be read again, so the hold keeps their rows. It also keeps
- * the rows that a job is reading now, even if that chunk is acknowledged meanwhile. */
+/* The hold covers unacknowledged chunks, which may be read again, and any chunk that a job is
+ * reading, even if it is acknowledged in the meantime. */
 static void hold_advance(struct snapshot_source *source)
 {
     const struct cursor *acked = cursor_at(source, source->acked);
     const struct cursor *from = source->reading != NULL ? &source->from : acked;
     source->hold.revision = from->mod.main < acked->mod.main ? from->mod.main : acked->mod.main;
-    if (from->parts_ended && acked->parts_ended)
+    if (from->tables_ended && acked->tables_ended)
         source->hold.index = INT64_MAX;
 }
 
-/* If a flush ended the hold meanwhile, it may have removed rows that the job was reading. An error
- * that the job reports then does not mean damage. */
+/* If a flush has ended the hold, it may have removed rows that the job was reading, so an error
+ * from the job does not mean damage. */
 static void read_done(struct io_job *job)
 {
     struct snapshot_read *read = LIST_ENTRY(job, struct snapshot_read, job);
@@ -345,7 +344,7 @@ static void read_done(struct io_job *job)
     read->done(read);
 }
 
-/* Reports a hold that has ended like all errors: from the loop, after a job. */
+/* Reports an expired hold asynchronously, like any other error. */
 static void refuse_run(struct io_job *job)
 {
     struct snapshot_read *read = LIST_ENTRY(job, struct snapshot_read, job);
@@ -370,7 +369,7 @@ void snapshot_source_read(struct snapshot_source *source, struct snapshot_read *
     read->block = NULL;
     read->chunk = slice_of(NULL, 0);
     read->last = false;
-    /* A member waits for each chunk, and gives up if long reads hold it up (IO_LANE_READ). */
+    /* A member is waiting for each chunk, and would time out behind long reads (IO_LANE_READ). */
     read->job = (struct io_job){ .run = source->hold.ended ? refuse_run : read_run,
                                  .done = read_done,
                                  .lane = IO_LANE_COLD };

@@ -1,25 +1,23 @@
-/* source.h: returns the published state of a store as a snapshot, chunk by chunk.
+/* source.h: streams the published state of a store as a snapshot, chunk by chunk.
  *
- * A source keeps to the state that the store publishes when the source is opened, however much is
- * applied and flushed meanwhile. Each chunk is made by a job in a short read transaction of its
- * own, starting from a cursor. So no reader stays open, and no free page is pinned. A chunk that is
- * not acknowledged yet can be read again, and is then identical to the last byte.
+ * A source serves the state that was published when it was opened, regardless of later flushes.
+ * Each chunk is built from a cursor by a job with its own short read transaction, so no reader
+ * stays open and no free pages are pinned. An unacknowledged chunk can be read again, with
+ * identical bytes.
  *
- * The price is a hold: while the source is open, compaction (storage/store/compact.c) touches no
- * change at or after the first chunk that is not acknowledged, and only follows behind the stream.
- * (If it went further, a record could have been sent whose deletion is compacted away before it is
- * sent.) A hold has a deadline, which the owner extends while the receiver makes progress. When the
- * deadline has passed, the next flush that compacts ends the hold, and every later read returns
- * SNAPSHOT_E_EXPIRED.
+ * This requires a hold: while the source is open, compaction (storage/store/compact.c) trails the
+ * stream and touches no change at or after the first unacknowledged chunk. Otherwise a record could
+ * be sent, and its tombstone compacted away before being sent. A hold has a deadline, which the
+ * owner extends while the receiver makes progress. After the deadline, the next compacting flush
+ * ends the hold, and all later reads return SNAPSHOT_E_EXPIRED.
  *
  * Owner:    the caller; the store outlives the source.
  * Lifetime: open .. close, with no read running.
- * Thread:   the loop's. Nothing blocks: reading is a job (struct io).
- * Bounds:   one read at a time; SNAPSHOT_WINDOW_MAX chunks not acknowledged; at most
- *           STORE_HOLDS_MAX sources per store. Memory: one chunk per read, whose block belongs to
- *           the caller.
- * Errors:   SNAPSHOT_E_CORRUPT: a row of this node is damaged, and the node needs repair. All
- *           errors are final for the source. */
+ * Thread:   the event loop. Nothing blocks; reads run as jobs (struct io).
+ * Bounds:   one read at a time, SNAPSHOT_WINDOW_MAX unacknowledged chunks, and STORE_HOLDS_MAX
+ *           sources per store. Each read allocates one chunk, which the caller then owns.
+ * Errors:   all are final for the source. SNAPSHOT_E_CORRUPT means that a local row is damaged and
+ *           the node needs repair. */
 #ifndef STORAGE_SNAPSHOT_SOURCE_H
 #define STORAGE_SNAPSHOT_SOURCE_H
 
@@ -37,52 +35,52 @@ struct snapshot_source_options {
     uint64_t hold_until_ms; /* on the io's clock */
 };
 
-/* SNAPSHOT_E_NOMEM. SNAPSHOT_E_BUSY has two causes. Either a flush is running whose compaction may
- * go past what is published: try again when it is done (its own `done` callback may do so already).
- * Or STORE_HOLDS_MAX sources are open. Opening reads nothing yet. The store must have published
- * something: applied.index > 0 (ASSERT). */
+/* Opens a source without reading anything yet. The store must have published something
+ * (applied.index > 0, asserted). Returns SNAPSHOT_E_NOMEM, or SNAPSHOT_E_BUSY if STORE_HOLDS_MAX
+ * sources are open or a flush is running, since its compaction could pass the published state. In
+ * that case, retry from the flush's `done` callback or later. */
 enum snapshot_err snapshot_source_open(struct snapshot_source **ret_source, struct store *store,
                                        const struct snapshot_source_options *options) MUST_USE;
 
-/* The position at which a receiver will be after the snapshot. */
+/* Returns the receiver's log position after installing the snapshot. */
 struct raft_pos snapshot_source_pos(const struct snapshot_source *source);
 
-/* Moves the deadline. False: the hold has ended already. */
+/* Changes the deadline. Returns false if the hold has already expired. */
 bool snapshot_source_hold(struct snapshot_source *source, uint64_t until_ms);
 
 struct snapshot_read {
     uint64_t seq; /* acknowledged <= seq <= highest read + 1, and not past the last chunk */
-    void (*done)(struct snapshot_read *read); /* called on the loop, never inside the call */
+    void (*done)(struct snapshot_read *read); /* called on the loop, never synchronously */
     void *owner;
-    /* Filled when done. */
+    /* Set on completion. */
     enum snapshot_err err;
     struct block *block; /* with SNAPSHOT_OK: one reference, owned by the caller */
-    struct slice chunk;  /* a view of the block */
+    struct slice chunk;  /* points into the block */
     bool last;
     /* Internal. */
     struct snapshot_source *source;
     struct io_job job;
 };
 
-/* Begins a read; no other may be running. The caller keeps `read` until done. */
+/* Starts a read; no other may be running. `read` must stay valid until done. */
 void snapshot_source_read(struct snapshot_source *source, struct snapshot_read *read);
 
-/* True when chunk `seq` may be read: it is within the window, and not behind the last chunk. */
+/* Returns true if chunk `seq` is within the window and not past the last chunk. */
 bool snapshot_source_may_read(const struct snapshot_source *source, uint64_t seq);
 
-/* Tells the source that the receiver has all chunks below next_seq, so these are never read again.
- * A lower next_seq than before has no effect. False when next_seq is higher than what was read: the
- * receiver's answer makes no sense. */
+/* Records that the receiver has all chunks below next_seq, which will not be read again. A lower
+ * value than before is ignored. Returns false if next_seq is beyond what has been read, which means
+ * the acknowledgment is invalid. */
 bool snapshot_source_ack(struct snapshot_source *source, uint64_t next_seq) MUST_USE;
 
 struct snapshot_progress {
     uint64_t chunks;         /* chunks read at least once (for a sink: accepted) */
-    uint64_t rows;           /* rows that have ended in them */
+    uint64_t rows;           /* rows completed in them */
     uint64_t bytes;          /* row bytes in them */
     uint64_t bytes_estimate; /* row bytes of the whole snapshot; usually too high */
 };
 struct snapshot_progress snapshot_source_progress(const struct snapshot_source *source);
 
-void snapshot_source_close(struct snapshot_source *source); /* NULL is fine */
+void snapshot_source_close(struct snapshot_source *source); /* accepts NULL */
 
 #endif

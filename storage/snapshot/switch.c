@@ -36,12 +36,12 @@ static enum store_err dir_sync(const char *data_dir)
     if (fd < 0)
         return err_of_errno(-fd);
     int code = fsync(fd) == 0 ? 0 : errno;
-    IGNORE(close(fd) != 0, "nothing was written through it");
+    IGNORE(close(fd) != 0, "it was opened read-only");
     return code == 0 ? STORE_OK : err_of_errno(code);
 }
 
-/* Removes the files of an environment's directory, which has no subdirectories. LMDB's file goes
- * first: without it, the rest no longer counts as a store (lost_find). */
+/* Removes the files in an environment's directory, which has no subdirectories. The data file goes
+ * first, because without it the rest no longer counts as a store (lost_find). */
 static int files_remove(const char *path)
 {
     struct shortage shortage = { 0 };
@@ -100,8 +100,8 @@ enum store_err store_switch(const char *data_dir)
     return err == STORE_OK ? store_dir_remove(data_dir, STORE_DIR_OLD) : err;
 }
 
-/* Whether store.new publishes something, and at which position. A store that cannot be opened is
- * not complete. */
+/* Checks whether store.new has published anything, and at which position. A store that cannot be
+ * opened is incomplete. */
 static enum store_err new_inspect(const char *data_dir, const struct store_options *options,
                                   bool *ret_complete, struct raft_pos *ret_pos)
 {
@@ -123,9 +123,9 @@ static enum store_err new_inspect(const char *data_dir, const struct store_optio
     return err;
 }
 
-static enum store_err new_judge(const char *data_dir, const struct store_options *store,
-                                const struct journal_options *journal,
-                                enum store_switch_outcome *ret_outcome)
+static enum store_err new_resolve(const char *data_dir, const struct store_options *store,
+                                  const struct journal_options *journal,
+                                  enum store_switch_outcome *ret_outcome)
 {
     bool is_reset;
     struct raft_pos reset = { 0 };
@@ -149,8 +149,8 @@ static enum store_err new_judge(const char *data_dir, const struct store_options
     return store_dir_remove(data_dir, STORE_DIR_NEW);
 }
 
-/* A process that died may have renamed directories only in a cache, so the data directory is synced
- * first (I6). */
+/* Syncs the data directory first, because a crashed process's renames may be only in a cache
+ * (I6). */
 enum store_err store_switch_recover(const char *data_dir, const struct store_options *store,
                                     const struct journal_options *journal,
                                     enum store_switch_outcome *ret_outcome)
@@ -158,7 +158,7 @@ enum store_err store_switch_recover(const char *data_dir, const struct store_opt
     *ret_outcome = STORE_SWITCH_NONE;
     enum store_err err = dir_sync(data_dir);
     if (err == STORE_OK && dir_exists(data_dir, STORE_DIR_NEW))
-        err = new_judge(data_dir, store, journal, ret_outcome);
+        err = new_resolve(data_dir, store, journal, ret_outcome);
     /* If there is no store, the previous one is better than none. */
     bool is_missing = !dir_exists(data_dir, STORE_DIR);
     if (err == STORE_OK && is_missing && dir_exists(data_dir, STORE_DIR_OLD))
@@ -166,8 +166,8 @@ enum store_err store_switch_recover(const char *data_dir, const struct store_opt
     return err == STORE_OK ? store_dir_remove(data_dir, STORE_DIR_OLD) : err;
 }
 
-/* The first store that is set aside is the one that had everything, so it is kept. A later one
- * holds only what a repair has received from other nodes. */
+/* Keeps only the first store that is set aside, which had the complete data. A later one holds only
+ * what a repair has received from other nodes. */
 enum store_err store_discard(const char *data_dir)
 {
     enum store_err err = store_dir_remove(data_dir, STORE_DIR_NEW);
@@ -183,13 +183,13 @@ enum store_err store_lost_remove(const char *data_dir)
     return store_dir_remove(data_dir, STORE_DIR_LOST);
 }
 
-static enum store_err lost_find(const char *data_dir, bool *ret_is_whole)
+static enum store_err lost_find(const char *data_dir, bool *ret_is_complete)
 {
     char path[STORE_PATH_BYTES_MAX];
     if (!path_put(path, data_dir, STORE_DIR_LOST "/data.mdb"))
         return STORE_E_IO;
-    *ret_is_whole = access(path, F_OK) == 0;
-    return *ret_is_whole || errno == ENOENT ? STORE_OK : err_of_errno(errno);
+    *ret_is_complete = access(path, F_OK) == 0;
+    return *ret_is_complete || errno == ENOENT ? STORE_OK : err_of_errno(errno);
 }
 
 enum store_err store_lost_restore(const char *data_dir, bool *ret_restored)

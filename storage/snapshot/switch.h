@@ -1,28 +1,26 @@
-/* switch.h: puts a complete snapshot in the place of the store.
+/* switch.h: replaces the store with a complete snapshot.
  *
- * There are three directories below the data directory: `store` is the environment in use,
- * `store.new` is one that a snapshot_sink builds, and `store.old` is the previous one, about to be
- * removed. An install has these steps, each of them durable before the next:
- *   1. store.new is complete at pos (sink.h);
- *   2. the journal has a batch with JOURNAL_RESET_DROP or _KEEP at pos: the commit point;
- *   3. store_switch: store -> store.old, store.new -> store, store.old is removed.
- * A start calls store_switch_recover before store_open:
- *   the node dies          store    store.new    store.old  journal      the start does
- *   before 1               before   incomplete   -          as it was    removes store.new
- *   between 1 and 2        before   at pos       -          as it was    removes store.new
- *   between 2 and 3        before   at pos       -          reset at pos goes on with 3
- *   within 3               -        at pos       before     reset at pos goes on with 3
- *   within 3               at pos   -            before     reset at pos removes store.old
- *   after 3                at pos   -            -          reset at pos nothing
- * store.new can never be at the position of an older reset, because a snapshot is accepted only at
- * a position past everything that is committed here.
+ * The data directory has up to three environments: the active `store`, `store.new` as built by a
+ * snapshot_sink, and the previous `store.old`, about to be removed. Each step of an install is
+ * durable before the next starts:
+ *   1. store.new is complete at pos (sink.h).
+ *   2. The journal records JOURNAL_RESET_DROP or _KEEP at pos. This is the commit point.
+ *   3. store_switch: store -> store.old, store.new -> store, and store.old is removed.
+ * Startup calls store_switch_recover before store_open:
+ *   crash            store    store.new    store.old  journal       recovery
+ *   before 1         old      incomplete   -          unchanged     removes store.new
+ *   between 1 and 2  old      at pos       -          unchanged     removes store.new
+ *   between 2 and 3  old      at pos       -          reset at pos  performs 3
+ *   during 3         -        at pos       old        reset at pos  resumes 3
+ *   during 3         at pos   -            old        reset at pos  removes store.old
+ *   after 3          at pos   -            -          reset at pos  nothing
+ * store.new can never match an older reset, because a snapshot is accepted only at a position past
+ * everything committed locally.
  *
- * Thread: blocking; before the loop runs, or in a job while nothing is flushed. Like LMDB, these
- * functions access the file system directly.
- * Readers of the previous store may continue, because it keeps its files until it is closed. But it
- * is never written again.
- * Errors: store_err; STORE_E_IO, _NOSPACE are final (I6).
- */
+ * Thread: blocking; call before the loop starts, or from a job while no flush is running. Like
+ *         LMDB, these functions access the filesystem directly. Readers of the previous store may
+ *         continue, because its files stay open until it is closed, but it is never written again.
+ * Errors: store_err; STORE_E_IO and _NOSPACE are final (I6). */
 #ifndef STORAGE_SNAPSHOT_SWITCH_H
 #define STORAGE_SNAPSHOT_SWITCH_H
 
@@ -35,34 +33,34 @@ enum { STORE_PATH_BYTES_MAX = 4096 };
 #define STORE_DIR_NEW "store.new"
 #define STORE_DIR_OLD "store.old"
 
-/* A store that was given up. It is kept until other nodes have sent back what it contained. If one
- * fault made a majority give up their stores, these can be used again. */
+/* A discarded store, kept until its contents have been recovered from other nodes. If one fault
+ * makes a majority discard their stores, these can be put back into use. */
 #define STORE_DIR_LOST "store.lost"
 
-/* Step 3. Also continues a switch that was interrupted. store.new must not be open. */
+/* Performs step 3, or resumes it after a crash. store.new must not be open. */
 enum store_err store_switch(const char *data_dir) MUST_USE;
 
 enum store_switch_outcome {
     STORE_SWITCH_NONE,      /* there was nothing to do */
-    STORE_SWITCH_DISCARDED, /* a snapshot that was not installed was removed */
-    STORE_SWITCH_FINISHED,  /* one that was installed is now the store */
+    STORE_SWITCH_DISCARDED, /* an uncommitted snapshot was removed */
+    STORE_SWITCH_FINISHED,  /* a committed snapshot is now the store */
 };
 
-/* The first step of a start. `store` and `journal` are the options with which both are opened
- * afterwards (store->path is data_dir/store). Reads the journal without changing it. If the journal
- * cannot be read, nothing is done here: opening it will report the error. */
+/* The first step of startup. `store` and `journal` are the options with which both are opened
+ * afterwards (store->path is data_dir/store). Reads the journal without changing it. If it cannot
+ * be read, this does nothing and journal_open reports the error. */
 enum store_err store_switch_recover(const char *data_dir, const struct store_options *store,
                                     const struct journal_options *journal,
                                     enum store_switch_outcome *ret_outcome) MUST_USE;
 
-/* The store is lost (repair_mark.h): sets it aside as store.lost, unless there is one already, and
- * removes store.new and store.old. Durable. */
+/* Durably sets a lost store (repair_mark.h) aside as store.lost, unless that already exists, and
+ * removes store.new and store.old. */
 enum store_err store_discard(const char *data_dir) MUST_USE;
 
-/* Removes store.lost, durably. Succeeds if there is none. */
+/* Durably removes store.lost. Succeeds if there is none. */
 enum store_err store_lost_remove(const char *data_dir) MUST_USE;
 
-/* Puts store.lost in the place of the store, which must be closed. May be called again after a
+/* Puts store.lost back in place of the store, which must be closed. Safe to repeat after a
  * crash. */
 enum store_err store_lost_restore(const char *data_dir, bool *ret_restored) MUST_USE;
 

@@ -1,21 +1,20 @@
-/* Compaction goes from the last compacted revision to the compact revision, and removes the
- * versions that each change superseded. What a read at the compact revision needs stays. So does a
- * tombstone at exactly that revision, because a watch may begin there (etcd issues 18089, 19179):
- * the next compaction starts with that revision once more and finds it.
+/* Compaction advances from the last compacted revision to the compact revision, removing the
+ * versions that each change superseded. It keeps whatever a read at the compact revision needs. It
+ * also keeps a tombstone at exactly that revision, because a watch may start there (etcd issues
+ * 18089, 19179); the next compaction revisits that revision and removes it.
  *
- * Keys change in any order, so the rows to remove are spread over all pages of both trees. Removed
- * one by one, each would have its own pages written. So compaction goes in sweeps: a sweep collects
- * many changes, and removes what they superseded in the order in which it stands in each tree. A
- * page is then written about once in a sweep. A flush goes on with the sweep where the last one
- * stopped.
+ * Keys change in any order, so the rows to remove are scattered across both trees, and removing
+ * them one by one would write pages for each. Compaction therefore works in sweeps, which collect
+ * many changes and then remove the superseded rows in tree order, writing each page about once.
+ * Each flush resumes the sweep where the previous one stopped.
  *
- * A sweep is only in memory: after a crash, and when a snapshot begins (hold.c), it begins anew at
- * the published revision. For that, the rows have to go in this order:
- * 1. The superseded versions leave the rev tree, the oldest first. The changes themselves stay
- * there, so the next sweep finds them. Only views below the compact revision could miss these rows,
- * and nobody reads there.
- * 2. They leave the key tree. If the change is a tombstone that goes as well, it leaves both trees
- * in one transaction. */
+ * A sweep lives only in memory. After a crash, or when a snapshot starts (hold.c), it restarts at
+ * the published compacted revision. For that to work, rows must be removed in this order:
+ *   1. Superseded versions are removed from the rev tree, oldest first. The changes themselves
+ *      stay, so the next sweep finds them. Only reads below the compact revision could miss these
+ *      rows, and there are none.
+ *   2. They are removed from the key tree. If the change is a tombstone that is also being removed,
+ *      it leaves both trees in one transaction. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -24,11 +23,11 @@
 #include "storage/tree/rev.h"
 
 enum {
-    /* A sweep ends within so many flushes that each take all the rows they may. */
+    /* A sweep finishes within this many flushes, if each uses its full row budget. */
     FLUSHES_PER_SWEEP = 16,
     SWEEP_CHANGES_MAX = 128 << 10,
     SWEEP_KEY_BYTES_MAX = 16 << 20,         /* plus one key */
-    ROW_BYTES = 4 * KEY_TREE_SEGMENT_BYTES, /* so much of a key counts as another row */
+    ROW_BYTES = 4 * KEY_TREE_SEGMENT_BYTES, /* key bytes that count as an extra row */
     ARENA_BYTES_MAX = 3 * REV_TREE_RECORD_BYTES_MAX,
 };
 
@@ -43,17 +42,17 @@ enum phase { PHASE_COLLECT, PHASE_FIND, PHASE_REMOVE, PHASE_PRUNE, PHASE_COUNT }
 struct store_sweep {
     enum phase phase;
     size_t at;                      /* the phase's next item */
-    struct kv_revision next;        /* the first change that is not collected yet */
+    struct kv_revision next;        /* the first change not yet collected */
     int64_t ends_at;                /* all changes up to this revision are collected */
-    int64_t compact_revision;       /* as it was at the beginning; a later one is another sweep's */
-    struct change *changes;         /* sorted by key, then newest first, once all are collected */
+    int64_t compact_revision;       /* as of the start; a later one needs a new sweep */
+    struct change *changes;         /* by key, then newest first, after collection */
     struct kv_revision *superseded; /* sorted, once all are found */
     size_t change_count;
     size_t superseded_count;
-    size_t count_max;  /* of either */
-    size_t item_bytes; /* of the key that the last step worked on */
+    size_t count_max;  /* capacity of each array */
+    size_t item_bytes; /* size of the key in the last step */
     struct arena keys;
-    struct arena record; /* for one at a time */
+    struct arena record; /* holds one record at a time */
 };
 
 void store_sweep_drop(struct store *s)
@@ -98,7 +97,7 @@ static bool is_past_end(const struct store_writer *w, const struct store_sweep *
     return sweep->next.main > compact_end(w) || sweep->ends_at > compact_end(w);
 }
 
-/* ---- the phases: each call takes one item; *ret_ended is true when there is none left ---- */
+/* ---- phases: each call handles one item, and sets *ret_ended when none is left ---- */
 
 static int change_order(const void *a, const void *b)
 {
@@ -123,7 +122,7 @@ static enum store_err collect(struct store_writer *w, struct store_sweep *sweep,
     if (err != STORE_OK)
         return err;
     bool is_last = !found || record.mod.main > compact_end(w);
-    /* A revision counts as compacted only when all the keys that it changed are done. */
+    /* A revision counts as compacted only once all its keys are done. */
     int64_t complete = is_last ? compact_end(w) : record.mod.main - 1;
     if (complete > sweep->ends_at)
         sweep->ends_at = complete;
@@ -153,7 +152,8 @@ static bool is_same_key(const struct store_sweep *sweep, size_t a, size_t b)
     return b < sweep->change_count && slice_equal(sweep->changes[a].key, sweep->changes[b].key);
 }
 
-/* A change superseded one version: earlier ones went when their successors were compacted. */
+/* Finds the one version that a change superseded. Earlier ones were removed when their successors
+ * were compacted. */
 static enum store_err find(struct store_writer *w, struct store_sweep *sweep, bool *ret_ended)
 {
     *ret_ended = sweep->at == sweep->change_count;
@@ -177,8 +177,8 @@ static enum store_err find(struct store_writer *w, struct store_sweep *sweep, bo
     return err;
 }
 
-/* How much the removal of one of `count` rows dirties, when these are removed in their order: its
- * leaf and now and then a neighbour that is merged, unless it shares them with others. */
+/* Estimates the bytes dirtied by each of `count` removals in tree order: a leaf and occasionally a
+ * merged neighbor, shared with any other removals on that leaf. */
 static uint64_t removed_bytes(const struct store_writer *w, MDB_dbi tree, size_t count)
 {
     uint64_t leaf_bytes = w->store->page_bytes + w->store->page_bytes / 4;
@@ -217,7 +217,7 @@ static enum store_err on_pruned(void *owner, const struct kv_record *record)
     return rev_tree_remove(p->writer->txn, tree, record->mod);
 }
 
-/* The newest change of a key stands for all its changes in the sweep. */
+/* Prunes a key once per sweep, at its newest change. */
 static enum store_err prune(struct store_writer *w, struct store_sweep *sweep, bool *ret_ended)
 {
     *ret_ended = sweep->at == sweep->change_count;
@@ -238,10 +238,10 @@ static enum store_err prune(struct store_writer *w, struct store_sweep *sweep, b
     return err == STORE_OK ? store_writer_reserve(w, p.dirty_bytes) : err;
 }
 
-/* ---- the way through them ---- */
+/* ---- the driver ---- */
 
-/* At the compact revision itself, tombstones have stayed. So the next compaction begins anew there,
- * even if it was asked for in the middle of this one. */
+/* Tombstones at the compact revision itself were kept, so the next compaction must restart there,
+ * even if it was requested during this one. */
 static void next_sweep(struct store_writer *w, struct store_sweep *sweep)
 {
     w->publish.compacted_revision = sweep->ends_at;
@@ -281,7 +281,7 @@ enum store_err store_compact(struct store_writer *w, uint64_t rows_max, bool *re
     ASSERT(w->publish.compacted_revision <= w->publish.compact_revision);
     *ret_pending = false;
     if (s->sweep != NULL && is_past_end(w, s->sweep))
-        store_sweep_drop(s); /* a snapshot has begun meanwhile, and needs some of it */
+        store_sweep_drop(s); /* a snapshot has started, and needs some of these rows */
     for (uint64_t rows = 0; w->publish.compacted_revision < compact_end(w); rows++) {
         *ret_pending = rows >= rows_max;
         if (*ret_pending)

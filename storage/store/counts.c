@@ -1,24 +1,22 @@
-/* Keeps the counts of live keys up to date: in a flush and in the batches of a snapshot.
+/* Maintains the live key counts during flushes and snapshot installs.
  *
- * In a flush, LMDB must at any time publish a revision together with the counts of exactly that
- * revision:
- * 1. A flush takes several transactions. All but one commit with an unchanged meta row; readers and
- *    a recovery then see the previous revision, and must see its counts. So those transactions
- *    change no row of the count tree. All changes to it are in the one transaction that publishes.
- * 2. After a crash the rows of an interrupted flush are still there, above the published revision,
- *    and the next flush may end at another revision than the interrupted one. That does no harm:
- *    the changes that a flush makes to the counts follow from its memtable's records alone (a put
- *    of version 1 creates a key, a deletion ends one). What it counts in the key tree, the keys
- *    behind a new boundary, is read at the published revision, as readers do.
- * 3. Trimming the log and compaction come later: they commit the new revision again, and never
- *    remove the newest row of a live key.
+ * LMDB must always publish a revision together with the counts for exactly that revision:
+ *   1. A flush takes several transactions. All but one commit with an unchanged meta row, so
+ *      readers and recovery still see the previous revision and must see its counts. All changes to
+ *      the count tree are therefore made in the one transaction that publishes.
+ *   2. After a crash, the rows of an interrupted flush remain above the published revision, and the
+ *      next flush may end at a different revision. This is harmless, because a flush derives count
+ *      changes from its memtable's records alone (a put of version 1 creates a key, and a tombstone
+ *      deletes one). When it counts the keys after a new boundary, it reads the key tree at the
+ *      published revision, as readers do.
+ *   3. Log trimming and compaction come later. They commit the new revision again, and never remove
+ *      the newest row of a live key.
  *
- * So the size of this one transaction is not bounded by dirty_bytes_max but by what can be dirtied:
- * about a page per change, and no more than the whole tree, which takes 1.8 bytes per key. A
- * million keys have a tree of 1.8 MiB. 100 million keys have one of 180 MiB, and the 50,000 new
- * keys of a memtable of small values, in random order, each touch a page of their own. The
- * transaction starts with the room that is left (store_writer_reserve) and dirties only the count
- * tree's pages. */
+ * That one transaction is thus not bounded by dirty_bytes_max, but by about a page per change, and
+ * by the size of the tree, which is 1.8 bytes per key. A million keys need 1.8 MiB. 100 million
+ * need 180 MiB, and then each of the 50,000 random new keys in a memtable of small values touches
+ * its own page. The transaction starts with whatever budget is left (store_writer_reserve), and
+ * dirties only the count tree's pages. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -26,8 +24,8 @@
 #include "storage/tree/count.h"
 #include "storage/tree/rev.h"
 
-/* How many changes fit into half of a transaction, if each dirties two pages. */
-static uint64_t piece_changes_max(const struct store *s)
+/* Returns how many changes fit in half a transaction if each dirties two pages. */
+static uint64_t txn_changes_max(const struct store *s)
 {
     return s->dirty_bytes_max / 2 / (2 * s->page_bytes);
 }
@@ -38,8 +36,8 @@ static enum store_err keys_before(struct store_writer *w, int64_t revision,
     return key_tree_cursor_open(w->txn, w->store->trees.key, revision, false, ret_cursor);
 }
 
-/* A key becomes live (change 1) or stops being live (-1). Its tombstone takes a row of the rev tree
- * and one of the key tree, in pages that may be half empty. */
+/* Counts a key that is created (change 1) or deleted (-1). Its tombstone needs a row in both the
+ * rev and key trees, in pages that may be half empty. */
 static enum store_err key_count(struct count_tree_writer *counts, struct store_state *state,
                                 struct slice key, int change)
 {
@@ -53,7 +51,7 @@ static enum store_err key_count(struct count_tree_writer *counts, struct store_s
     return count_tree_change(counts, key, change);
 }
 
-/* ---- a flush ---- */
+/* ---- flushes ---- */
 
 enum store_err store_count_changes_begin(struct store_count_changes *c,
                                          const struct memtable *memtable, int64_t from, int64_t to)
@@ -90,14 +88,14 @@ void store_count_changes_done(struct store_count_changes *c)
 static enum store_err changes_write(struct store_writer *w, struct count_tree_writer *counts,
                                     const struct store_count_changes *changes)
 {
-    enum { AHEAD = 8 }; /* nodes are scattered in memory: prefetch some of them */
+    enum { AHEAD = 8 }; /* prefetch distance; nodes are scattered in memory */
     enum store_err err = STORE_OK;
     for (size_t i = 0; i < changes->count && err == STORE_OK; i++) {
         const struct store_count_change *at = &changes->items[i];
         if (changes->count - i > AHEAD)
             __builtin_prefetch(at[AHEAD].node);
         if (at->change > 1 || at->change < -1)
-            return STORE_E_CORRUPT; /* the rows of its records contradict each other */
+            return STORE_E_CORRUPT; /* the key's records contradict each other */
         if (at->change != 0)
             err = key_count(counts, &w->publish, memtable_key(at->node), at->change);
         store_pace_work(&w->store->pace, w->store->io, STORE_PACE_COUNT);
@@ -127,24 +125,24 @@ enum store_err store_counts_flush(struct store_writer *w, const struct store_cou
     return err == STORE_OK ? ended : err;
 }
 
-/* ---- a revision that was flushed in parts ---- */
+/* ---- a revision written by partial flushes ---- */
 
-/* Deletes are numbered in the order of their keys, except that the keys of each lease begin anew.
- * The writer needs keys in order, so it begins anew, too. A deletion ends blocks and begins none,
- * so the keys before the change are not needed. */
+/* Deletes are numbered in key order, except that the order restarts for each lease. The count
+ * writer needs ascending keys, so it is restarted there too. A delete can merge blocks but never
+ * split one, so no cursor on the previous keys is needed. */
 struct deletion {
     struct store_writer *w;
     MDB_cursor *revs;
     struct count_tree_writer counts;
-    struct arena arenas[2]; /* of the key before, and of the next one */
+    struct arena arenas[2]; /* for the previous key and the next */
     struct slice before;
 };
 
 static enum store_err deletion_count(struct deletion *d, struct slice key)
 {
-    bool is_behind = d->before.data != NULL && slice_compare(key, d->before) > 0;
+    bool is_ascending = d->before.data != NULL && slice_compare(key, d->before) > 0;
     enum store_err err = STORE_OK;
-    if (!is_behind) {
+    if (!is_ascending) {
         err = count_tree_writer_end(&d->counts, false);
         if (err == STORE_OK)
             err = count_tree_writer_begin(&d->counts, d->w->txn, d->w->store->trees.count,
@@ -167,7 +165,8 @@ static enum store_err deletion_run(struct deletion *d, int64_t revision)
             return err;
         if (!record.tombstone)
             return STORE_E_CORRUPT;
-        if (!arena_copy(arena, record.key, &key)) /* the next write ends views into the map */
+        /* the next write invalidates pointers into the map */
+        if (!arena_copy(arena, record.key, &key))
             return STORE_E_NOMEM;
         err = deletion_count(d, key);
         if (err != STORE_OK)
@@ -195,10 +194,10 @@ enum store_err store_counts_delete(struct store_writer *w, int64_t revision)
     return err == STORE_OK ? ended : err;
 }
 
-/* ---- a snapshot ---- */
+/* ---- snapshots ---- */
 
-/* The key's state after the batch minus its state before. A snapshot lacks versions, so no record
- * says by itself what it changes. */
+/* Computes the key's liveness after the batch minus its liveness before. A snapshot lacks compacted
+ * versions, so a record alone does not show what it changes. */
 static enum store_err key_change_read(const struct store_writer *w,
                                       const struct memtable_node *node, int *ret_change)
 {
@@ -211,7 +210,7 @@ static enum store_err key_change_read(const struct store_writer *w,
     return err;
 }
 
-/* A transaction has room for all of its pages. */
+/* Returns whether all of the count tree's pages fit in one transaction. */
 static bool count_tree_is_small(const struct store_writer *w)
 {
     MDB_stat stat;
@@ -220,13 +219,12 @@ static bool count_tree_is_small(const struct store_writer *w)
                w->store->dirty_bytes_max / 4;
 }
 
-/* Writes as many changes as one transaction has room for, and moves *node to where the next one
- * continues. */
-static enum store_err piece_write(struct store_writer *w, struct count_tree_writer *counts,
-                                  const struct memtable_node **node)
+/* Writes as many changes as fit in one transaction, and advances *node past them. */
+static enum store_err txn_changes_write(struct store_writer *w, struct count_tree_writer *counts,
+                                        const struct memtable_node **node)
 {
-    uint64_t left = piece_changes_max(w->store);
-    bool is_small = count_tree_is_small(w); /* then only new rows can make it too much */
+    uint64_t left = txn_changes_max(w->store);
+    bool is_small = count_tree_is_small(w); /* if so, only new rows can exceed the budget */
     enum store_err err = STORE_OK;
     while (*node != NULL && left > 0 && err == STORE_OK) {
         int change = 0;
@@ -257,7 +255,7 @@ enum store_err store_counts_batch(struct store_writer *w, const struct memtable 
             err = count_tree_writer_begin(&counts, w->txn, w->store->trees.count,
                                           w->store->count_seed, before);
         if (err == STORE_OK)
-            err = piece_write(w, &counts, &node);
+            err = txn_changes_write(w, &counts, &node);
         enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
         key_tree_cursor_close(before);
         err = err == STORE_OK ? ended : err;

@@ -17,7 +17,7 @@
 #include "base/shortage.h"
 #include "storage/disk/repair_mark.h"
 
-enum { LOW_ADDRESSES = 1 << 20 }; /* near NULL: a bug of ours, whatever the disk holds */
+enum { LOW_ADDRESSES = 1 << 20 }; /* a fault near NULL is our bug, whatever is on disk */
 
 /* A slot is free when its size is 0. The size is written last and read first. */
 struct map {
@@ -29,7 +29,7 @@ struct map {
 static struct map maps[STORE_FAULT_HANDLER_MAPS_MAX];
 static _Thread_local int depth;
 
-static struct store_fault_handler_options guard;
+static struct store_fault_handler_options config;
 static uint8_t mark_bytes[REPAIR_MARK_BYTES];
 static const int signals[] = { SIGSEGV, SIGBUS, SIGABRT };
 enum { SIGNALS = sizeof signals / sizeof signals[0] };
@@ -97,7 +97,7 @@ bool store_fault_handler_find_map(int fd, size_t size_min, const void **ret_addr
         }
     }
     if (list != NULL)
-        IGNORE(fclose(list), "it was read alone");
+        IGNORE(fclose(list), "it was only read");
     return found;
 }
 
@@ -112,18 +112,18 @@ void store_fault_handler_leave(void)
     depth--;
 }
 
-/* ---- LMDB's own code ---- */
+/* ---- LMDB's code ---- */
 
 static struct {
     uintptr_t start;
     uintptr_t end;
 } library;
 
-/* Finds the segments of the shared object that contains LMDB's functions. */
-static int library_find(struct dl_phdr_info *info, size_t size, void *wanted)
+/* Finds the text segment of the shared object that contains LMDB. */
+static int library_find(struct dl_phdr_info *info, size_t size, void *arg)
 {
     (void)size;
-    uintptr_t function = *(uintptr_t *)wanted;
+    uintptr_t function = *(uintptr_t *)arg;
     for (size_t i = 0; i < info->dlpi_phnum; i++) {
         const ElfW(Phdr) *header = &info->dlpi_phdr[i];
         uintptr_t start = info->dlpi_addr + header->p_vaddr;
@@ -137,8 +137,8 @@ static int library_find(struct dl_phdr_info *info, size_t size, void *wanted)
     return 0;
 }
 
-/* Notes where LMDB's code is, unless it is linked into the program: then it cannot be told from
- * ours. */
+/* Records the address range of LMDB's code. If it is statically linked, it cannot be distinguished
+ * from ours. */
 static void library_note(void)
 {
     uintptr_t lmdb = (uintptr_t)mdb_env_create;
@@ -161,20 +161,20 @@ static bool is_in_library(const ucontext_t *context)
     return at >= library.start && at < library.end;
 }
 
-/* ---- in the handler: async-signal-safe alone ---- */
+/* ---- signal context: async-signal-safe calls only ---- */
 
 static bool mark_write(void)
 {
-    int fd =
-        openat(guard.dir_fd, REPAIR_MARK_NAME_NEXT, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = openat(config.dir_fd, REPAIR_MARK_NAME_NEXT, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
+                    0600);
     if (fd < 0)
         return false;
     bool ok =
         write(fd, mark_bytes, sizeof mark_bytes) == (ssize_t)sizeof mark_bytes && fsync(fd) == 0;
     close(fd);
     return ok &&
-           renameat(guard.dir_fd, REPAIR_MARK_NAME_NEXT, guard.dir_fd, REPAIR_MARK_NAME) == 0 &&
-           fsync(guard.dir_fd) == 0;
+           renameat(config.dir_fd, REPAIR_MARK_NAME_NEXT, config.dir_fd, REPAIR_MARK_NAME) == 0 &&
+           fsync(config.dir_fd) == 0;
 }
 
 static void signals_unblock(void)
@@ -189,29 +189,28 @@ static void signals_unblock(void)
 static _Noreturn void act(bool is_damage)
 {
     while (atomic_flag_test_and_set(&is_acting))
-        pause(); /* another thread ends the process */
+        pause(); /* another thread is terminating the process */
     enum store_fault fault = STORE_FAULT_DISK;
     if (is_damage)
         fault = mark_write() ? STORE_FAULT_MARKED : STORE_FAULT_UNMARKED;
     signals_unblock();
-    guard.then(fault);
+    config.then(fault);
     _exit(1); /* `then` does not return */
 }
 
-/* An allocator that finds its memory corrupted aborts. That happens in the section whose writes
- * corrupted it. A failed ASSERT of ours is a bug of ours instead. */
+/* The allocator aborts when it finds a corrupted heap, which happens in the section whose writes
+ * corrupted it. A failed ASSERT, in contrast, is our own bug. */
 static bool abort_is_damage(const siginfo_t *info)
 {
     return depth > 0 && info->si_code == SI_TKILL && info->si_pid == getpid() &&
            !assert_is_failing();
 }
 
-/* SIGBUS is the only way for a map to report that the disk cannot read. The page may also belong to
- * LMDB's lock file, which holds mutexes, so libc can run into it, too. Whatever code it was, it
- * cannot go on. Whether the disk can read the page by now says nothing about the page's contents,
- * so the read is not tried again. Past the end of the store's file there is nothing to read: then a
- * damaged page has sent LMDB there. */
-static bool fault_is_of_the_disk(int number, const siginfo_t *info)
+/* SIGBUS is the only way for a mapping to report a read error. The page may also be in LMDB's lock
+ * file, which holds mutexes, so libc can hit it too. Either way, the code cannot continue. The read
+ * is not retried, because success would prove nothing about the page's contents. An address past
+ * the end of the store's file is not a read error: a damaged page sent LMDB there. */
+static bool fault_is_io_error(int number, const siginfo_t *info)
 {
     bool is_page = info->si_code == BUS_ADRERR || info->si_code == BUS_MCEERR_AR;
     if (number != SIGBUS || !is_page)
@@ -228,20 +227,18 @@ static bool fault_is_damage(const siginfo_t *info, const ucontext_t *context)
     uintptr_t address = (uintptr_t)info->si_addr;
     if (info->si_code <= 0)
         return false; /* sent by kill */
-    /* For an address that no machine has, the kernel does not report the address, but sets
-     * SI_KERNEL. */
+    /* For a non-canonical address, the kernel reports SI_KERNEL instead of the address. */
     bool is_wild = address >= LOW_ADDRESSES || info->si_code == SI_KERNEL;
     return map_of(address) != NULL || is_in_library(context) || (depth > 0 && is_wild);
 }
 
 static void on_fault(int number, siginfo_t *info, void *context)
 {
-    if (fault_is_of_the_disk(number, info))
+    if (fault_is_io_error(number, info))
         act(false);
     if (number == SIGABRT ? abort_is_damage(info) : fault_is_damage(info, context))
         act(true);
-    /* Restores the previous handler. The instruction then runs and faults again, and that handler
-     * gets the signal. */
+    /* Restore the previous handler, which gets the signal when the instruction faults again. */
     for (size_t i = 0; i < SIGNALS; i++)
         if (signals[i] == number)
             sigaction(number, &before[i], NULL);
@@ -255,12 +252,12 @@ void store_fault_handler_on_assert(void)
         act(true);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 bool store_fault_handler_install(const struct store_fault_handler_options *options)
 {
     ASSERT(!atomic_load(&is_installed));
-    guard = *options;
+    config = *options;
     library_note();
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_FAULT };
     repair_mark_encode(mark_bytes, &mark);
@@ -268,7 +265,7 @@ bool store_fault_handler_install(const struct store_fault_handler_options *optio
     sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < SIGNALS; i++)
         if (sigaction(signals[i], &action, &before[i]) != 0)
-            return false; /* cannot happen for a signal that exists */
+            return false; /* impossible for a valid signal */
     atomic_store(&is_installed, true);
     return true;
 }
@@ -278,5 +275,5 @@ void store_fault_handler_uninstall(void)
     if (!atomic_exchange(&is_installed, false))
         return;
     for (size_t i = 0; i < SIGNALS; i++)
-        IGNORE(sigaction(signals[i], &before[i], NULL), "what fails leaves the guard where it is");
+        IGNORE(sigaction(signals[i], &before[i], NULL), "on failure, our handler stays installed");
 }

@@ -8,16 +8,15 @@
 #include "storage/tree/key.h"
 #include "storage/tree/rev.h"
 
-/* The run that a change belongs to. A run covers as many adjacent revisions as it has room for
- * changes. A change that is not published yet has its own: it is written again after a crash, and
- * runs must not overlap. */
+/* Returns the run that a change belongs to. A run covers KEY_TREE_RUN_MAX consecutive revisions. An
+ * unpublished change gets its own run, because it is written again after a crash and runs must not
+ * overlap. */
 static int64_t run_of(int64_t revision, int64_t published)
 {
     return revision <= published ? revision / KEY_TREE_RUN_MAX : INT64_MAX;
 }
 
-/* Collects the changes of one key and one run, beginning with `node`. Returns the node after
- * them. */
+/* Collects the changes of one key in one run, starting at `node`. Returns the node after them. */
 static const struct memtable_node *run_gather(const struct memtable_node *node, int64_t published,
                                               struct store_count_changes *changes,
                                               struct kv_record *ret_records, size_t *ret_count)
@@ -67,8 +66,7 @@ enum store_err store_rev_write(struct store_writer *w, const struct kv_record *r
     return err == STORE_OK ? rev_tree_put(w->txn, w->store->trees.rev, record) : err;
 }
 
-/* Writes the records in the order of insertion, which is that of the revisions, so rows are
- * appended. */
+/* Writes the records in insertion order, which is revision order, so that rows are appended. */
 static enum store_err revs_write(struct store_writer *w, const struct memtable *memtable)
 {
     const struct memtable_node *node = NULL;
@@ -92,7 +90,7 @@ static enum store_err memtable_write(struct store_writer *w, const struct memtab
     return err == STORE_OK ? store_parts_write(w, memtable, next.index) : err;
 }
 
-/* Writes all rows, and only then sets w->publish to the state that they make up (I3). */
+/* Writes all rows, and only then sets w->publish to the resulting state (I3). */
 static enum store_err rows_write(struct store_writer *w, const struct store_flush *flush,
                                  struct store_count_changes *changes)
 {
@@ -101,20 +99,20 @@ static enum store_err rows_write(struct store_writer *w, const struct store_flus
     enum store_err err = STORE_OK;
     if (flush->memtable != NULL)
         err = memtable_write(w, flush->memtable, visible, changes);
-    struct store_state next = w->publish; /* applied, log_start and terms grow with the log */
+    struct store_state next = w->publish; /* applied, log_start and terms follow the log */
     store_log_begin(flush->log_begin, &next);
     for (size_t i = 0; i < flush->entry_count && err == STORE_OK; i++)
         err = store_log_append(w, &flush->entries[i], &next);
     /* From here on nothing may be committed until w->publish matches the counts. */
-    bool has_parts = flush->ends_spill && flush->state.revision > w->publish.revision;
+    bool ends_partial = flush->ends_spill && flush->state.revision > w->publish.revision;
     if (err == STORE_OK)
-        err = has_parts ? store_counts_delete(w, flush->state.revision)
-                        : store_counts_flush(w, changes);
+        err = ends_partial ? store_counts_delete(w, flush->state.revision)
+                           : store_counts_flush(w, changes);
     if (err != STORE_OK)
         return err;
     ASSERT(next.applied.index == flush->state.applied.index);
     ASSERT(next.applied.term == flush->state.applied.term);
-    next.tombstone_bytes = w->publish.tombstone_bytes; /* changed with the counts */
+    next.tombstone_bytes = w->publish.tombstone_bytes; /* updated with the counts */
     next.revision = flush->state.revision;
     next.compact_revision = flush->state.compact_revision;
     next.state_hash = flush->state.state_hash;
@@ -125,7 +123,7 @@ static enum store_err rows_write(struct store_writer *w, const struct store_flus
     return STORE_OK;
 }
 
-static enum store_err everything_write(struct store_writer *w, const struct store_flush *flush)
+static enum store_err write_all(struct store_writer *w, const struct store_flush *flush)
 {
     struct store_count_changes changes = { 0 };
     enum store_err err = STORE_OK;
@@ -144,8 +142,8 @@ static uint64_t row_count(const struct memtable *memtable)
     return rows != NULL ? memtable_count(rows) : 0;
 }
 
-/* More than this flush adds, so that changes that a snapshot held back are cleaned up, too. */
-static uint64_t parts_clean_max(const struct store_flush *flush)
+/* Allows more than this flush adds, so that cleanup held back by a snapshot catches up. */
+static uint64_t tables_clean_max(const struct store_flush *flush)
 {
     uint64_t more = flush->compact_rows_max;
     return row_count(flush->memtable) + (more < INT64_MAX ? more : INT64_MAX);
@@ -155,11 +153,11 @@ static enum store_err flush_write(struct store_writer *w, struct store_flush *fl
 {
     enum store_err err = store_writer_begin(w, flush->store);
     if (err == STORE_OK)
-        err = everything_write(w, flush);
+        err = write_all(w, flush);
     if (err == STORE_OK)
         err = store_log_trim(w, flush->log_keep_index);
     if (err == STORE_OK)
-        err = store_parts_clean(w, parts_clean_max(flush));
+        err = store_parts_clean(w, tables_clean_max(flush));
     if (err == STORE_OK)
         err = store_compact(w, flush->compact_rows_max, &flush->compaction_pending);
     if (err == STORE_OK)
@@ -170,10 +168,10 @@ static enum store_err flush_write(struct store_writer *w, struct store_flush *fl
     return err;
 }
 
-/* LMDB's lists of pages take megabytes. But a page with a damaged header can make LMDB ask for many
- * gigabytes. So if a whole gigabyte can be allocated, the cause was not a lack of memory. The
- * gigabyte is never touched. */
-static enum store_err nomem_judge(void)
+/* Distinguishes memory exhaustion from damage. LMDB's page lists take megabytes, but a damaged page
+ * header can make it request many gigabytes. If a whole gigabyte can be allocated, memory was not
+ * the problem. The probe is never touched. */
+static enum store_err nomem_classify(void)
 {
     enum { PROBE_BYTES = 1 << 30 };
     uint8_t *volatile probe = malloc(PROBE_BYTES);
@@ -204,7 +202,7 @@ static void flush_run(struct io_job *job)
         store_fault_handler_leave();
         store_pace_end(&s->pace);
         if (s->failed == STORE_E_NOMEM)
-            s->failed = nomem_judge();
+            s->failed = nomem_classify();
         if (s->failed == STORE_OK) {
             s->next = w.publish;
             s->next_usage = store_usage_measure(s);
@@ -213,9 +211,8 @@ static void flush_run(struct io_job *job)
     flush->err = s->failed;
 }
 
-/* The flush's own membership is valid only until its owner is notified, so the store keeps a
- * copy. */
-static bool membership_keep(struct store *s)
+/* Copies the flush's membership, which is valid only until its owner is notified. */
+static bool membership_copy(struct store *s)
 {
     if (slice_equal(s->next.membership, s->published.membership)) {
         s->next.membership = s->published.membership;
@@ -236,7 +233,7 @@ static void flush_done(struct io_job *job)
 {
     struct store_flush *flush = LIST_ENTRY(job, struct store_flush, job);
     struct store *s = flush->store;
-    if (flush->err == STORE_OK && !membership_keep(s))
+    if (flush->err == STORE_OK && !membership_copy(s))
         flush->err = s->failed = STORE_E_NOMEM;
     if (flush->err == STORE_OK) {
         s->published = s->next;

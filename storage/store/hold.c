@@ -1,9 +1,9 @@
-/* What snapshots that are being sent still need: compaction leaves it until they have ended, or
- * their deadlines have passed. Changes are sent in the order of their revisions, and the receiver
- * rebuilds the state from them. Suppose that a put of a key at revision 5 has been sent and its
- * deletion at 8 has not. If 8 were compacted now, both rows would be removed, and the receiver
- * would keep a key that no longer exists. So a change is compacted only when it has been sent and
- * acknowledged; what it superseded was sent before it. */
+/* Holds keep compaction away from rows that outgoing snapshots still need, until they finish or
+ * expire. Changes are sent in revision order, and the receiver rebuilds the state from them.
+ * Suppose that a put at revision 5 has been sent, but the key's deletion at 8 has not. Compacting 8
+ * now would remove both rows, and the receiver would keep a key that no longer exists. So a change
+ * is compacted only after it has been sent and acknowledged, by which time the version it
+ * superseded has been sent too. */
 #include "storage/store/access.h"
 #include "storage/store/write.h"
 

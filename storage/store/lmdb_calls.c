@@ -1,6 +1,5 @@
-/* The calls with which LMDB 0.9 writes pages (mdb_page_flush), defined as symbols of the daemon:
- * the dynamic linker finds these before libc's. They are linked into the daemon only; tests put
- * others in their place. */
+/* Interposes the calls with which LMDB 0.9 writes pages (mdb_page_flush): the dynamic linker finds
+ * these symbols before libc's. They are linked only into the daemon; tests substitute their own. */
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -19,8 +18,8 @@ ssize_t pwrite(int fd, const void *bytes, size_t size, off_t offset)
     return written(fd, offset, syscall(SYS_pwrite64, fd, bytes, size, offset));
 }
 
-ssize_t writev(int fd, const struct iovec *pieces, int count)
+ssize_t writev(int fd, const struct iovec *iov, int count)
 {
-    off_t offset = lmdb_write_in_steps() ? lseek(fd, 0, SEEK_CUR) : -1; /* LMDB moved there */
-    return written(fd, offset, syscall(SYS_writev, fd, pieces, count));
+    off_t offset = lmdb_write_in_steps() ? lseek(fd, 0, SEEK_CUR) : -1; /* LMDB has seeked there */
+    return written(fd, offset, syscall(SYS_writev, fd, iov, count));
 }

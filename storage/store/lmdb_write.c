@@ -7,33 +7,33 @@
 
 enum { STEP_BYTES = 256 << 10 };
 
-/* LMDB writes pages in the order of their numbers. */
+/* LMDB writes pages in ascending order. */
 static _Thread_local struct {
-    bool are_on;
-    off_t from; /* start of the bytes that were not waited for yet */
+    bool is_active;
+    off_t from; /* start of the bytes not yet waited for */
     size_t bytes;
-    void (*rest)(void *owner);
+    void (*on_step)(void *owner);
     void *owner;
 } steps;
 
-void lmdb_write_steps_begin(void (*rest)(void *owner), void *owner)
+void lmdb_write_steps_begin(void (*on_step)(void *owner), void *owner)
 {
-    ASSERT(!steps.are_on);
-    steps.are_on = true;
+    ASSERT(!steps.is_active);
+    steps.is_active = true;
     steps.bytes = 0;
-    steps.rest = rest;
+    steps.on_step = on_step;
     steps.owner = owner;
 }
 
 void lmdb_write_steps_end(void)
 {
-    ASSERT(steps.are_on);
-    steps.are_on = false;
+    ASSERT(steps.is_active);
+    steps.is_active = false;
 }
 
 bool lmdb_write_in_steps(void)
 {
-    return steps.are_on;
+    return steps.is_active;
 }
 
 bool lmdb_write_step(int fd, off_t offset, size_t size)
@@ -47,10 +47,10 @@ bool lmdb_write_step(int fd, off_t offset, size_t size)
     unsigned flags =
         SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
     if (sync_file_range(fd, steps.from, offset + (off_t)size - steps.from, flags) == 0) {
-        steps.rest(steps.owner);
+        steps.on_step(steps.owner);
         return true;
     }
-    /* The kernel reports a failed write only once per descriptor, so the sync that follows would
-     * not report it again. Any other error means that this file cannot be written in steps. */
+    /* The kernel reports a failed write only once per descriptor, so the later sync would miss it.
+     * Any other error means that this file does not support sync_file_range. */
     return errno != EIO && errno != ENOSPC && errno != EDQUOT;
 }

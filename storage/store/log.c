@@ -1,6 +1,7 @@
-/* The log tree: (index (8, BE) | chunk (4, BE)) -> the canonical entry, cut so that a row stays
- * within one page. An entry carries its own checksums (proto/entry.h). In an encrypted store an
- * encrypted piece is cut (storage/disk/cipher.h); its place is the LMDB key of chunk 0. */
+/* The log tree: (index (8, BE) | chunk (4, BE)) -> the canonical entry, split so that each row fits
+ * in a page. An entry carries its own checksums (proto/entry.h). In an encrypted store, the
+ * ciphertext is split instead (storage/disk/cipher.h), with the LMDB key of chunk 0 as associated
+ * data. */
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "proto/entry.h"
@@ -18,18 +19,18 @@ static void row_key_put(uint8_t *key, uint64_t index, uint32_t chunk)
 
 /* ---- the terms of (log_start, applied] ---- */
 
-/* Gives up all entries up to log_start. The first term start that stays begins right after it. */
+/* Drops the term starts up to log_start. The first remaining one starts right after it. */
 static void term_starts_trim(struct store_state *state)
 {
     uint64_t first_index = state->log_start.index + 1;
-    uint32_t gone = 0;
-    while (gone + 1 < state->term_start_count &&
-           state->term_starts[gone + 1].first_index <= first_index)
-        gone++;
+    uint32_t dropped = 0;
+    while (dropped + 1 < state->term_start_count &&
+           state->term_starts[dropped + 1].first_index <= first_index)
+        dropped++;
     if (state->log_start.index >= state->applied.index)
-        gone = state->term_start_count;
-    state->term_start_count -= gone;
-    memmove(state->term_starts, state->term_starts + gone,
+        dropped = state->term_start_count;
+    state->term_start_count -= dropped;
+    memmove(state->term_starts, state->term_starts + dropped,
             state->term_start_count * sizeof state->term_starts[0]);
     if (state->term_start_count > 0 && state->term_starts[0].first_index < first_index)
         state->term_starts[0].first_index = first_index;
@@ -54,7 +55,7 @@ static void log_start_raise(struct store_state *state, uint64_t index)
     term_starts_trim(state);
 }
 
-/* At the cap, the log gives up its oldest term; the next trim removes the rows. */
+/* At the cap, the log drops its oldest term, and the next trim removes the rows. */
 static void term_starts_extend(struct store_state *state, struct raft_pos pos)
 {
     uint32_t count = state->term_start_count;
@@ -97,13 +98,13 @@ static enum store_err entry_write(struct store_writer *w, const struct raft_entr
         size_t size = left < CHUNK_BYTES ? left : CHUNK_BYTES;
         row_key_put(key, entry->pos.index, chunk++);
         enum store_err err = store_writer_reserve(w, store_row_dirty_bytes(w->store, size));
-        uint8_t *room;
+        uint8_t *to_row;
         if (err == STORE_OK)
             err = store_row_append(w->txn, w->store->trees.log, slice_of(key, sizeof key), size,
-                                   &room);
+                                   &to_row);
         if (err != STORE_OK)
             return err;
-        memcpy(room, bytes.data + offset, size);
+        memcpy(to_row, bytes.data + offset, size);
     }
     return STORE_OK;
 }
@@ -119,8 +120,8 @@ enum store_err store_log_append(struct store_writer *w, const struct raft_entry 
     return err;
 }
 
-/* Removes the first rows of the log, but only a few, and only those of entries below keep_index.
- * ret_bytes is how much that dirtied; 0 when there were no such rows. */
+/* Removes up to TRIM_ROWS rows below keep_index from the start of the log. *ret_bytes is the amount
+ * dirtied, or 0 if there were no such rows. */
 static int first_rows_remove(const struct store *s, MDB_cursor *cursor, uint64_t keep_index,
                              uint64_t *ret_bytes)
 {
@@ -145,8 +146,8 @@ static int first_rows_remove(const struct store *s, MDB_cursor *cursor, uint64_t
     return MDB_SUCCESS;
 }
 
-/* log_start moves before the rows are removed. A commit in between leaves rows that nobody reads.
- * The next trim finds them, because it always begins at the first row. */
+/* log_start advances before the rows are removed. A commit in between leaves unreachable rows,
+ * which the next trim finds because it always starts at the first row. */
 enum store_err store_log_trim(struct store_writer *w, uint64_t keep_index)
 {
     if (keep_index > w->publish.applied.index + 1)
@@ -177,7 +178,7 @@ struct log_cursor {
     MDB_cursor *cursor;
     MDB_val key;
     MDB_val row;
-    int rc; /* of the last step: whether key and row are valid */
+    int rc; /* result of the last step; MDB_SUCCESS: key and row are valid */
 };
 
 static void log_cursor_seek(struct log_cursor *c, uint64_t index)
@@ -196,8 +197,8 @@ static bool log_cursor_is_at(const struct log_cursor *c, uint64_t index, uint32_
            memcmp(c->key.mv_data, key, sizeof key) == 0;
 }
 
-/* Steps over the rows of one entry, and copies them when `to` is not NULL. A published entry
- * without rows is damage. */
+/* Steps over the rows of one entry, copying them if `to` is not NULL. A published entry without
+ * rows is damage. */
 static enum store_err entry_walk(struct log_cursor *c, uint64_t index, uint8_t *to,
                                  size_t *ret_bytes)
 {
@@ -216,22 +217,21 @@ static enum store_err entry_walk(struct log_cursor *c, uint64_t index, uint8_t *
     return bytes > 0 ? STORE_OK : STORE_E_CORRUPT;
 }
 
-/* In place: *bytes then begins later and is shorter. */
+/* Decrypts in place, and narrows *bytes to the plaintext. */
 static bool entry_decrypt(const struct cipher *cipher, uint64_t index, uint8_t *at,
                           struct slice *bytes)
 {
-    uint8_t place[ROW_KEY_BYTES];
+    uint8_t aad[ROW_KEY_BYTES];
     if (bytes->size < CIPHER_BYTES)
         return false;
-    struct slice piece = *bytes;
+    struct slice ciphertext = *bytes;
     uint8_t *plain = at + CIPHER_BEFORE_BYTES;
-    row_key_put(place, index, 0);
-    *bytes = slice_of(plain, piece.size - CIPHER_BYTES);
-    return cipher_decrypt(cipher, piece, slice_of(place, sizeof place), plain);
+    row_key_put(aad, index, 0);
+    *bytes = slice_of(plain, ciphertext.size - CIPHER_BYTES);
+    return cipher_decrypt(cipher, ciphertext, slice_of(aad, sizeof aad), plain);
 }
 
-/* An entry whose type or version is newer than this program is not damaged: its checksum is
- * right. */
+/* An entry of a newer type or version is not damaged, because its checksum is valid. */
 static enum store_err entry_verify(struct slice bytes, uint64_t index, struct raft_entry *ret_entry)
 {
     struct entry_header header;
@@ -247,10 +247,10 @@ static enum store_err entry_verify(struct slice bytes, uint64_t index, struct ra
     return STORE_OK;
 }
 
-/* What a caller of store_log_read asked for. */
+/* The arguments of store_log_read. */
 struct log_request {
     uint64_t first_index;
-    uint64_t last_index; /* the last published one */
+    uint64_t last_index; /* the last published index */
     size_t bytes_max;
     size_t count_max;
 };
@@ -328,7 +328,7 @@ static enum store_err run_read(struct store *s, MDB_txn *txn, const struct log_r
     return err;
 }
 
-/* The part of the log that is published in this read transaction. */
+/* Returns the range of the log that is published in this read transaction. */
 static enum store_err published_range(struct store *s, MDB_txn *txn, struct raft_range *ret_range)
 {
     struct arena arena;

@@ -15,7 +15,7 @@ static const char row_name[] = "store";
 
 static MDB_val row_key(void)
 {
-    /* LMDB takes keys without const and does not write to them. */
+    /* LMDB takes non-const keys, but does not write to them. */
     return (MDB_val){ .mv_size = sizeof row_name - 1, .mv_data = (void *)(uintptr_t)row_name };
 }
 
@@ -118,8 +118,7 @@ static bool term_starts_get(const Holdfastpb__StoreMeta *m, struct store_state *
            (m->n_term_starts > 0) == (state->applied.index > state->log_start.index);
 }
 
-/* The checksum proves that the bytes are those that were written. This checks that the values make
- * sense. */
+/* Decodes the state and checks that it is consistent, which the checksum alone does not prove. */
 static bool state_get(const Holdfastpb__StoreMeta *m, struct store_state *state)
 {
     *state = (struct store_state){
@@ -170,15 +169,15 @@ enum store_err store_meta_get(MDB_txn *txn, MDB_dbi dbi, struct arena *arena,
     return STORE_OK;
 }
 
-/* Finds the message's field `applied_index`. A message's fields are written in the order of their
- * numbers, and all fields before this one hold numbers, too. */
+/* Extracts the field `applied_index`. Fields are written in field number order, and all earlier
+ * ones are varints. */
 static bool applied_index_find(struct slice message, uint64_t *ret_index)
 {
     enum { APPLIED_INDEX = 3, WIRE_VARINT = 0 };
     const uint8_t *at = message.data;
     const uint8_t *end = message.data + message.size;
     uint64_t tag = 0;
-    *ret_index = 0; /* a field that is 0 is left out of the message */
+    *ret_index = 0; /* protobuf omits a field that is 0 */
     while (at != end) {
         uint64_t number;
         at = varint_get(at, end, &tag);

@@ -1,14 +1,14 @@
-/* meta.h: the meta row: what the store publishes about itself, in one row (I3).
+/* meta.h: the meta row, which holds the store's published state (I3). Internal to storage/.
  *
  *   LMDB key: "store"
  *   offset size
  *        0    8  checksum of all that follows
- *        8    8  revision, as in the message: all that a new read transaction needs
+ *        8    8  revision, duplicated from the message for new read transactions
  *       16    -  holdfastpb.StoreMeta
  *
- * In an encrypted store the state's hash is hidden (cipher_hide), and has no meaning without the
- * key. Little-endian. Internal to storage/. Thread: that of the transaction. Errors: store_err.
- */
+ * Little-endian. In an encrypted store, the state hash is encrypted (cipher_hide).
+ *
+ * Thread: that of the transaction. Errors: store_err. */
 #ifndef STORAGE_STORE_META_H
 #define STORAGE_STORE_META_H
 
@@ -17,8 +17,8 @@
 #include "base/assert.h"
 #include "storage/store/access.h"
 
-/* The format of all six trees together. It changes with the rows of any of them, so that an older
- * program refuses the store instead of taking new rows for damage. */
+/* The format version of all six trees. It changes whenever any row format does, so that an older
+ * program rejects the store instead of mistaking new rows for damage. */
 enum { STORE_FORMAT = 5, STORE_META_BYTES_MAX = 1 << 20 };
 
 struct store_meta {
@@ -30,8 +30,8 @@ struct store_meta {
 
 enum store_err store_meta_put(MDB_txn *txn, MDB_dbi dbi, const struct store_meta *meta) MUST_USE;
 
-/* Reads and verifies the row. membership is a copy in the arena. STORE_E_VERSION: it has another
- * format. */
+/* Reads and verifies the row, copying membership into the arena. Returns STORE_E_VERSION for a
+ * different format. */
 enum store_err store_meta_get(MDB_txn *txn, MDB_dbi dbi, struct arena *arena,
                               struct store_meta *ret_meta) MUST_USE;
 

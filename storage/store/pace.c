@@ -1,16 +1,16 @@
 #include "storage/store/pace.h"
 
 enum {
-    REST_WORK = 200, /* work between two rests: tens of microseconds */
-    REST_US = 1000,
+    PAUSE_WORK = 200, /* work between pauses: tens of microseconds */
+    PAUSE_US = 1000,
     DONE = 1000,
-    DONE_BY = 800, /* permille of memory that may fill up during a flush; the rest is a reserve */
+    DONE_BY = 800, /* permille of memory that may fill during a flush; the rest is headroom */
 };
 
 void store_pace_begin(struct store_pace *p, uint64_t row_work)
 {
     p->work = 0;
-    p->rest_at = REST_WORK;
+    p->rest_at = PAUSE_WORK;
     p->steps = 0;
     p->total = row_work == 0 ? 0 : row_work + p->steps_before * STORE_PACE_STEP;
     if (row_work == 0)
@@ -24,8 +24,8 @@ void store_pace_end(struct store_pace *p)
     p->total = 0;
 }
 
-/* Unexpected steps can raise the work above the total, so it is capped. A flush that is hurried
- * does not rest then either. */
+/* Returns the work done, capped at the total, which unexpected steps can exceed. The cap keeps a
+ * hurried flush from pausing. */
 static uint64_t work_done(const struct store_pace *p)
 {
     return p->work < p->total ? p->work : p->total;
@@ -38,15 +38,15 @@ void store_pace_work(struct store_pace *p, struct io *io, uint32_t work)
     p->work += work;
     if (p->work < p->rest_at)
         return;
-    p->rest_at = p->work + REST_WORK;
+    p->rest_at = p->work + PAUSE_WORK;
     uint64_t done = work_done(p);
     atomic_store_explicit(&p->done, (uint32_t)(done * DONE / p->total), memory_order_relaxed);
     uint32_t demand = atomic_load_explicit(&p->demand, memory_order_relaxed);
     if (done * DONE_BY <= p->total * demand)
         return;
-    uint64_t began_us = io->ops->now_us(io);
-    io->ops->pause(io, REST_US);
-    p->rested_us += io->ops->now_us(io) - began_us;
+    uint64_t start_us = io->ops->now_us(io);
+    io->ops->pause(io, PAUSE_US);
+    p->rested_us += io->ops->now_us(io) - start_us;
 }
 
 void store_pace_step(struct store_pace *p, struct io *io)

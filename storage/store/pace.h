@@ -1,15 +1,16 @@
-/* pace.h: how fast a flush may go.
+/* pace.h: throttles flushes.
  *
- * A flush at full speed takes a core and the disk for a tenth of a second, and then rests for half
- * a second. But nobody waits for a flush, as long as it is done before memory is full again.
- * Clients do wait for the loop's core and the journal's disk, and they wait less beside a slow
- * flush. So the job rests a little after every few rows while it is ahead of the memory that fills
- * up meanwhile. The loop says how full memory is; a flush that is not hurried takes some seconds.
+ * An unthrottled flush saturates a core and the disk for a tenth of a second, and is then idle for
+ * half a second. Nothing waits for a flush as long as it finishes before memory fills up again, but
+ * clients do wait for the loop's core and the journal's disk, so a slow flush improves their
+ * latency. The job therefore pauses every few rows while its progress is ahead of memory usage,
+ * which the loop reports. An unhurried flush takes a few seconds.
  *
- * To keep a steady pace, the flush must know how much of its total work is left. So it counts work
- * in units of about a quarter of a microsecond of one core. The number of steps to the disk cannot
- * be known beforehand; it is taken to be the same as in the previous flush.
- * Thread: the loop sets `demand` and reads `done`; all functions are called by the job. */
+ * To keep a steady pace, the flush must know how much work is left. It counts work in units of
+ * about a quarter microsecond of CPU time. The number of disk write steps is not known in advance,
+ * and is assumed to be the same as in the previous flush.
+ *
+ * Thread: the loop sets `demand` and reads `done`; the job calls all functions. */
 #ifndef STORAGE_STORE_PACE_H
 #define STORAGE_STORE_PACE_H
 
@@ -20,7 +21,7 @@
 
 enum {
     STORE_PACE_HURRY = 1000,
-    /* In units of work, as measured for puts of 256 bytes in random order over a million keys. */
+    /* Costs in work units, measured for 256-byte puts in random order over a million keys. */
     STORE_PACE_KEY = 3,
     STORE_PACE_REV = 2,
     STORE_PACE_COUNT = 2,
@@ -28,25 +29,24 @@ enum {
 };
 
 struct store_pace {
-    _Atomic uint32_t demand; /* permille; at STORE_PACE_HURRY and above it never rests */
-    _Atomic uint32_t done;   /* permille of the flush's work; 0 before it begins */
+    _Atomic uint32_t demand; /* permille; no pauses from STORE_PACE_HURRY up */
+    _Atomic uint32_t done;   /* permille of the flush's work; 0 before it starts */
     uint64_t work;           /* done so far */
-    uint64_t total;          /* expected work in total; 0: it never rests */
-    uint64_t rest_at;        /* it rests when `work` reaches this */
-    uint64_t steps;          /* number of steps to the disk so far */
+    uint64_t total;          /* expected total work; 0: never pause */
+    uint64_t rest_at;        /* pause when `work` reaches this */
+    uint64_t steps;          /* disk write steps so far */
     uint64_t steps_before;   /* the same for the previous flush */
-    uint64_t rested_us;      /* in all flushes */
+    uint64_t rested_us;      /* total for all flushes */
 };
 
-/* row_work: all work except for the steps to the disk. 0: there is none, and the flush never
- * rests. */
+/* row_work is all work except disk write steps. If it is 0, the flush never pauses. */
 void store_pace_begin(struct store_pace *p, uint64_t row_work);
 void store_pace_end(struct store_pace *p);
 
 /* Call after each row with the work that it took. */
 void store_pace_work(struct store_pace *p, struct io *io, uint32_t work);
 
-/* Call after each step to the disk. */
+/* Call after each disk write step. */
 void store_pace_step(struct store_pace *p, struct io *io);
 
 #endif

@@ -1,14 +1,14 @@
-/* Writes the rows beside the keys in a flush: of each row, the newest change. Once that is
- * published, the versions that it superseded are removed. If the newest change belongs to an entry
- * that is not complete (store.h), the one that is published is written, too: otherwise nobody would
- * find the row until the entry is complete, not even that entry after a crash. */
+/* Flushes table rows. The newest change of each row is written, and once it is published, the
+ * versions that it superseded are removed. If the newest change belongs to a pending entry
+ * (store.h), the newest published one is written too. Otherwise the row would be invisible until
+ * the entry completes, even to that entry when it is replayed after a crash. */
 #include "storage/tree/table.h"
 
 #include "storage/store/write.h"
 
-enum { ROW_BYTES = 32 }; /* in addition to its key and value */
+enum { ROW_BYTES = 32 }; /* overhead beyond key and value */
 
-/* Skips older changes of the same key: the newest comes first. */
+/* Skips the older changes of a key, which follow the newest. */
 static const struct memtable_node *next_row(const struct memtable_node *node)
 {
     struct slice key = memtable_key(node);
@@ -18,7 +18,8 @@ static const struct memtable_node *next_row(const struct memtable_node *node)
     return node;
 }
 
-/* The newest change of the node's row up to this log index; NULL: the memtable has none. */
+/* Returns the newest change of the node's row up to this log index, or NULL if the memtable has
+ * none. */
 static const struct memtable_node *change_at(const struct memtable_node *node, int64_t index)
 {
     struct slice key = memtable_key(node);
@@ -33,13 +34,13 @@ static enum store_err change_write(struct store_writer *w, struct part_tree_writ
     struct kv_record row = memtable_record(node);
     size_t row_bytes = ROW_BYTES + row.key.size + row.value.size;
     uint64_t overflow_bytes = row_bytes > w->store->page_bytes / 2 ? row_bytes : 0;
-    bool is_beside = false;
+    bool is_adjacent = false;
     enum store_err err = store_writer_reserve(w, overflow_bytes);
     if (err == STORE_OK)
-        err = part_tree_put(writer, w->txn, w->store->trees.part, &row, &is_beside);
+        err = part_tree_put(writer, w->txn, w->store->trees.table, &row, &is_adjacent);
     if (err == STORE_OK)
-        err = store_writer_reserve(w, is_beside ? store_row_dirty_bytes(w->store, row_bytes)
-                                                : store_leaf_dirty_bytes(w->store));
+        err = store_writer_reserve(w, is_adjacent ? store_row_dirty_bytes(w->store, row_bytes)
+                                                  : store_leaf_dirty_bytes(w->store));
     if (err == STORE_OK)
         store_pace_work(&w->store->pace, w->store->io, STORE_PACE_KEY);
     return err;
@@ -70,7 +71,7 @@ enum store_err store_parts_clean(struct store_writer *w, uint64_t notes_max)
     int64_t limit = w->store->part_limit < applied ? w->store->part_limit : applied;
     uint32_t removed = 1;
     for (uint64_t i = 0; i < notes_max && removed > 0; i++) {
-        enum store_err err = part_tree_clean(w->txn, w->store->trees.part, limit, &removed);
+        enum store_err err = part_tree_clean(w->txn, w->store->trees.table, limit, &removed);
         if (err == STORE_OK)
             err = store_writer_reserve(w, removed * store_leaf_dirty_bytes(w->store));
         if (err != STORE_OK)

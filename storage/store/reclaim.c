@@ -8,16 +8,15 @@
 
 enum {
     META_PAGES = 2,
-    /* Smaller runs of free pages stay: they would cut the file into too many pieces. */
+    /* Shorter runs of free pages are kept, to limit fragmentation. */
     RUN_PAGES_MIN = 4,
     HOLES_MAX = 8192, /* per call: about 100 ms, during which no flush can write */
 };
 
-/* ---- which pages are free ---- */
+/* ---- finding free pages ---- */
 
-/* One line of mdb_reader_list ends with the transaction that a reader sees, or with "-" when it
- * sees none. Anything unknown counts as a reader of the first transaction, so that nothing is given
- * back. */
+/* Parses a line of mdb_reader_list, which ends with the reader's transaction ID, or "-" if it has
+ * none. An unrecognized line counts as a reader of transaction 0, so that nothing is reclaimed. */
 static int on_reader(const char *line, void *oldest_txn)
 {
     uint64_t *oldest = oldest_txn;
@@ -34,8 +33,8 @@ static int on_reader(const char *line, void *oldest_txn)
     return 0;
 }
 
-/* The oldest transaction whose state is still needed: by a reader, or after a crash. The pages that
- * earlier ones freed may be overwritten. This is LMDB's own rule (mdb_find_oldest). */
+/* Returns the oldest transaction still needed by a reader or by crash recovery. Pages freed by
+ * earlier ones may be overwritten. This is LMDB's own rule (mdb_find_oldest). */
 static uint64_t oldest_needed(const struct store *s, MDB_txn *txn)
 {
     uint64_t oldest = mdb_txn_id(txn) - 1;
@@ -53,7 +52,7 @@ static bool is_free(const struct free_pages *pages, uint64_t page)
     return pages->bits[page / 8] >> (page % 8) & 1;
 }
 
-/* A row of LMDB's list of free pages: their number, then the pages. */
+/* Parses a row of LMDB's free list: a count, then the page numbers. */
 static enum store_err row_note(struct free_pages *pages, const MDB_val *row)
 {
     const uint8_t *at = row->mv_data;
@@ -73,7 +72,7 @@ static enum store_err row_note(struct free_pages *pages, const MDB_val *row)
     return STORE_OK;
 }
 
-/* The list is LMDB's tree 0, with transactions as its keys. */
+/* The free list is LMDB's database 0, keyed by transaction ID. */
 static enum store_err rows_note(struct free_pages *pages, MDB_txn *txn, uint64_t before_txn)
 {
     MDB_cursor *cursor;
@@ -99,7 +98,7 @@ static enum store_err rows_note(struct free_pages *pages, MDB_txn *txn, uint64_t
     return err;
 }
 
-/* LMDB shows the list to read transactions only. */
+/* LMDB exposes the free list only to read transactions. */
 static enum store_err free_pages_read(struct free_pages *pages, MDB_env *env, uint64_t before_txn)
 {
     MDB_txn *txn;
@@ -113,7 +112,7 @@ static enum store_err free_pages_read(struct free_pages *pages, MDB_env *env, ui
 
 /* ---- holes ---- */
 
-/* Finds the next run of free pages from *at on. Returns its length; 0: there is none. */
+/* Finds the next run of free pages from *at. Returns its length, or 0 if there is none. */
 static uint64_t run_next(const struct free_pages *pages, uint64_t *at)
 {
     while (*at < pages->page_count) {
@@ -127,8 +126,8 @@ static uint64_t run_next(const struct free_pages *pages, uint64_t *at)
     return 0;
 }
 
-/* Continues where the last call ended, up to the end of the file. */
-static void holes_make(struct store *s, const struct free_pages *pages, struct store_flush *flush)
+/* Punches holes from where the last call stopped to the end of the file. */
+static void holes_punch(struct store *s, const struct free_pages *pages, struct store_flush *flush)
 {
     int fd;
     if (mdb_env_get_fd(s->env, &fd) != MDB_SUCCESS)
@@ -165,7 +164,7 @@ static enum store_err in_txn(struct store_writer *w, struct store_flush *flush)
     }
     enum store_err err = free_pages_read(&pages, s->env, oldest_needed(s, w->txn));
     if (err == STORE_OK)
-        holes_make(s, &pages, flush);
+        holes_punch(s, &pages, flush);
     free(pages.bits);
     return err;
 }
@@ -175,7 +174,7 @@ enum store_err store_reclaim(struct store_writer *w, struct store_flush *flush)
     enum store_err err = store_writer_next(w);
     if (err == STORE_OK)
         err = store_writer_commit(w);
-    /* While this transaction is open, LMDB gives no free page to anybody else. */
+    /* While this write transaction is open, LMDB cannot allocate free pages to another. */
     if (err == STORE_OK)
         err = store_writer_next(w);
     if (err == STORE_OK)

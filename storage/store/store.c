@@ -31,7 +31,7 @@ static int dir_sync(const char *path)
     return code;
 }
 
-/* LMDB syncs its file, but not the directories that lead to it. */
+/* LMDB syncs its file, but not the parent directories. */
 static int dirs_sync(const char *path)
 {
     char copy[PATH_MAX];
@@ -42,10 +42,10 @@ static int dirs_sync(const char *path)
     return code == 0 ? dir_sync(dirname(copy)) : code;
 }
 
-/* A file that was cut short would cause SIGBUS where the map reaches past its end. LMDB leaves out
- * unused pages at the end of a file, so the length alone does not reveal damage. So the file is
- * filled up with zeros; where a page is missing, the page's own check then finds zeros. */
-static int file_fill_up(MDB_env *env)
+/* Extends a truncated file with zeros, because reading the map past its end would raise SIGBUS.
+ * LMDB omits unused pages at the end of a file, so a short file is not necessarily damaged. If a
+ * page really is missing, it now fails its own check. */
+static int file_extend(MDB_env *env)
 {
     int fd;
     MDB_envinfo info;
@@ -66,14 +66,14 @@ static int file_fill_up(MDB_env *env)
     return MDB_SUCCESS;
 }
 
-/* LMDB would abort. With a guard installed, the damage is marked first. */
+/* LMDB aborts after this returns. If the fault handler is installed, it marks the damage first. */
 static void on_lmdb_assert(MDB_env *env, const char *text)
 {
     (void)env, (void)text;
     store_fault_handler_on_assert();
 }
 
-static int map_guard(struct store *s)
+static int map_register(struct store *s)
 {
     int fd;
     size_t size;
@@ -100,13 +100,13 @@ static int env_try(struct store *s, const struct store_options *options, const c
         rc = mdb_env_set_maxdbs(s->env, STORE_TREES);
     if (rc == MDB_SUCCESS)
         rc = mdb_env_set_maxreaders(s->env, options->readers_max + STORE_OWN_READERS);
-    /* LMDB runs in its default mode: no writable map (a full disk would cause SIGBUS), and full
-     * sync. Reads are of single keys all over the file, so the kernel's read-ahead would only
-     * displace pages. */
+    /* Use LMDB's default mode: full sync, and no writable map, with which a full disk would raise
+     * SIGBUS. Reads are mostly random point lookups, so kernel read-ahead would only evict useful
+     * pages. */
     if (rc == MDB_SUCCESS)
         rc = mdb_env_open(s->env, path, MDB_NOTLS | MDB_NORDAHEAD | flags, 0600);
     if (rc == MDB_SUCCESS)
-        rc = map_guard(s);
+        rc = map_register(s);
     return rc;
 }
 
@@ -133,12 +133,12 @@ static enum store_err trees_open(struct store *s, MDB_txn *txn, unsigned flags)
     if (err == STORE_OK)
         err = count_tree_open(txn, flags, &s->trees.count);
     if (err == STORE_OK)
-        err = part_tree_open(txn, flags, &s->trees.part);
+        err = part_tree_open(txn, flags, &s->trees.table);
     return err;
 }
 
-/* Makes all trees and the first meta row in one transaction. */
-static enum store_err trees_make(struct store *s, MDB_txn *txn)
+/* Creates all trees and the first meta row in one transaction. */
+static enum store_err trees_create(struct store *s, MDB_txn *txn)
 {
     const struct store_meta meta = {
         .cluster_id = s->cluster_id,
@@ -164,7 +164,7 @@ static enum store_err new_file_write(struct store *s, const struct store_options
         rc = mdb_txn_begin(s->env, NULL, 0, &txn);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    enum store_err err = trees_make(s, txn);
+    enum store_err err = trees_create(s, txn);
     if (err == STORE_OK)
         return store_err_of_mdb(mdb_txn_commit(txn));
     mdb_txn_abort(txn);
@@ -181,11 +181,10 @@ static void env_close(struct store *s)
     s->env = NULL;
 }
 
-/* LMDB begins a file with two pages that are not synced before the first commit. A power cut in
- * between could leave a file that never opens again. So a new file gets its name only when it is
- * complete. */
-static enum store_err file_make(struct store *s, const struct store_options *options,
-                                const char *name, struct error *error)
+/* Creates the file under a temporary name. LMDB does not sync a new file's two meta pages until the
+ * first commit, so a power failure in between could leave a file that never opens. */
+static enum store_err file_create(struct store *s, const struct store_options *options,
+                                  const char *name, struct error *error)
 {
     char next[PATH_MAX];
     int size = snprintf(next, sizeof next, "%s/new.mdb", options->path);
@@ -196,11 +195,11 @@ static enum store_err file_make(struct store *s, const struct store_options *opt
     env_close(s);
     if (err == STORE_OK && rename(next, name) != 0)
         err = store_err_of_mdb(errno);
-    return err == STORE_OK ? err : FAIL(error, err, "a new store cannot be written");
+    return err == STORE_OK ? err : FAIL(error, err, "cannot create a new store");
 }
 
-static enum store_err file_make_if_absent(struct store *s, const struct store_options *options,
-                                          struct error *error)
+static enum store_err file_create_if_absent(struct store *s, const struct store_options *options,
+                                            struct error *error)
 {
     char name[PATH_MAX];
     struct stat file;
@@ -216,7 +215,7 @@ static enum store_err file_make_if_absent(struct store *s, const struct store_op
         return STORE_OK;
     if (errno != ENOENT)
         return FAIL(error, store_err_of_mdb(errno), "%s", strerror(errno));
-    return file_make(s, options, name, error);
+    return file_create(s, options, name, error);
 }
 
 static int page_size_load(struct store *s)
@@ -240,13 +239,13 @@ static enum store_err file_open(struct store *s, const struct store_options *opt
     if (rc == MDB_SUCCESS)
         rc = page_size_load(s);
     if (rc == MDB_SUCCESS)
-        rc = file_fill_up(s->env);
+        rc = file_extend(s->env);
     if (rc == MDB_SUCCESS)
         rc = mdb_reader_check(s->env, &stale); /* a killed reader would pin free pages */
     return rc == MDB_SUCCESS ? STORE_OK : FAIL(error, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
 }
 
-static bool trees_are_whole(MDB_txn *txn)
+static bool trees_are_complete(MDB_txn *txn)
 {
     MDB_dbi names;
     MDB_stat stat;
@@ -262,17 +261,18 @@ static enum store_err trees_find(struct store *s, MDB_txn *txn, struct store_met
         return FAIL(error, err, "%s; this version reads format %d", store_strerror(err),
                     STORE_FORMAT);
     if (err != STORE_OK)
-        return FAIL(error, err, "the row that describes the store is missing or damaged");
+        return FAIL(error, err, "the store's meta row is missing or damaged");
     if (ret_meta->cluster_id != s->cluster_id)
-        return FAIL(error, STORE_E_FOREIGN, "made for cluster %llx, this node is of cluster %llx",
+        return FAIL(error, STORE_E_FOREIGN,
+                    "created for cluster %llx, but this node belongs to cluster %llx",
                     (unsigned long long)ret_meta->cluster_id, (unsigned long long)s->cluster_id);
-    if (!trees_are_whole(txn))
+    if (!trees_are_complete(txn))
         return FAIL(error, STORE_E_CORRUPT, "a tree is missing from the store");
     err = trees_open(s, txn, 0);
     return err == STORE_OK ? err : FAIL(error, err, "a tree of the store cannot be opened");
 }
 
-/* Uses a write transaction, so that the handles of the trees outlive it. Nothing is written. */
+/* Uses a write transaction, without writing, so that the tree handles outlive it. */
 static enum store_err state_load(struct store *s, struct error *error)
 {
     MDB_txn *txn;
@@ -285,7 +285,7 @@ static enum store_err state_load(struct store *s, struct error *error)
     if (rc == MDB_SUCCESS)
         err = trees_find(s, txn, &meta, error);
     else if (rc == MDB_NOTFOUND)
-        err = FAIL(error, STORE_E_CORRUPT, "the tree that describes the store is missing");
+        err = FAIL(error, STORE_E_CORRUPT, "the store's meta tree is missing");
     else
         err = FAIL(error, store_err_of_mdb(rc), "%s", mdb_strerror(rc));
     if (err != STORE_OK) {
@@ -301,8 +301,8 @@ static enum store_err state_load(struct store *s, struct error *error)
     return STORE_OK;
 }
 
-/* What a process wrote before it died may be only in the page cache. It must be on the disk before
- * anything builds on it (I6). */
+/* A crashed process's writes may be only in the page cache, and must be durable before anything
+ * depends on them (I6). */
 static enum store_err open_sync(struct store *s, const char *path, struct error *error)
 {
     int rc = mdb_env_sync(s->env, 1);
@@ -332,7 +332,7 @@ enum store_err store_open(struct store **ret_s, const struct store_options *opti
         err = s->cipher != NULL ? STORE_OK : STORE_E_NOMEM;
     }
     if (err == STORE_OK)
-        err = file_make_if_absent(s, options, error);
+        err = file_create_if_absent(s, options, error);
     if (err == STORE_OK)
         err = file_open(s, options, error);
     store_fault_handler_enter();
@@ -366,7 +366,7 @@ void store_close(struct store *s)
     free(s);
 }
 
-/* ---- questions ---- */
+/* ---- accessors ---- */
 
 const struct store_state *store_published(const struct store *s)
 {
@@ -387,7 +387,7 @@ struct store_handles store_handles(const struct store *s)
         .rev = s->trees.rev,
         .key = s->trees.key,
         .count = s->trees.count,
-        .part = s->trees.part,
+        .table = s->trees.table,
         .count_seed = s->count_seed,
     };
 }

@@ -1,27 +1,25 @@
-/* store.h: the LMDB environment: the log store, the key space, and a row that describes them. The
- * only module (with its internal files) that touches LMDB.
+/* store.h: the LMDB environment, which holds the log, the keyspace and a meta row that describes
+ * them.
  *
- * Trees (named databases; see access.h for the rows):
+ * Trees (named databases; storage/tree has the row formats):
  *   meta  one row, holdfastpb.StoreMeta with a checksum
  *   log   index -> canonical entry (proto/entry.h)
  *   rev   (revision, sub, chunk) -> the whole record, long values in chunks; append-only
  *   key   (user key, revision descending) -> the record without its value
- *   count (level, boundary) -> number of live keys up to the next boundary
- *         (storage/tree/count.h)
- *   part  (row key, log index descending) -> a row of the state beside the keys
- *         (storage/tree/table.h)
- * The meta row says what is published. Rows of rev and key above its revision, and rows of log and
- * part above its applied index, are leftovers of an interrupted flush: readers do not see them, and
- * writing them again changes nothing (I3). Counts are always those of the published revision.
+ *   count (level, boundary) -> number of live keys up to the next boundary (storage/tree/count.h)
+ *   part  (row key, log index descending) -> a table row (storage/tree/table.h)
+ * The meta row defines what is published. Rows of rev and key above its revision, and rows of log
+ * and part above its applied index, are left over from an interrupted flush. Readers do not see
+ * them, and rewriting them is idempotent (I3). The counts always match the published revision.
  *
- * Owner:    the caller; open .. close with no job running and no view open.
- * Thread:   opening blocks. Writing happens in one job at a time. Reading: views (storage/kv/kv.h)
- *           and store_log_read, any thread.
- * Bounds:   map_bytes of address space; a write transaction stays under dirty_bytes_max, so a
- *           flush takes several.
- * Errors:   STORE_E_IO, _NOSPACE in a write are final: stop the node (I6). _CORRUPT: the row's
- *           own checksum fails; report it and stop (repair from the leader is built on this).
- */
+ * Owner:    the caller; open .. close, with no job running and no view open.
+ * Thread:   opening blocks. One job writes at a time. Any thread may read, through views
+ *           (storage/kv/kv.h) or store_log_read.
+ * Bounds:   map_bytes of address space. A write transaction stays under dirty_bytes_max, so a flush
+ *           takes several.
+ * Errors:   STORE_E_IO and _NOSPACE from a write are final: stop the node (I6). _CORRUPT means that
+ *           a row has a bad checksum: report it and stop, so that the leader can repair the
+ *           node. */
 #ifndef STORAGE_STORE_STORE_H
 #define STORAGE_STORE_STORE_H
 
@@ -35,7 +33,7 @@
 
 enum {
     STORE_TERM_STARTS_MAX = 256,
-    STORE_HOLDS_MAX = 8, /* snapshots being sent (storage/snapshot/source.h) */
+    STORE_HOLDS_MAX = 8, /* outgoing snapshots (storage/snapshot/source.h) */
 };
 
 struct store;
@@ -43,121 +41,120 @@ struct cipher_keys;
 
 struct store_options {
     struct io *io;            /* borrowed */
-    const char *path;         /* a directory, made when missing */
+    const char *path;         /* a directory, created if missing */
     uint64_t map_bytes;       /* address space, not memory: terabytes are fine */
-    uint64_t dirty_bytes_max; /* of one write transaction, [64 KiB, 256 MiB]; at least 16 pages */
+    uint64_t dirty_bytes_max; /* per write transaction, [64 KiB, 256 MiB]; at least 16 pages */
     uint32_t readers_max;
     uint64_t cluster_id;
-    /* Encrypt entries, keys with their values; NULL: nothing is. Copied. A store is encrypted from
-     * its beginning or never. */
+    /* Keys that encrypt entries and records, copied; NULL: no encryption. This is fixed when the
+     * store is created. */
     const struct cipher_keys *keys;
 };
 
-/* The published state, in memory. A plain value, except that `membership` is a view. */
+/* The published state, in memory. A plain value, except that `membership` is borrowed. */
 struct store_state {
     struct raft_pos applied;
     int64_t revision;
-    int64_t compact_revision;   /* what clients are told: older history is gone */
-    int64_t compacted_revision; /* up to here superseded rows are really removed */
+    int64_t compact_revision;   /* as reported to clients; older history is unavailable */
+    int64_t compacted_revision; /* superseded rows are physically removed up to here */
     uint64_t state_hash;        /* of the data */
     uint64_t cluster_hash;      /* of the members and the feature level */
-    /* An estimate of the space that deleting all live keys would take: a tombstone repeats its key.
-     * The store maintains it; a flush ignores the caller's value. */
+    /* Estimated space needed to delete all live keys, since a tombstone repeats its key. Maintained
+     * by the store; a flush ignores the caller's value. */
     uint64_t tombstone_bytes;
     uint32_t feature_level;
     struct slice membership;   /* holdfastpb.Membership, opaque here */
-    struct raft_pos log_start; /* the log begins after this position */
-    /* Where each term of (log_start, applied] starts; the first one begins right after log_start.
-     * At the cap the log gives up its oldest term. */
+    struct raft_pos log_start; /* the log starts after this position */
+    /* The first index of each term in (log_start, applied], starting right after log_start. At the
+     * cap, the log drops its oldest term. */
     struct raft_term_start term_starts[STORE_TERM_STARTS_MAX];
     uint32_t term_start_count;
 };
 
-/* Blocking. A new environment starts, durably, with revision 1, feature level 1 and everything else
- * zero. Before returning STORE_OK, the environment is synced (I6). ret_state->membership lives as
- * long as the store. `error` tells the operator more about an error. */
+/* Opens and syncs the environment (I6). Blocking. A new one is created durably, with revision 1,
+ * feature level 1 and everything else zero. ret_state->membership lives as long as the store. On
+ * failure, `error` has details for the operator. */
 enum store_err store_open(struct store **ret_s, const struct store_options *options,
                           struct store_state *ret_state, struct error *error) MUST_USE;
 
-void store_close(struct store *s); /* NULL is fine */
+void store_close(struct store *s); /* accepts NULL */
 
-/* ---- the writer: one job at a time ---- */
+/* ---- writing: one job at a time ---- */
 
-/* One flush. It writes a frozen memtable and the log entries up to state.applied, and then
- * publishes `state`. After that it removes log entries below log_keep_index, and versions that a
- * compaction superseded: for these it looks at compact_rows_max rows, and the next flush goes on.
- * Everything that the struct points to must stay valid until done. After a flush has failed, all
- * later ones fail with its error, and the published state stays that of the last successful one. */
+/* A flush writes a frozen memtable and the log entries up to state.applied, and publishes `state`.
+ * It then removes log entries below log_keep_index and compacts up to compact_rows_max rows,
+ * leaving the rest for the next flush. Everything that the struct points to must stay valid until
+ * done. After a failure, all later flushes fail with the same error, and the published state stays
+ * at the last successful flush. */
 struct store_flush {
     const struct memtable *memtable; /* frozen; NULL: no keys changed */
-    /* The entries of (log_begin, state.applied], consecutive. log_begin is the published applied
-     * position or a later one. If it is later, the log gives up all entries up to it and begins
-     * there. */
+    /* The consecutive entries of (log_begin, state.applied]. log_begin is at or after the published
+     * applied position. If it is after, the log drops all entries up to it and starts there. */
     struct raft_pos log_begin;
     const struct raft_entry *entries;
     size_t entry_count;
-    struct store_state state; /* except log_start, term_starts and compacted_revision: the store
-                               * sets these itself, after the trim and the compaction */
-    /* Changes above state.revision belong to an entry that is not complete. They are written but
-     * not published. The flush that publishes them sets ends_spill: their revision only deletes
-     * keys, and some of its rows are in the store already. */
+    /* the store sets log_start, term_starts and compacted_revision itself, after trimming and
+     * compaction */
+    struct store_state state;
+    /* Changes above state.revision belong to a pending entry, and a partial flush writes them
+     * without publishing them. The flush that publishes them sets ends_spill. Their revision only
+     * deletes keys, and some of its rows are already in the store. */
     bool ends_spill;
-    uint64_t log_keep_index; /* entries from this index on stay */
+    uint64_t log_keep_index; /* entries from this index on are kept */
     uint64_t compact_rows_max;
-    bool reclaim;      /* afterwards, free pages are given back to the filesystem */
-    enum io_lane lane; /* on a busy machine, who waits for it decides how it gets on */
+    bool reclaim;                            /* afterwards, return free pages to the filesystem */
+    enum io_lane lane;                       /* determines its priority on a busy machine */
     void (*done)(struct store_flush *flush); /* called on the loop */
     void *owner;
-    /* Filled when done. */
+    /* Set on completion. */
     enum store_err err;
-    bool compaction_pending; /* more remains to be removed: flush again when there is time */
+    bool compaction_pending; /* more remains to be removed: flush again when idle */
     bool reclaim_pending;    /* more free pages remain: flush again with reclaim */
-    int reclaim_errno;       /* not 0: nothing more can be given back, and this is why */
+    int reclaim_errno;       /* if nonzero, why nothing more can be reclaimed */
     uint64_t took_us;
     /* Internal. */
     struct store *store;
     struct io_job job;
 };
 
-/* Begins a flush; no other may be running. It takes its time unless it is hurried. */
+/* Starts a flush; no other may be running. It is throttled according to store_flush_demand. */
 void store_flush_begin(struct store *s, struct store_flush *flush);
 
-/* Says how full memory is, in permille; a flush makes room in it. From 1000 on, the flush goes as
- * fast as it can. The value also applies to later flushes. */
+/* Reports how full memory is, in permille. From 1000 up, flushes run at full speed. The value also
+ * applies to later flushes. */
 void store_flush_demand(struct store *s, uint32_t permille);
 
-/* How much of its rows the running flush has written, in permille. The loop's thread. */
+/* Returns the progress of the running flush, in permille. Event loop only. */
 uint32_t store_flush_progress(const struct store *s);
 
-/* Makes the store that of another cluster, from the next flush on. For a restore. */
+/* Changes the store's cluster ID as of the next flush. Used by restores. */
 void store_set_cluster(struct store *s, uint64_t cluster_id);
 
-/* Whether a flush would remove more superseded versions: compaction up to compact_revision is not
- * done, and no snapshot that is being sent delays it. The loop's thread. */
+/* Returns whether a flush would remove more superseded versions: compaction has not reached
+ * compact_revision, and no outgoing snapshot holds it back. Event loop only. */
 bool store_may_compact(const struct store *s, int64_t compact_revision);
 
-/* The published state after the last flush that is done; valid until the next one is. The loop's
- * thread. */
+/* Returns the state published by the last completed flush, valid until the next one completes.
+ * Event loop only. */
 const struct store_state *store_published(const struct store *s);
 
-/* For Status: how much of the disk the file takes, and how much of that is in use. The loop's
- * thread; no disk access. */
+/* For Status: the file's disk usage, and how much of that is in use. Event loop only; does no
+ * I/O. */
 struct store_usage {
     uint64_t file_bytes;
-    uint64_t in_use_bytes; /* without the log store */
+    uint64_t in_use_bytes; /* excluding the log */
 };
 struct store_usage store_usage(const struct store *s);
 
-/* How long LMDB's commits took, without the rests that a flush takes in them; as of the last flush.
- * The loop's thread. */
+/* Returns LMDB commit durations as of the last flush, excluding throttling pauses. Event loop
+ * only. */
 const struct histogram *store_commit_times(const struct store *s);
 
 /* ---- the log store ---- */
 
-/* Reads entries from first_index on, up to bytes_max, but at least one. They are in one new block,
- * and the caller owns its only reference (each entry views the block without a reference of its
- * own). *ret_count is the number of entries read, at most count_max. STORE_E_GONE when the log does
- * not have first_index. Any thread; blocking, so call it inside a job. */
+/* Reads entries starting at first_index, up to bytes_max and count_max, but at least one. They all
+ * point into one new block, whose only reference belongs to the caller. Returns STORE_E_GONE if
+ * first_index is not in the log. Thread-safe but blocking, so call it from a job. */
 enum store_err store_log_read(struct store *s, uint64_t first_index, uint32_t bytes_max,
                               struct raft_entry *ret_entries, size_t count_max, size_t *ret_count,
                               struct block **ret_block) MUST_USE;

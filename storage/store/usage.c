@@ -2,7 +2,7 @@
 
 #include "storage/store/write.h"
 
-/* LMDB's list of free pages is its tree 0, with rows transaction -> {count, page numbers}. */
+/* LMDB's free list is its database 0, with rows transaction -> {count, page numbers}. */
 static uint64_t free_pages_count(MDB_txn *txn)
 {
     MDB_cursor *cursor;
@@ -22,7 +22,7 @@ static uint64_t free_pages_count(MDB_txn *txn)
     return pages;
 }
 
-/* The pages that were given back are holes in the file, and take no room. */
+/* Reclaimed pages are holes in the file, and take no disk space. */
 static uint64_t disk_bytes(const struct store *s, uint64_t file_bytes, uint64_t in_use_bytes)
 {
     enum { BLOCK_BYTES = 512 }; /* the unit of st_blocks */
@@ -32,11 +32,12 @@ static uint64_t disk_bytes(const struct store *s, uint64_t file_bytes, uint64_t 
         return file_bytes;
     uint64_t bytes = (uint64_t)file.st_blocks * BLOCK_BYTES;
     if (bytes < in_use_bytes)
-        return in_use_bytes; /* a filesystem that compresses */
+        return in_use_bytes; /* a compressing filesystem */
     return bytes < file_bytes ? bytes : file_bytes;
 }
 
-/* The log store's own size is limited, and no compaction frees it: it does not count as use. */
+/* The log does not count as in use, because it has its own size limit and compaction does not free
+ * it. */
 static uint64_t log_pages_count(const struct store *s, MDB_txn *txn)
 {
     MDB_stat stat;

@@ -8,11 +8,11 @@
 #include "storage/store/lmdb_write.h"
 
 enum {
-    KEY_BESIDE_BYTES = 64, /* for its key, and for its share of the branch page above */
-    /* Kept free for the meta row, its branch pages and LMDB's list of free pages. */
+    ROW_OVERHEAD_BYTES = 64, /* a row's key, and its share of the parent branch page */
+    /* Reserved for the meta row, its branch pages and LMDB's free list. */
     COMMIT_PAGES = 8,
-    /* A disk with less free room than this counts as full. A journal segment that did not fit
-     * either may have been removed meanwhile, which frees some room. */
+    /* A disk with less free space than this counts as full. The margin allows for a journal segment
+     * that also did not fit and has been removed since. */
     DISK_FULL_BYTES = 64 << 20,
 };
 
@@ -33,9 +33,8 @@ enum store_err store_writer_begin(struct store_writer *w, struct store *s)
     return store_writer_next(w);
 }
 
-/* LMDB reports a write that ended early as EIO (mdb_page_flush), and the usual reason is a full
- * disk. EINVAL means an offset that no file can have. It comes from a damaged list of free pages,
- * which LMDB uses unchecked. */
+/* LMDB reports a short write as EIO (mdb_page_flush), usually because the disk is full. EINVAL
+ * means an impossible offset, which comes from a damaged free list that LMDB does not validate. */
 static enum store_err err_of_commit(const struct store_writer *w, int rc)
 {
     if (rc == EINVAL)
@@ -93,7 +92,7 @@ void store_writer_abort(struct store_writer *w)
     w->txn = NULL;
 }
 
-/* Commits first if `bytes` more do not fit into the open transaction. A single row always fits. */
+/* Commits first if `bytes` more do not fit in the open transaction. A single row always fits. */
 enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes)
 {
     bool is_empty = w->dirty_bytes == COMMIT_PAGES * w->store->page_bytes;
@@ -110,11 +109,11 @@ enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes)
 
 uint64_t store_row_dirty_bytes(const struct store *s, size_t row_bytes)
 {
-    /* LMDB moves a row to an overflow page unless two of them, with headers, fit into a leaf. */
+    /* LMDB moves a row to an overflow page unless two such rows, with headers, fit in a leaf. */
     enum { ROW_COST_BYTES = 64, HEADERS_BYTES = 148 };
     if (row_bytes + HEADERS_BYTES > s->page_bytes / 2)
         return s->page_bytes + ROW_COST_BYTES;
-    return row_bytes + row_bytes / 2 + ROW_COST_BYTES; /* pages are never filled completely */
+    return row_bytes + row_bytes / 2 + ROW_COST_BYTES; /* pages are never completely full */
 }
 
 uint64_t store_leaf_dirty_bytes(const struct store *s)
@@ -122,22 +121,23 @@ uint64_t store_leaf_dirty_bytes(const struct store *s)
     return s->page_bytes + s->page_bytes / 8;
 }
 
-/* Adjacent rows fill leaves, which may be halves of split ones. Any other row may be alone in its
- * leaf. */
+/* Adjacent rows share leaves, which may be half full after a split. Any other row may dirty a leaf
+ * of its own. */
 enum store_err store_writer_put_keys(struct store_writer *w, const struct kv_record *records,
                                      size_t count)
 {
     enum store_err err = STORE_OK;
     if (w->keys.cursor == NULL)
         err = key_tree_writer_open(&w->keys, w->txn, w->store->trees.key);
-    bool is_beside = false;
+    bool is_adjacent = false;
     size_t row_bytes = 0;
     if (err == STORE_OK)
         err = key_tree_put(&w->keys, records, count, &w->store->next_layer_id, &row_bytes,
-                           &is_beside);
+                           &is_adjacent);
     if (err != STORE_OK)
         return err;
-    uint64_t leaves = records[0].key.size / KEY_TREE_SEGMENT_BYTES + !is_beside;
-    uint64_t beside = is_beside ? KEY_BESIDE_BYTES + store_row_dirty_bytes(w->store, row_bytes) : 0;
-    return store_writer_reserve(w, leaves * store_leaf_dirty_bytes(w->store) + beside);
+    uint64_t leaves = records[0].key.size / KEY_TREE_SEGMENT_BYTES + !is_adjacent;
+    uint64_t adjacent_bytes =
+        is_adjacent ? ROW_OVERHEAD_BYTES + store_row_dirty_bytes(w->store, row_bytes) : 0;
+    return store_writer_reserve(w, leaves * store_leaf_dirty_bytes(w->store) + adjacent_bytes);
 }

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 
-enum { PAGES_PER_STEP = 4 }; /* the longer a walk has gone straight, the more is asked for */
+enum { PAGES_PER_STEP = 4 }; /* the window grows while the scan is sequential */
 
 struct ahead_pages ahead_step(struct ahead *a, uintptr_t page)
 {
@@ -19,11 +19,11 @@ struct ahead_pages ahead_step(struct ahead *a, uintptr_t page)
     a->page = page;
     if (a->steps < AHEAD_PAGES_MAX / PAGES_PER_STEP)
         a->steps++;
-    uintptr_t wanted = a->steps * PAGES_PER_STEP;
-    if (a->steps < AHEAD_STEPS || a->asked_end > page + wanted / 2)
+    uintptr_t window = a->steps * PAGES_PER_STEP;
+    if (a->steps < AHEAD_STEPS || a->asked_end > page + window / 2)
         return none;
     uintptr_t first = a->asked_end > page ? a->asked_end : page;
-    a->asked_end = page + wanted;
+    a->asked_end = page + window;
     return (struct ahead_pages){ first, a->asked_end - first };
 }
 
@@ -34,5 +34,5 @@ void ahead_on_row(const void *row)
     struct ahead_pages pages = ahead_step(&walk, (uintptr_t)row >> shift);
     if (pages.count > 0)
         IGNORE(madvise((void *)(pages.first << shift), pages.count << shift, MADV_WILLNEED),
-               "then the pages are read when they are touched");
+               "the pages are then read on demand");
 }

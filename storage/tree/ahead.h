@@ -1,27 +1,27 @@
-/* ahead.h: read-ahead for walks through the trees whose rows are appended: `rev` and `log`.
+/* ahead.h: read-ahead for scans of the append-only trees, `rev` and `log`.
  *
- * The kernel's own read-ahead is off, because most reads are of single keys. So a walk over rows
- * that are not in memory would wait for the disk once for each page. But rows that were written
- * together mostly lie one behind the other in the file. When a walk shows that, the kernel is asked
- * for the pages that follow. A walk that jumps about asks for nothing.
+ * Kernel read-ahead is disabled, because most reads are point lookups. A cold scan would therefore
+ * wait for the disk on every page. But rows that were written together are usually contiguous in
+ * the file, so when a scan turns out to be sequential, the following pages are prefetched. A random
+ * scan prefetches nothing.
  *
- * Thread: any; each has a walk of its own. Errors: none, it is only advice. */
+ * Thread: any; each tracks its own scan. Errors: none; this is only advice. */
 #ifndef STORAGE_TREE_AHEAD_H
 #define STORAGE_TREE_AHEAD_H
 
 #include <stdint.h>
 
 enum {
-    AHEAD_STEPS = 4,      /* in a row, before anything is asked for */
+    AHEAD_STEPS = 4,      /* sequential steps before prefetching starts */
     AHEAD_STEP_PAGES = 8, /* a longer step is a jump */
     AHEAD_PAGES_MAX = 256,
 };
 
-/* A value; a zeroed struct has seen nothing. */
+/* The state of one scan. Zero-initialize it. */
 struct ahead {
-    uintptr_t page;      /* where the walk is */
-    uintptr_t steps;     /* forward, since the last jump */
-    uintptr_t asked_end; /* the first page that was not asked for */
+    uintptr_t page;      /* current position */
+    uintptr_t steps;     /* forward steps since the last jump */
+    uintptr_t asked_end; /* the first page not yet requested */
 };
 
 struct ahead_pages {
@@ -29,10 +29,10 @@ struct ahead_pages {
     uintptr_t count; /* 0: none */
 };
 
-/* Pure: the pages to ask for, now that the walk is at this page. */
+/* Returns the pages to prefetch now that the scan is at this page. Does no I/O. */
 struct ahead_pages ahead_step(struct ahead *a, uintptr_t page);
 
-/* The walk of this thread has come to the row at this address. */
+/* Reports that this thread's scan has reached the row at this address. */
 void ahead_on_row(const void *row);
 
 #endif

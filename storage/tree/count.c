@@ -1,4 +1,4 @@
-/* Counting the live keys of an interval. */
+/* Counts the live keys of an interval. */
 #include "base/assert.h"
 #include "storage/tree/count_internal.h"
 
@@ -8,7 +8,7 @@ struct counting {
     const struct key_interval *keys;
     uint64_t count;
     struct count_row row;
-    bool is_known; /* false: no steps are left */
+    bool is_known; /* false: the step budget ran out */
 };
 
 static bool steps_take(struct counting *c, uint64_t steps)
@@ -24,10 +24,10 @@ static enum store_err count_add(struct counting *c, uint64_t count)
     return __builtin_add_overflow(c->count, count, &c->count) ? STORE_E_CORRUPT : STORE_OK;
 }
 
-/* Counts live keys from `from` to before `to`, one at a time, and stops at `most`: that many exist,
- * and after the last one may come many deleted ones. */
+/* Counts live keys one by one, from `from` up to the end of `to`. Stops at `count_max`, the number
+ * known to exist, because many tombstones may follow the last one. */
 static enum store_err keys_walk(struct counting *c, struct slice from,
-                                const struct key_interval *to, uint64_t most)
+                                const struct key_interval *to, uint64_t count_max)
 {
     struct kv_record record;
     bool found;
@@ -35,12 +35,12 @@ static enum store_err keys_walk(struct counting *c, struct slice from,
     key_tree_cursor_end_at(c->reader->keys, to);
     enum store_err err = key_tree_cursor_seek(c->reader->keys, from, &record, &found);
     while (err == STORE_OK) {
-        bool counts = found && live < most && key_interval_reaches(to, record.key);
+        bool counts = found && live < count_max && key_interval_reaches(to, record.key);
         uint64_t layers = key_tree_cursor_take_layers(c->reader->keys);
         if (!steps_take(c, counts + layers * COUNT_TREE_LAYER_STEPS) || !counts)
             break;
         live += !record.tombstone;
-        if (live < most)
+        if (live < count_max)
             err = key_tree_cursor_next(c->reader->keys, &record, &found);
     }
     return err == STORE_OK ? count_add(c, live) : err;
@@ -57,9 +57,9 @@ static enum store_err level_change(struct counting *c, int level)
     return err;
 }
 
-/* Starts at the boundary of c->row, which lies before the end. Moves up where the boundary belongs
- * to a higher level, along while whole blocks lie before the end, and down again. Once it moves
- * down it never moves up again, because the next block of the level above reaches past the end. */
+/* Counts whole blocks, starting at the boundary of c->row, which is before the end. Moves up where
+ * the boundary has a higher level, forward while blocks end within the interval, and then down. It
+ * never moves up again, because the next block of the level above extends past the end. */
 static enum store_err blocks_walk(struct counting *c)
 {
     bool rises = true;
@@ -101,12 +101,12 @@ enum store_err count_tree_count(struct count_tree_reader *r, const struct key_in
 {
     ASSERT(!key_interval_is_empty(keys));
     struct counting c = { .reader = r, .keys = keys, .is_known = true };
-    struct slice place = keys->start;
-    if (place.size > COUNT_TREE_BOUNDARY_BYTES_MAX)
-        place.size = COUNT_TREE_BOUNDARY_BYTES_MAX; /* a boundary at that place comes before the
-                                                     * start */
+    struct slice prefix = keys->start;
+    if (prefix.size > COUNT_TREE_BOUNDARY_BYTES_MAX)
+        /* a boundary equal to this precedes the start */
+        prefix.size = COUNT_TREE_BOUNDARY_BYTES_MAX;
     bool found;
-    enum store_err err = count_row_seek(r->rows, 0, place, &c.row, &found);
+    enum store_err err = count_row_seek(r->rows, 0, prefix, &c.row, &found);
     if (err == STORE_OK && found && slice_compare(c.row.boundary, keys->start) < 0)
         err = count_row_next(r->rows, &c.row, &c.row, &found);
     if (err != STORE_OK)

@@ -1,26 +1,26 @@
-/* count.h: the `count` tree: how many keys live from one boundary to the next.
+/* count.h: the `count` tree: the number of live keys between consecutive boundaries.
  *
- * A boundary is a live key of up to COUNT_TREE_BOUNDARY_BYTES_MAX bytes whose hash ends in zeros,
- * about every 32nd; more zeros take it to higher levels, one boundary in 16 to the next. In front
- * of all keys stands the empty boundary, on every level. On each level the row of a boundary says
- * how many keys live from it (with it) up to the next one of that level:
+ * A boundary is a live key of up to COUNT_TREE_BOUNDARY_BYTES_MAX bytes whose hash has enough
+ * trailing zeros, which is about one key in 32. More zeros promote it to higher levels, one
+ * boundary in 16 per level. The empty boundary precedes all keys on every level. A boundary's row
+ * on each level holds the number of live keys in its block, from itself up to the next boundary of
+ * that level:
  *
  *   LMDB key:  level (1) | boundary
  *   row:       format (1) | level of the boundary (1) | 2 zero | count (8) | check (4)
  *
- * Little-endian; the check is over the row's key and the rest. So a skip list: what lives in an
- * interval is a few rows of each level on the way up and down again, and the keys of two blocks at
- * its ends. Which keys are boundaries depends only on the live keys and the store's seed: the same
- * keys make the same tree, whatever happened before, and nothing has to be split or joined for its
- * size. The seed is secret, so a client cannot avoid boundaries by the hash of its keys. Members
- * have different seeds and so different trees, which give the same counts; snapshots omit the tree.
+ * Little-endian; the check covers the row's key and the rest. This is a skip list: counting an
+ * interval reads a few rows per level on the way up and down, plus the keys of the two partial
+ * blocks at its ends. The boundaries depend only on the live keys and the store's seed, so the tree
+ * is history-independent and never needs rebalancing. The seed is secret, so a client cannot choose
+ * keys that avoid boundaries. Members have different seeds and thus different trees, which yield
+ * the same counts; snapshots omit the tree.
  *
- * The rows are always of the published revision: a flush changes them in the transaction that
- * publishes (I3). A row that was missed shows as STORE_E_CORRUPT or as a wrong count, so whatever
- * writes into the key tree changes them too: store/counts.c.
+ * The rows always match the published revision, because a flush changes them in the transaction
+ * that publishes (I3). A missed update causes STORE_E_CORRUPT or a wrong count, so all code that
+ * writes to the key tree must update them too (store/counts.c).
  *
- * Internal to storage/. Thread: that of the transaction. Errors: store_err.
- */
+ * Internal to storage/. Thread: that of the transaction. Errors: store_err. */
 #ifndef STORAGE_TREE_COUNT_H
 #define STORAGE_TREE_COUNT_H
 
@@ -33,7 +33,7 @@
 
 enum {
     COUNT_TREE_LEVELS = 6,
-    COUNT_TREE_BOUNDARY_BYTES_MAX = 500, /* a row's key must fit into LMDB's 511 bytes */
+    COUNT_TREE_BOUNDARY_BYTES_MAX = 500, /* a row's key must fit in LMDB's 511 bytes */
     COUNT_TREE_ROW_BYTES = 16,
     COUNT_TREE_NONE = -1
 };
@@ -41,16 +41,15 @@ enum {
 /* flags: MDB_CREATE or 0. */
 enum store_err count_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi) MUST_USE;
 
-/* Makes the tree for a store without keys: only the empty boundary. */
+/* Initializes the tree for a store without keys, with only the empty boundary. */
 enum store_err count_tree_reset(MDB_txn *txn, MDB_dbi dbi) MUST_USE;
 
-/* The highest level on which this key is a boundary while it is live; COUNT_TREE_NONE: it is no
- * boundary. */
+/* Returns the highest level on which this key is a boundary while live, or COUNT_TREE_NONE. */
 int count_tree_level_of(struct hash_seed seed, struct slice key);
 
 /* ---- counting ---- */
 
-enum { COUNT_TREE_LAYER_STEPS = 4 }; /* for entering or leaving a layer of a long key */
+enum { COUNT_TREE_LAYER_STEPS = 4 }; /* to enter or leave a layer of a long key */
 
 struct count_tree_reader {
     MDB_cursor *rows;
@@ -58,12 +57,12 @@ struct count_tree_reader {
     uint64_t steps_max;           /* steps left: each row or key costs one */
 };
 
-/* Counts the live keys of the interval, which must not be empty. *ret_known is false when steps_max
- * ran out first. */
+/* Counts the live keys of the interval, which must not be empty. *ret_known is false if steps_max
+ * ran out. */
 enum store_err count_tree_count(struct count_tree_reader *r, const struct key_interval *keys,
                                 uint64_t *ret_count, bool *ret_known) MUST_USE;
 
-/* ---- changing ---- */
+/* ---- updating ---- */
 
 struct count_boundary {
     size_t size;
@@ -72,7 +71,7 @@ struct count_boundary {
 
 struct count_block {
     bool is_open;
-    bool is_changed; /* the row on disk has another count */
+    bool is_changed; /* the count differs from the stored row */
     bool has_next;
     int boundary_level;
     uint64_t count;
@@ -80,20 +79,20 @@ struct count_block {
     struct count_boundary next;
 };
 
-/* Walks the keys that were live, before the changes, in one block of level 0. Goes as far as the
- * last boundary that was created in the block. */
+/* A scan of the previously live keys in one level 0 block, up to the last boundary created in
+ * it. */
 struct count_walk {
-    struct count_boundary from; /* where the block begins */
-    uint64_t total;             /* number of keys that were live from there to the block's end */
-    uint64_t passed;            /* number of these already passed */
+    struct count_boundary from; /* start of the block */
+    uint64_t total;             /* previously live keys from there to the block's end */
+    uint64_t passed;            /* number of those already visited */
     bool total_is_known;
     bool has_begun;
     struct kv_record record; /* the record at the cursor */
     bool found;
 };
 
-/* About 7 KiB, on its caller's stack; only count_write.c uses the contents. Keep large data away
- * from it: if pages are damaged, LMDB may write past its copies of them. */
+/* About 7 KiB, on the caller's stack; private to count_write.c. Keep large buffers out of it,
+ * because LMDB may write past its copies of damaged pages. */
 struct count_tree_writer {
     MDB_txn *txn;
     MDB_dbi dbi;
@@ -105,22 +104,22 @@ struct count_tree_writer {
     struct count_block blocks[COUNT_TREE_LEVELS];
 };
 
-/* before: a cursor over the key tree as it was before the changes, borrowed until the end. NULL
- * when no key is live at or after any key that will be added. */
+/* `before` is a cursor on the key tree as it was before the changes, borrowed until the end. It may
+ * be NULL if no key is live at or after any key that will be added. */
 enum store_err count_tree_writer_begin(struct count_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
                                        struct hash_seed seed, struct key_tree_cursor *before)
     MUST_USE;
 
-/* A key becomes live (change 1) or stops being live (-1). Keys ascend from call to call.
- * STORE_E_CORRUPT when the rows cannot belong to the keys of before. */
+/* Records that a key is created (change 1) or deleted (-1). Keys must ascend. Returns
+ * STORE_E_CORRUPT if the rows are inconsistent with the previous keys. */
 enum store_err count_tree_change(struct count_tree_writer *w, struct slice key, int change)
     MUST_USE;
 
-/* Writes what is still in memory, or nothing with `discard`. The writer is finished whatever the
- * result. A writer of zeros has not begun, and ending it is fine. */
+/* Writes the blocks still in memory, unless `discard` is set, and closes the writer whatever the
+ * result. Safe to call on a zeroed writer. */
 enum store_err count_tree_writer_end(struct count_tree_writer *w, bool discard) MUST_USE;
 
-/* Upper bound for how much of the tree's pages so many changes dirty. */
+/* Computes an upper bound on the bytes that this many changes dirty. */
 enum store_err count_tree_dirty_bytes(MDB_txn *txn, MDB_dbi dbi, uint64_t changes,
                                       uint64_t *ret_bytes) MUST_USE;
 

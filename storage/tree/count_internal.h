@@ -1,4 +1,4 @@
-/* count_internal.h: rows of the count tree, for its own files and their tests. */
+/* count_internal.h: the rows of the count tree, for its implementation and tests. */
 #ifndef STORAGE_TREE_COUNT_INTERNAL_H
 #define STORAGE_TREE_COUNT_INTERNAL_H
 
@@ -7,12 +7,12 @@
 
 enum { COUNT_TREE_ROW_KEY_BYTES_MAX = 1 + COUNT_TREE_BOUNDARY_BYTES_MAX };
 
-/* LMDB as Debian builds it takes keys of up to 511 bytes. */
+/* Debian's build of LMDB limits keys to 511 bytes. */
 _Static_assert(COUNT_TREE_ROW_KEY_BYTES_MAX <= 511, "a row's key fits in LMDB");
 
 struct count_row {
     int level;             /* level of this row */
-    struct slice boundary; /* decoded; a view into the row's key */
+    struct slice boundary; /* points into the row's key */
     int boundary_level;    /* the highest level on which this boundary has a row */
     uint64_t count;
 };
@@ -34,18 +34,18 @@ void count_row_encode(const struct count_row *row, struct count_row_key *ret_key
 enum store_err count_row_decode(struct slice row_key, struct slice row, struct count_row *ret_row)
     MUST_USE;
 
-/* ---- rows at a cursor: views that stay valid until the transaction writes ---- */
+/* ---- cursor operations; results are valid until the transaction writes ---- */
 
 /* Finds the first row of the level at or after the boundary. */
 enum store_err count_row_seek(MDB_cursor *rows, int level, struct slice boundary,
                               struct count_row *ret_row, bool *ret_found) MUST_USE;
 
-/* Finds the row of the level whose block contains `key`: the last row at or before it. With
- * is_before: the last row before it. There always is one, except before the empty key. */
+/* Finds the level's row whose block contains `key`: the last row at or before it, or strictly
+ * before it with is_before. One always exists, except before the empty key. */
 enum store_err count_row_floor(MDB_cursor *rows, int level, struct slice key, bool is_before,
                                struct count_row *ret_row) MUST_USE;
 
-/* Finds the row of the level after the one at the cursor. */
+/* Finds the level's next row after the cursor. */
 enum store_err count_row_next(MDB_cursor *rows, const struct count_row *row,
                               struct count_row *ret_next, bool *ret_found) MUST_USE;
 

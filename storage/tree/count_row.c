@@ -1,4 +1,4 @@
-/* Rows of the count tree: which keys are boundaries, the codec, and single steps of a cursor. */
+/* Rows of the count tree: boundary selection, the codec, and cursor operations. */
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
@@ -6,9 +6,8 @@
 #include "storage/tree/key_internal.h"
 #include "storage/tree/row.h"
 
-/* Part of the format: other numbers would make another tree. They were chosen by measurement:
- * walking a key of a block costs 0.15 µs, a row half of that, and a step to another level costs a
- * search. */
+/* These are part of the format, and were chosen by measurement: visiting a key in a block costs
+ * 0.15 µs, a row half of that, and a change of level costs a search. */
 enum { BLOCK_BITS = 5, LEVEL_BITS = 4 };
 
 enum {
@@ -26,7 +25,7 @@ int count_tree_level_of(struct hash_seed seed, struct slice key)
 {
     if (key.size == 0 || key.size > COUNT_TREE_BOUNDARY_BYTES_MAX)
         return COUNT_TREE_NONE;
-    /* Sets one bit so that the count of zeros ends at the highest level. */
+    /* Set one bit to cap the number of zeros at the highest level. */
     uint64_t top = (uint64_t)1 << (BLOCK_BITS + LEVEL_BITS * (COUNT_TREE_LEVELS - 1));
     int zeros = __builtin_ctzll(hash_bytes(seed, key) | top);
     return zeros < BLOCK_BITS ? COUNT_TREE_NONE : (zeros - BLOCK_BITS) / LEVEL_BITS;
@@ -59,7 +58,8 @@ void count_row_encode(const struct count_row *row, struct count_row_key *ret_key
     put_le32(ret_row + ROW_CHECK, row_check(slice_of(ret_key->bytes, ret_key->size), ret_row));
 }
 
-/* The checksum comes first, so that an unknown format means a newer version, not damage. */
+/* Verifies the checksum first, so that an unknown format means a newer version rather than
+ * damage. */
 enum store_err count_row_decode(struct slice row_key, struct slice row, struct count_row *ret_row)
 {
     if (row_key.size < 1 || row_key.size > COUNT_TREE_ROW_KEY_BYTES_MAX ||
@@ -102,9 +102,9 @@ enum store_err count_tree_reset(MDB_txn *txn, MDB_dbi dbi)
     return store_err_of_mdb(code);
 }
 
-/* ---- at a cursor ---- */
+/* ---- cursor operations ---- */
 
-static enum store_err row_take(int code, const MDB_val *k, const MDB_val *v, int level,
+static enum store_err row_load(int code, const MDB_val *k, const MDB_val *v, int level,
                                struct count_row *ret_row, bool *ret_found)
 {
     *ret_found = false;
@@ -128,16 +128,16 @@ enum store_err count_row_seek(MDB_cursor *rows, int level, struct slice boundary
     MDB_val k = count_row_key_val(&key);
     MDB_val v;
     int code = mdb_cursor_get(rows, &k, &v, MDB_SET_RANGE);
-    enum store_err err = row_take(code, &k, &v, level, ret_row, ret_found);
-    /* With damaged pages a search may lead back. */
+    enum store_err err = row_load(code, &k, &v, level, ret_row, ret_found);
+    /* Damaged pages can make a search go backwards. */
     if (err == STORE_OK && *ret_found && slice_compare(ret_row->boundary, boundary) < 0)
         return STORE_E_CORRUPT;
     return err;
 }
 
-/* A key that is too long cannot be a boundary. Its first bytes lie in the same block, unless they
- * are a boundary themselves. */
-static struct slice place_of(struct slice key, bool *is_before)
+/* Truncates a key that is too long to be a boundary. The prefix is in the same block, possibly as
+ * its boundary. */
+static struct slice prefix_of(struct slice key, bool *is_before)
 {
     if (key.size <= COUNT_TREE_BOUNDARY_BYTES_MAX)
         return key;
@@ -148,9 +148,9 @@ static struct slice place_of(struct slice key, bool *is_before)
 enum store_err count_row_floor(MDB_cursor *rows, int level, struct slice key, bool is_before,
                                struct count_row *ret_row)
 {
-    struct slice place = place_of(key, &is_before);
+    struct slice prefix = prefix_of(key, &is_before);
     struct count_row_key encoded;
-    count_row_key_encode(level, place, &encoded);
+    count_row_key_encode(level, prefix, &encoded);
     MDB_val k = count_row_key_val(&encoded);
     MDB_val v;
     int code = mdb_cursor_get(rows, &k, &v, MDB_SET_RANGE);
@@ -159,8 +159,8 @@ enum store_err count_row_floor(MDB_cursor *rows, int level, struct slice key, bo
     if (!is_at && (code == 0 || code == MDB_NOTFOUND))
         code = mdb_cursor_get(rows, &k, &v, code == 0 ? MDB_PREV : MDB_LAST);
     bool found;
-    enum store_err err = row_take(code, &k, &v, level, ret_row, &found);
-    if (err == STORE_OK && (!found || slice_compare(ret_row->boundary, place) > 0))
+    enum store_err err = row_load(code, &k, &v, level, ret_row, &found);
+    if (err == STORE_OK && (!found || slice_compare(ret_row->boundary, prefix) > 0))
         return STORE_E_CORRUPT;
     return err;
 }
@@ -172,7 +172,7 @@ enum store_err count_row_next(MDB_cursor *rows, const struct count_row *row,
     MDB_val v;
     struct slice before = row->boundary;
     int code = mdb_cursor_get(rows, &k, &v, MDB_NEXT);
-    enum store_err err = row_take(code, &k, &v, row->level, ret_next, ret_found);
+    enum store_err err = row_load(code, &k, &v, row->level, ret_next, ret_found);
     if (err == STORE_OK && *ret_found && slice_compare(ret_next->boundary, before) <= 0)
         return STORE_E_CORRUPT;
     return err;

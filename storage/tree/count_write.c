@@ -1,10 +1,10 @@
-/* Changes the count tree for keys that become live or stop being live, in key order.
+/* Updates the count tree for created and deleted keys, in key order.
  *
- * For each level the block that contains the last key is in memory, with all changes so far. It is
- * written when a key lies behind it, so many changes of one block cost one write. After each change
- * the rows describe a key space in which keys up to there have changed and later ones have not.
- * When a new boundary splits a block, the keys behind it are counted in the key tree as it was
- * before. That takes one walk, however often the block is split. */
+ * For each level, the block containing the last key is kept in memory with all changes so far. It
+ * is written when a key past it arrives, so many changes to one block cost one write. After each
+ * change, the rows describe a keyspace in which keys up to that point are updated and later ones
+ * are not. When a new boundary splits a block, the keys after it are counted in the previous state
+ * of the key tree. That takes one scan, however often the block is split. */
 #include "base/assert.h"
 #include "storage/tree/count_internal.h"
 #include "storage/tree/key_internal.h"
@@ -53,8 +53,7 @@ static enum store_err block_write(struct count_tree_writer *w, int level)
     return store_err_of_mdb(mdb_cursor_put(w->rows, &k, &v, 0));
 }
 
-/* Loads the block that contains the key. With is_before: the block that ends where the key begins a
- * new one. */
+/* Loads the block that contains the key, or with is_before the block that ends at it. */
 static enum store_err block_load(struct count_tree_writer *w, int level, struct slice key,
                                  bool is_before)
 {
@@ -84,8 +83,8 @@ static bool block_reaches(const struct count_block *block, struct slice key)
            (!block->has_next || slice_compare(key, boundary_slice(&block->next)) < 0);
 }
 
-/* A block is usually loaded unchanged, when the first change reaches it. The first block of a
- * writer is an exception: the writer before this one may have changed it up to that key. */
+/* A block is normally unchanged when it is loaded, so its count is the previous total. A writer's
+ * first block is the exception, because the previous writer may have changed it up to that key. */
 static void walk_reset(struct count_tree_writer *w)
 {
     const struct count_block *block = &w->blocks[0];
@@ -115,11 +114,11 @@ static bool count_change(uint64_t *count, int change)
                       : !__builtin_sub_overflow(*count, 1, count);
 }
 
-/* ---- a boundary is born ---- */
+/* ---- creating a boundary ---- */
 
-/* Passes the live keys before `key`, but no more than exist: after the last one may come many
- * deleted ones. */
-static enum store_err walk_to(struct count_tree_writer *w, struct slice key, uint64_t most)
+/* Advances past the live keys before `key`, but at most `count_max`, because many tombstones may
+ * follow the last one. */
+static enum store_err walk_to(struct count_tree_writer *w, struct slice key, uint64_t count_max)
 {
     struct count_walk *walk = &w->walk;
     enum store_err err = STORE_OK;
@@ -127,7 +126,7 @@ static enum store_err walk_to(struct count_tree_writer *w, struct slice key, uin
         err = key_tree_cursor_seek(w->before, boundary_slice(&walk->from), &walk->record,
                                    &walk->found);
     walk->has_begun = true;
-    while (err == STORE_OK && walk->found && walk->passed < most &&
+    while (err == STORE_OK && walk->found && walk->passed < count_max &&
            slice_compare(walk->record.key, key) < 0) {
         walk->passed += !walk->record.tombstone;
         err = key_tree_cursor_next(w->before, &walk->record, &walk->found);
@@ -135,7 +134,7 @@ static enum store_err walk_to(struct count_tree_writer *w, struct slice key, uin
     return err;
 }
 
-/* Counts to the end of the block and returns. */
+/* Counts the previously live keys up to the end of the block. */
 static enum store_err walk_find_total(struct count_tree_writer *w)
 {
     struct count_walk *walk = &w->walk;
@@ -151,9 +150,8 @@ static enum store_err walk_find_total(struct count_tree_writer *w)
     return err;
 }
 
-/* Number of keys that were live from the new boundary to the next one of level 0. */
-static enum store_err keys_behind(struct count_tree_writer *w, struct slice key,
-                                  uint64_t *ret_count)
+/* Counts the previously live keys from the new boundary to the next one on level 0. */
+static enum store_err keys_after(struct count_tree_writer *w, struct slice key, uint64_t *ret_count)
 {
     struct count_walk *walk = &w->walk;
     enum store_err err = STORE_OK;
@@ -168,10 +166,9 @@ static enum store_err keys_behind(struct count_tree_writer *w, struct slice key,
     return err;
 }
 
-/* Number of keys that are live from there to the next boundary of this level. Adds up the blocks of
- * the level below; the first of them, the boundary's own, is in memory. The new boundary itself
- * counts. */
-static enum store_err blocks_behind(struct count_tree_writer *w, int level, uint64_t *ret_count)
+/* Counts the live keys after the new boundary, up to the next one on this level, by adding up the
+ * blocks of the level below. The first of those is in memory, and includes the new boundary. */
+static enum store_err blocks_after(struct count_tree_writer *w, int level, uint64_t *ret_count)
 {
     const struct count_block *first = &w->blocks[level - 1];
     const struct count_block *block = &w->blocks[level];
@@ -195,24 +192,23 @@ static enum store_err block_split(struct count_tree_writer *w, int level, struct
 {
     struct count_block *block = &w->blocks[level];
     if (slice_equal(boundary_slice(&block->start), key))
-        return STORE_E_CORRUPT; /* the key was live already */
-    uint64_t behind;
-    enum store_err err =
-        level == 0 ? keys_behind(w, key, &behind) : blocks_behind(w, level, &behind);
+        return STORE_E_CORRUPT; /* the key was already live */
+    uint64_t after;
+    enum store_err err = level == 0 ? keys_after(w, key, &after) : blocks_after(w, level, &after);
     if (err != STORE_OK)
         return err;
-    if (__builtin_sub_overflow(block->count, behind, &block->count))
+    if (__builtin_sub_overflow(block->count, after, &block->count))
         return STORE_E_CORRUPT;
     block->is_changed = true;
     err = block_write(w, level);
     boundary_set(&block->start, key);
     block->boundary_level = boundary_level;
-    block->count = behind + 1;
+    block->count = after + 1;
     block->is_changed = true;
     return err;
 }
 
-/* ---- a boundary dies ---- */
+/* ---- deleting a boundary ---- */
 
 static enum store_err block_merge(struct count_tree_writer *w, int level, struct slice key)
 {
@@ -274,7 +270,7 @@ enum store_err count_tree_writer_end(struct count_tree_writer *w, bool discard)
 enum store_err count_tree_dirty_bytes(MDB_txn *txn, MDB_dbi dbi, uint64_t changes,
                                       uint64_t *ret_bytes)
 {
-    /* What new rows add to the tree per change: about one change in 32 adds a row or a few. */
+    /* Growth of the tree per change: about one change in 32 adds one or more rows. */
     enum { GROWTH_BYTES = 32 };
     MDB_stat stat;
     int code = mdb_stat(txn, dbi, &stat);
@@ -283,10 +279,10 @@ enum store_err count_tree_dirty_bytes(MDB_txn *txn, MDB_dbi dbi, uint64_t change
     uint64_t page_bytes = stat.ms_psize;
     uint64_t pages = stat.ms_leaf_pages + stat.ms_branch_pages;
     uint64_t whole = pages * page_bytes + changes * GROWTH_BYTES;
-    /* One change dirties a leaf of level 0; on the levels above, one change in some dozens reaches
-     * a new leaf. Branch pages are included. */
+    /* Each change dirties a level 0 leaf, and one in a few dozen reaches a new leaf on the levels
+     * above. This includes branch pages. */
     uint64_t single = changes * (page_bytes + page_bytes / 4);
-    /* One more page for each level that splits, whatever the number of changes. */
+    /* Add one page per level for splits, regardless of the number of changes. */
     *ret_bytes = (single < whole ? single : whole) + COUNT_TREE_LEVELS * page_bytes;
     return STORE_OK;
 }

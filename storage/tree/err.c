@@ -15,9 +15,9 @@ const char *store_strerror(enum store_err err)
     return "unknown error";
 }
 
-/* LMDB's "internal" errors mean trees whose pages make no sense. MDB_PANIC follows a failed write
- * of LMDB's own meta page: that is I/O, not damage. Too many dirty pages would be a mistake in our
- * own bound. */
+/* LMDB's "internal" errors indicate inconsistent pages. MDB_PANIC follows a failed write of LMDB's
+ * meta page, which is an I/O error rather than damage. Too many dirty pages would mean that our own
+ * bound is wrong. */
 enum store_err store_err_of_mdb(int mdb_code)
 {
     switch (mdb_code) {
@@ -43,8 +43,8 @@ enum store_err store_err_of_mdb(int mdb_code)
     case MDB_BAD_VALSIZE:
     case MDB_CURSOR_FULL:
     case MDB_PAGE_FULL:
-    /* A read transaction that has met a damaged page returns this from then on, and views are
-     * shared. Write transactions are aborted at their first error, so they never get this far. */
+    /* A read transaction keeps returning this after it hits a damaged page, and views are shared.
+     * Write transactions are aborted at their first error, so they never see it. */
     case MDB_BAD_TXN:
         return STORE_E_CORRUPT;
     default:

@@ -1,4 +1,4 @@
-/* err.h: the errors of everything that reads or writes LMDB. */
+/* err.h: errors from reading or writing LMDB. */
 #ifndef STORAGE_TREE_ERR_H
 #define STORAGE_TREE_ERR_H
 
@@ -6,11 +6,11 @@
     X(STORE_OK, "ok")                                                                        \
     X(STORE_E_NOMEM, "out of memory")                                                        \
     X(STORE_E_IO, "the store cannot be read or written")                                     \
-    X(STORE_E_NOSPACE, "no room on the disk, or in the map, for the store")                  \
+    X(STORE_E_NOSPACE, "no space on the disk or in the map for the store")                   \
     X(STORE_E_VERSION,                                                                       \
       "the store was written by a newer version of this program, or by a development build") \
     X(STORE_E_FOREIGN, "the store belongs to another cluster")                               \
-    X(STORE_E_CORRUPT, "a row of the store fails its checksum")                              \
+    X(STORE_E_CORRUPT, "a row in the store has a bad checksum")                              \
     X(STORE_E_GONE, "no longer in the log store")
 
 #define STORE_ENUM_ENTRY(name, text) name,
@@ -19,8 +19,7 @@ enum store_err { STORE_ERRORS(STORE_ENUM_ENTRY) };
 
 const char *store_strerror(enum store_err err);
 
-/* Maps LMDB's codes to store_err: full disk or full map, I/O, damage. Callers handle "not found"
- * themselves before this. */
+/* Maps an LMDB result code to store_err. Callers must handle an expected MDB_NOTFOUND first. */
 enum store_err store_err_of_mdb(int mdb_code);
 
 #endif

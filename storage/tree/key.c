@@ -11,7 +11,7 @@ enum store_err key_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi)
 {
     MDB_dbi dbi;
     int code = mdb_dbi_open(txn, "key", MDB_CREATE, &dbi);
-    /* A read transaction cannot create the tree, and need not. */
+    /* A read transaction cannot create the tree, and does not need to. */
     if (code == EACCES)
         code = mdb_dbi_open(txn, "key", 0, &dbi);
     if (code == 0)
@@ -46,7 +46,7 @@ enum store_err key_tree_child(struct slice row_key, struct slice row, uint64_t p
     return STORE_OK;
 }
 
-static void position_go_down(struct key_tree_position *p, uint64_t child)
+static void position_descend(struct key_tree_position *p, uint64_t child)
 {
     p->layer = child;
     p->rest.data += KEY_TREE_SEGMENT_BYTES;
@@ -68,18 +68,18 @@ enum store_err key_tree_descend(MDB_txn *txn, MDB_dbi dbi, struct key_tree_posit
     enum store_err err =
         key_tree_child(key_tree_slice(&row_key), key_tree_slice(&row), p->layer, &child);
     if (err == STORE_OK)
-        position_go_down(p, child);
+        position_descend(p, child);
     return err;
 }
 
-/* Makes a child layer for the position's segment and moves into it. */
-static enum store_err layer_make(MDB_txn *txn, MDB_dbi dbi, struct key_tree_position *p,
-                                 uint64_t *next_layer_id)
+/* Creates a child layer for the position's segment and descends into it. */
+static enum store_err layer_create(MDB_txn *txn, MDB_dbi dbi, struct key_tree_position *p,
+                                   uint64_t *next_layer_id)
 {
-    /* A blank store counts from 0, which is the root's number. */
+    /* An empty store's counter may be 0, which is the root's ID. */
     uint64_t child = *next_layer_id > KEY_TREE_ROOT ? *next_layer_id : KEY_TREE_ROOT + 1;
     if (child <= p->layer)
-        return STORE_E_CORRUPT; /* the stored counter is behind the layers that exist */
+        return STORE_E_CORRUPT; /* the stored counter lags behind existing layers */
     struct key_tree_row_key key;
     key_tree_layer_row_key(p, &key);
     uint8_t bytes[KEY_TREE_LAYER_ROW_BYTES];
@@ -90,23 +90,23 @@ static enum store_err layer_make(MDB_txn *txn, MDB_dbi dbi, struct key_tree_posi
     if (code != 0)
         return store_err_of_mdb(code);
     *next_layer_id = child + 1;
-    position_go_down(p, child);
+    position_descend(p, child);
     return STORE_OK;
 }
 
 /* ---- checksums ---- */
 
 const struct kv_record *key_tree_sums_hide(MDB_txn *txn, const struct kv_record *records,
-                                           size_t count, struct kv_record room[KEY_TREE_RUN_MAX])
+                                           size_t count, struct kv_record scratch[KEY_TREE_RUN_MAX])
 {
     const struct cipher *cipher = store_row_cipher(txn);
     if (cipher == NULL)
         return records;
     for (size_t i = 0; i < count; i++) {
-        room[i] = records[i];
-        room[i].sum = cipher_hide(cipher, records[i].sum, (uint64_t)records[i].mod.main);
+        scratch[i] = records[i];
+        scratch[i].sum = cipher_hide(cipher, records[i].sum, (uint64_t)records[i].mod.main);
     }
-    return room;
+    return scratch;
 }
 
 void key_tree_sum_show(MDB_txn *txn, struct kv_record *record)
@@ -131,7 +131,7 @@ void key_tree_writer_close(struct key_tree_writer *w)
     w->cursor = NULL;
 }
 
-/* Moves to the layer of the key's last segment, and makes the layers that are missing. */
+/* Descends to the layer of the key's last segment, creating any missing layers. */
 static enum store_err layers_descend(MDB_txn *txn, MDB_dbi dbi, struct key_tree_position *p,
                                      uint64_t *next_layer_id)
 {
@@ -139,22 +139,21 @@ static enum store_err layers_descend(MDB_txn *txn, MDB_dbi dbi, struct key_tree_
         bool found;
         enum store_err err = key_tree_descend(txn, dbi, p, &found);
         if (err == STORE_OK && !found)
-            err = layer_make(txn, dbi, p, next_layer_id);
+            err = layer_create(txn, dbi, p, next_layer_id);
         if (err != STORE_OK)
             return err;
     }
     return STORE_OK;
 }
 
-/* Whether the row before the cursor's is the one that was put last. The cursor then stands on it,
- * otherwise on the first row. */
-static bool is_beside_last(const struct key_tree_writer *w, const MDB_val *row_key)
+/* Returns whether this is the key of the last row written. */
+static bool is_last_written(const struct key_tree_writer *w, const MDB_val *row_key)
 {
     return w->last_bytes > 0 && row_key->mv_size == w->last_bytes &&
            memcmp(row_key->mv_data, w->last, w->last_bytes) == 0;
 }
 
-/* Whether the row belongs to the place's key and to a revision up to `newest`. */
+/* Returns whether the row has the same user key as `place`, and a revision up to `newest`. */
 static bool is_within(const MDB_val *row_key, const struct key_tree_place *place, int64_t newest)
 {
     struct key_tree_place at;
@@ -163,12 +162,11 @@ static bool is_within(const MDB_val *row_key, const struct key_tree_place *place
            slice_equal(at.segment, place->segment) && at.revision <= newest;
 }
 
-/* Moves from the row that was just put to the one before it, and removes rows that lie between it
- * and its newest record. An interrupted flush left those, in other runs. They are newer than the
- * run's own revision, so searches would find them instead of the run. */
+/* Steps back from the row just written, removing rows that overlap its run. An interrupted flush
+ * may have left them. They sort before the run, so searches would find them instead. */
 static enum store_err rows_before(const struct key_tree_writer *w,
                                   const struct key_tree_place *place, int64_t newest,
-                                  bool *ret_is_beside)
+                                  bool *ret_is_adjacent)
 {
     MDB_val row_key;
     MDB_val row;
@@ -178,17 +176,17 @@ static enum store_err rows_before(const struct key_tree_writer *w,
         if (code == 0)
             code = mdb_cursor_get(w->cursor, &row_key, &row, MDB_PREV);
     }
-    *ret_is_beside = code == 0 && is_beside_last(w, &row_key);
+    *ret_is_adjacent = code == 0 && is_last_written(w, &row_key);
     return code == 0 || code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
 }
 
 enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *records,
                             size_t count, uint64_t *next_layer_id, size_t *ret_row_bytes,
-                            bool *ret_is_beside)
+                            bool *ret_is_adjacent)
 {
     ASSERT(count > 0 && records[count - 1].mod.main >= 0);
     MDB_txn *txn = mdb_cursor_txn(w->cursor);
-    struct kv_record hidden[KEY_TREE_RUN_MAX];
+    struct kv_record encrypted[KEY_TREE_RUN_MAX];
     struct key_tree_position p = key_tree_start(records[0].key);
     enum store_err err = layers_descend(txn, mdb_cursor_dbi(w->cursor), &p, next_layer_id);
     if (err != STORE_OK)
@@ -199,7 +197,7 @@ enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *r
                                     .revision = records[count - 1].mod.main };
     struct key_tree_row_key key;
     key_tree_row_key_encode(&place, &key);
-    records = key_tree_sums_hide(txn, records, count, hidden);
+    records = key_tree_sums_hide(txn, records, count, encrypted);
     uint8_t bytes[KEY_TREE_RUN_ROW_BYTES_MAX];
     size_t size = key_tree_run_encode(slice_of(key.bytes, key.size), records, count, bytes);
     MDB_val row_key = key_tree_row_key_val(&key);
@@ -208,15 +206,14 @@ enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *r
     if (code != 0)
         return store_err_of_mdb(code);
     *ret_row_bytes = size;
-    err = rows_before(w, &place, records[0].mod.main, ret_is_beside);
+    err = rows_before(w, &place, records[0].mod.main, ret_is_adjacent);
     memcpy(w->last, key.bytes, key.size);
     w->last_bytes = key.size;
     return err;
 }
 
-/* Finds the newest record up to the revision in the row at the cursor, if that row belongs to the
- * position's key. The search looked for the revision and may have found a row of an older one, or
- * of another key. */
+/* Finds the newest record up to the revision in this row, if the row belongs to the position's key.
+ * The seek may have landed on an older revision, or on another key. */
 static enum store_err record_at(struct slice row_key, struct slice row,
                                 const struct key_tree_position *p, int64_t revision,
                                 struct kv_record *ret_record, bool *ret_found)

@@ -1,21 +1,19 @@
 /* key.h: the `key` tree: (user key, revision descending) -> the record without its value.
  *
- * LMDB's keys end at 511 bytes; user keys do not. A key of up to KEY_TREE_SEGMENT_BYTES stands
- * in the root layer. A longer one is cut into segments of exactly that size: each full segment
- * has one row that names a child layer, where the rest goes on (as in Masstree, Mao et al. 2012,
- * §4.1); so byte order is kept exactly, and a walk descends and returns.
+ * LMDB limits keys to 511 bytes, but user keys can be longer. A key of up to KEY_TREE_SEGMENT_BYTES
+ * is stored in the root layer. A longer one is split into segments of that size, and each full
+ * segment has a row pointing to a child layer that holds the rest (as in Masstree, Mao et al. 2012,
+ * §4.1). This preserves byte order exactly.
  *
  *   LMDB key:  layer (0, or 1 and 8 bytes big-endian) | segment | kind | inverted revision (8, BE)
- *   kind 0: a record, newest first, or a run of them under the revision of the oldest: runs do not
- *           overlap, so a seek to a revision finds the row that has the newest up to it;
- *   kind 1: the child layer of this segment, sorts after 0
- *   The comparator compares layer and segment as bytes, the shorter first, then the last 9 bytes.
+ *   kind 0:    a record, or a run of records keyed by the oldest revision. Runs do not overlap,
+ *              so a seek to a revision finds the row with the newest record at or below it.
+ *   kind 1:    the child layer of this segment, which sorts after kind 0
+ * The comparator compares layer and segment bytewise, shorter first, and then the last 9 bytes.
  *
- * In an encrypted store the rows are as in others, but the records' checksums are hidden
- * (cipher_hide).
+ * In an encrypted store, only the records' checksums are encrypted (cipher_hide).
  *
- * Internal to storage/. Thread: that of the transaction. Errors: store_err.
- */
+ * Internal to storage/. Thread: that of the transaction. Errors: store_err. */
 #ifndef STORAGE_TREE_KEY_H
 #define STORAGE_TREE_KEY_H
 
@@ -35,33 +33,31 @@ enum {
     KEY_TREE_RUN_MAX = 32, /* records per run */
 };
 
-/* Opens the tree and sets its comparator. Each process does this before any other use of the
- * database. */
+/* Opens the tree and sets its comparator. Each process must call this before using the database. */
 enum store_err key_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi) MUST_USE;
 
-/* Puts many records in the order of their keys: neighbours are found without a search from the
- * root. Lives within one write transaction. */
+/* Puts many records in key order, finding neighbors without a search from the root. Valid within
+ * one write transaction. */
 struct key_tree_writer {
     MDB_cursor *cursor; /* NULL: closed */
-    size_t last_bytes;  /* size of the row key that was put last; 0: none */
+    size_t last_bytes;  /* size of the last row key written; 0: none */
     uint8_t last[KEY_TREE_ROW_KEY_BYTES_MAX];
 };
 enum store_err key_tree_writer_open(struct key_tree_writer *w, MDB_txn *txn, MDB_dbi dbi) MUST_USE;
-void key_tree_writer_close(struct key_tree_writer *w); /* closing again does nothing */
+void key_tree_writer_close(struct key_tree_writer *w); /* idempotent */
 
-/* Writes the row of a run: `count` changes of one key, newest first, at most KEY_TREE_RUN_MAX. No
- * other change of that key may lie between them. Putting the same again changes nothing; rows with
- * some of these changes, which an interrupted flush left, are removed. When a long key needs
- * layers, their ids are taken from next_layer_id, which the caller stores in the same transaction.
- * *ret_row_bytes is the row's size. *ret_is_beside: the row stands right behind the one that was
- * put before it, so in the same leaf or in a half of it. */
+/* Writes a run: `count` consecutive changes to one key, newest first, at most KEY_TREE_RUN_MAX.
+ * This is idempotent, and removes overlapping rows left by an interrupted flush. IDs for new layers
+ * come from next_layer_id, which the caller must store in the same transaction. *ret_row_bytes is
+ * the row's size. *ret_is_adjacent is set if the row directly follows the previous one written, and
+ * so shares its leaf or a half of it. */
 enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *records,
                             size_t count, uint64_t *next_layer_id, size_t *ret_row_bytes,
-                            bool *ret_is_beside) MUST_USE;
+                            bool *ret_is_adjacent) MUST_USE;
 
-/* Removes the records of key with mod.main < below, newest first, and layers that become empty.
- * With `at` also the record with mod.main == below. `removed` is called for each record before it
- * goes, so that its row in the rev tree can be removed, too. */
+/* Removes the records of key with mod.main < below (or <= with `at`), newest first, and any layers
+ * that become empty. `removed` is called before each record is removed, so that its row in the rev
+ * tree can be removed too. */
 typedef enum store_err key_tree_removed_fn(void *owner, const struct kv_record *record);
 enum store_err key_tree_prune(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t below, bool at,
                               key_tree_removed_fn *removed, void *owner) MUST_USE;
@@ -71,25 +67,25 @@ enum store_err key_tree_prune(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64
 enum store_err key_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t revision,
                             struct kv_record *ret_record, bool *ret_found) MUST_USE;
 
-/* A walk over records with mod.main <= revision in key order. It gives the newest such record of
- * each key, or with every_version all of them, newest first; tombstones are included. The tree must
- * not change meanwhile. STORE_E_CORRUPT at a damaged row ends the walk. */
+/* A cursor over the records with mod.main <= revision, in key order. It returns the newest such
+ * record of each key, or with every_version all of them, newest first. Tombstones are included. The
+ * tree must not change during the scan. A damaged row ends it with STORE_E_CORRUPT. */
 struct key_tree_cursor;
 
 enum store_err key_tree_cursor_open(MDB_txn *txn, MDB_dbi dbi, int64_t revision, bool every_version,
                                     struct key_tree_cursor **ret_cursor) MUST_USE;
-/* Uses the cursor for another walk, in a read transaction of the same environment: after its first
- * transaction has ended, or for another revision. */
+/* Reuses the cursor for another scan, at another revision or in another read transaction of the
+ * same environment. */
 enum store_err key_tree_cursor_renew(struct key_tree_cursor *c, MDB_txn *txn, int64_t revision,
                                      bool every_version) MUST_USE;
 
-/* Until the next renewal, a key whose records are all newer than the revision is returned as a
- * tombstone of revision 0. Otherwise one call may skip any number of such keys. Not for walks with
+/* Until the next renewal, returns a key whose records are all newer than the revision as a
+ * tombstone at revision 0. Otherwise one call could skip any number of such keys. Incompatible with
  * every_version. */
 void key_tree_cursor_show_newer_keys(struct key_tree_cursor *c);
 
-/* From the next seek until the next renewal, the walk ends at a layer that lies wholly beyond the
- * interval's end, without entering it. Other records beyond the end are still returned. The end is
+/* From the next seek until the next renewal, stops the scan at a layer that is entirely past the
+ * interval's end, without entering it. Other records past the end are still returned. The end is
  * borrowed; the start is ignored. */
 void key_tree_cursor_end_at(struct key_tree_cursor *c, const struct key_interval *keys);
 
@@ -100,10 +96,10 @@ uint64_t key_tree_cursor_take_layers(struct key_tree_cursor *c);
 /* Finds the first record whose key is at or after `key`. */
 enum store_err key_tree_cursor_seek(struct key_tree_cursor *c, struct slice key,
                                     struct kv_record *ret_record, bool *ret_found) MUST_USE;
-/* The key stays valid until the next call on the cursor. */
+/* The key is valid until the next call on the cursor. */
 enum store_err key_tree_cursor_next(struct key_tree_cursor *c, struct kv_record *ret_record,
                                     bool *ret_found) MUST_USE;
-/* NULL is fine. A cursor of a write transaction must be closed before that ends. */
+/* Accepts NULL. A cursor in a write transaction must be closed before the transaction ends. */
 void key_tree_cursor_close(struct key_tree_cursor *c);
 
 #endif

@@ -1,5 +1,5 @@
-/* Walks through the key tree, down into child layers and up again, with its own stack: a key of 1.5
- * MiB needs 3,500 layers. */
+/* Scans the key tree, entering and leaving child layers. It uses an explicit stack, because a 1.5
+ * MiB key needs 3,500 layers. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -16,22 +16,22 @@ struct key_tree_cursor {
     int64_t revision;
     bool every_version;
     bool shows_newer_keys;
-    bool is_past_key; /* such a key was returned last, and the row is already the one after it */
-    /* The position in the layers: layers[0] is the root, layers[depth] the current one. `key` holds
-     * the `depth` full segments on the way, with room for one more. */
+    bool is_past_key; /* the last result was such a key, and the row has moved past it */
+    /* The current path: layers[0] is the root and layers[depth] the current layer. `key` holds the
+     * `depth` full segments on the path, with space for one more. */
     uint64_t *layers;
     uint8_t *key;
     size_t depth;
     size_t depth_max;         /* capacity of both arrays */
-    struct key_interval keys; /* only its end counts */
-    size_t end_depth;         /* leading segments of `key` that the end begins with, too */
+    struct key_interval keys; /* only its end is used */
+    size_t end_depth;         /* leading segments that `key` shares with the end */
     uint64_t layers_moved;
-    /* The row at the cursor; views into the map. */
+    /* The row at the cursor; points into the map. */
     bool at_end;
     struct slice row_key;
     struct slice row;
     struct key_tree_place place;
-    /* Its records, once they are decoded, and the position of the last one that was returned. */
+    /* Its decoded records, and the position of the last one returned. */
     struct key_tree_run run;
     uint32_t run_at;
 };
@@ -131,7 +131,7 @@ void key_tree_cursor_close(struct key_tree_cursor *c)
 
 /* ---- rows ---- */
 
-static enum store_err row_take(struct key_tree_cursor *c, int code, const MDB_val *row_key,
+static enum store_err row_load(struct key_tree_cursor *c, int code, const MDB_val *row_key,
                                const MDB_val *row)
 {
     c->at_end = code != 0;
@@ -144,8 +144,9 @@ static enum store_err row_take(struct key_tree_cursor *c, int code, const MDB_va
     return err;
 }
 
-/* Every step must lead forward. With damaged pages it may not, and a walk would go in circles. */
-static bool is_behind(const MDB_val *row_key, const MDB_val *before)
+/* Detects a step backwards, which damaged pages can cause and which would make a scan loop
+ * forever. */
+static bool is_backwards(const MDB_val *row_key, const MDB_val *before)
 {
     return row_key->mv_size >= KEY_TREE_SUFFIX_BYTES && key_tree_compare(row_key, before) < 0;
 }
@@ -157,20 +158,20 @@ static enum store_err row_next(struct key_tree_cursor *c)
     MDB_val row_key;
     MDB_val row;
     int code = mdb_cursor_get(c->rows, &row_key, &row, MDB_NEXT);
-    if (code == 0 && is_behind(&row_key, &before))
+    if (code == 0 && is_backwards(&row_key, &before))
         return STORE_E_CORRUPT;
-    return row_take(c, code, &row_key, &row);
+    return row_load(c, code, &row_key, &row);
 }
 
 static enum store_err row_seek(struct key_tree_cursor *c, struct key_tree_row_key *key)
 {
-    const MDB_val wanted = key_tree_row_key_val(key);
-    MDB_val row_key = wanted;
+    const MDB_val target = key_tree_row_key_val(key);
+    MDB_val row_key = target;
     MDB_val row;
     int code = mdb_cursor_get(c->rows, &row_key, &row, MDB_SET_RANGE);
-    if (code == 0 && is_behind(&row_key, &wanted))
+    if (code == 0 && is_backwards(&row_key, &target))
         return STORE_E_CORRUPT;
-    return row_take(c, code, &row_key, &row);
+    return row_load(c, code, &row_key, &row);
 }
 
 static enum store_err row_seek_record(struct key_tree_cursor *c, struct slice segment,
@@ -184,7 +185,7 @@ static enum store_err row_seek_record(struct key_tree_cursor *c, struct slice se
     return row_seek(c, &key);
 }
 
-/* Moves past all records of a segment, to the row of its layer if it has one. */
+/* Moves past all records of a segment, to its layer row if it has one. */
 static enum store_err row_seek_past_records(struct key_tree_cursor *c, struct slice segment)
 {
     struct key_tree_place place = { .layer = layer_now(c),
@@ -211,7 +212,8 @@ static bool layer_push(struct key_tree_cursor *c, uint64_t child, const uint8_t 
     return true;
 }
 
-/* The rest of the end below the current layer. False: the whole layer lies before the end. */
+/* Gets the part of the end key that falls in the current layer. Returns false if the whole layer is
+ * before the end. */
 static bool end_in_layer(const struct key_tree_cursor *c, struct slice *ret_rest)
 {
     if (c->keys.end_is_open || c->end_depth < c->depth)
@@ -222,14 +224,15 @@ static bool end_in_layer(const struct key_tree_cursor *c, struct slice *ret_rest
     return true;
 }
 
-/* The row names a layer. Compares one segment only, or a descent would take quadratic time. */
+/* Checks the layer row at the cursor. Compares only one segment, or a descent would take quadratic
+ * time. */
 static bool layer_is_beyond_end(const struct key_tree_cursor *c)
 {
     struct slice rest;
     return end_in_layer(c, &rest) && slice_compare(c->place.segment, rest) >= 0;
 }
 
-/* The row names a layer: moves into it, before its first row. */
+/* Enters the layer that the row at the cursor points to, before its first row. */
 static enum store_err layer_enter(struct key_tree_cursor *c)
 {
     uint64_t child;
@@ -246,7 +249,7 @@ static enum store_err layer_enter(struct key_tree_cursor *c)
     return STORE_OK;
 }
 
-/* Moves up, and past the row that led down. */
+/* Returns to the parent layer, just past the row that pointed to this one. */
 static enum store_err layer_leave(struct key_tree_cursor *c)
 {
     ASSERT(c->depth > 0);
@@ -265,7 +268,7 @@ static enum store_err layer_leave(struct key_tree_cursor *c)
 
 /* ---- records ---- */
 
-/* The whole key that ends with this segment of the current layer. */
+/* Returns the full key that ends with this segment of the current layer. */
 static struct slice key_of(struct key_tree_cursor *c, struct slice segment)
 {
     if (c->depth == 0)
@@ -282,7 +285,7 @@ static bool row_is_record_of(const struct key_tree_cursor *c, struct slice segme
            slice_equal(c->place.segment, segment);
 }
 
-/* The record at run_at, with its key. */
+/* Returns the record at run_at, with its key. */
 static struct kv_record record_here(struct key_tree_cursor *c)
 {
     struct kv_record record = c->run.records[c->run_at];
@@ -291,8 +294,8 @@ static struct kv_record record_here(struct key_tree_cursor *c)
     return record;
 }
 
-/* Returns the row's first record that belongs to the walk. There always is one: the oldest. */
-static enum store_err run_take(struct key_tree_cursor *c, struct kv_record *ret_record)
+/* Returns the row's first record that is visible to the scan. At least the oldest one is. */
+static enum store_err run_load(struct key_tree_cursor *c, struct kv_record *ret_record)
 {
     enum store_err err = key_tree_run_decode(c->row_key, c->row, c->place.revision, &c->run);
     if (err != STORE_OK)
@@ -302,8 +305,7 @@ static enum store_err run_take(struct key_tree_cursor *c, struct kv_record *ret_
     return STORE_OK;
 }
 
-/* The row's records are all too new. Moves to the next row that may have older ones, or to another
- * key. */
+/* Skips rows whose records are all too new, stopping at an older row or another key. */
 static enum store_err skip_newer(struct key_tree_cursor *c)
 {
     struct slice segment = c->place.segment;
@@ -315,7 +317,7 @@ static enum store_err skip_newer(struct key_tree_cursor *c)
     return row_seek_record(c, segment, c->revision);
 }
 
-/* Moves from the row that was returned last past the older records of its key. */
+/* Skips the older records of the key that was returned last. */
 static enum store_err skip_older(struct key_tree_cursor *c)
 {
     struct slice segment = c->place.segment;
@@ -327,8 +329,8 @@ static enum store_err skip_older(struct key_tree_cursor *c)
     return row_seek_past_records(c, segment);
 }
 
-/* Moves from the row at the cursor to the first one that belongs to the walk. `entered`: that must
- * be the first row of the layer just entered. */
+/* Advances from the row at the cursor to the first one that is visible to the scan. `entered` means
+ * that the row must be the first of a layer that was just entered. */
 static enum store_err settle(struct key_tree_cursor *c, struct kv_record *ret_record,
                              bool *ret_found)
 {
@@ -367,7 +369,7 @@ static enum store_err settle(struct key_tree_cursor *c, struct kv_record *ret_re
             }
         } else {
             *ret_found = true;
-            return run_take(c, ret_record);
+            return run_load(c, ret_record);
         }
         if (err != STORE_OK)
             return err;
@@ -375,8 +377,8 @@ static enum store_err settle(struct key_tree_cursor *c, struct kv_record *ret_re
     }
 }
 
-/* Finds the row that names the layer of the position's segment (*ret_found). Otherwise the cursor
- * stands at the first row after that place. */
+/* Seeks to the layer row for the position's segment. If there is none, *ret_found is false and the
+ * cursor is at the following row. */
 static enum store_err seek_layer(struct key_tree_cursor *c, const struct key_tree_position *p,
                                  bool *ret_found)
 {
@@ -409,7 +411,7 @@ enum store_err key_tree_cursor_seek(struct key_tree_cursor *c, struct slice key,
         p.rest.data += KEY_TREE_SEGMENT_BYTES;
         p.rest.size -= KEY_TREE_SEGMENT_BYTES;
     }
-    /* With every_version, too, records above the revision do not belong to the walk. */
+    /* Records above the revision are invisible even with every_version. */
     enum store_err err = row_seek_record(c, p.rest, c->revision);
     return err == STORE_OK ? settle(c, ret_record, ret_found) : err;
 }

@@ -1,16 +1,15 @@
-/* key_internal.h: rows of the key tree, for its own files and their tests.
+/* key_internal.h: the rows of the key tree, for its implementation and tests.
  *
- * Row values, little-endian; the last 4 bytes are a checksum over the row's key and the rest:
- *   record: the numbers (record_row.h, 14 to 48 bytes, with sub) | check (4)
+ * Row values are little-endian, and end with a checksum of the row's key and the rest:
+ *   record: header (record_row.h, 14 to 48 bytes, with sub) | check (4)
  *   run:    format (1: 3) | count (1: 2 to 32) | records, newest first | check (4)
- *   layer:  format (1: 1) | 3 zero | layer id (8) | check (4)
- * A record of a run:
- *   flags (1: tombstone, 2: lease, 4: the put before the newer one) | distance, sub, value bytes
- *   (varints) | without 4: mod.main - create revision, version (varints), lease (8, if any) | sum
- * (8) The distance of its revision is from the newer one's, of the first from that in the row's
- * key. With 4 it has the newer one's create revision and lease, and the version before that one's;
- * it is set wherever that is so.
- */
+ *   layer:  format (1: 1) | 3 zero | layer ID (8) | check (4)
+ * A record in a run:
+ *   flags (1: tombstone, 2: lease, 4: previous put) | distance, sub, value bytes (varints) |
+ *   without flag 4: mod.main - create revision, version (varints), lease (8, if any) | sum (8)
+ * The distance is from the newer record's revision, or for the first record from the revision in
+ * the row's key. Flag 4 means that the record has the newer one's create revision and lease, and
+ * the preceding version. It must be set whenever that is true. */
 #ifndef STORAGE_TREE_KEY_INTERNAL_H
 #define STORAGE_TREE_KEY_INTERNAL_H
 
@@ -18,13 +17,13 @@
 #include "storage/tree/key.h"
 
 enum {
-    KEY_TREE_ROOT = 0, /* id of the root layer; child layers are numbered from 1 */
+    KEY_TREE_ROOT = 0, /* ID of the root layer; child layers are numbered from 1 */
     KEY_TREE_RECORD_ROW_BYTES_MAX = 52,
     KEY_TREE_RUN_ROW_BYTES_MAX = 2 + KEY_TREE_RUN_MAX * 57 + 4,
     KEY_TREE_LAYER_ROW_BYTES = 16
 };
 
-/* LMDB as Debian builds it takes keys of up to 511 bytes. */
+/* Debian's build of LMDB limits keys to 511 bytes. */
 _Static_assert(KEY_TREE_ROW_KEY_BYTES_MAX <= 511, "a row's key fits in LMDB");
 
 enum key_tree_kind { KEY_TREE_RECORD = 0, KEY_TREE_LAYER = 1 };
@@ -60,27 +59,27 @@ static inline MDB_val key_tree_row_key_val(struct key_tree_row_key *k)
 
 /* ---- the codec ---- */
 
-/* segment.size <= KEY_TREE_SEGMENT_BYTES. A layer's row has a full segment, and its revision is
- * ignored. */
+/* Requires segment.size <= KEY_TREE_SEGMENT_BYTES. A layer row has a full segment, and its revision
+ * is ignored. */
 void key_tree_row_key_encode(const struct key_tree_place *place, struct key_tree_row_key *ret_key);
 
-/* The segment is a view. STORE_E_CORRUPT when these bytes are not a row key of this tree. */
+/* The segment points into `bytes`. Returns STORE_E_CORRUPT if they are not a valid row key. */
 enum store_err key_tree_row_key_decode(struct slice bytes, struct key_tree_place *ret_place)
     MUST_USE;
 
-/* Orders any bytes: keys shorter than a suffix come first, then by layer and segment with the
- * shorter first, then by suffix. */
+/* A total order on arbitrary bytes. Keys shorter than a suffix come first; the rest sort by layer
+ * and segment, shorter first, and then by suffix. */
 int key_tree_compare(const MDB_val *a, const MDB_val *b);
 
 /* Returns the row's size. */
 size_t key_tree_record_encode(struct slice row_key, const struct kv_record *record,
                               uint8_t ret_row[KEY_TREE_RECORD_ROW_BYTES_MAX]);
-/* Decodes everything but key and mod.main, which come from the row's key; the caller sets mod.main
- * before. */
+/* Decodes everything except key and mod.main, which come from the row's key. The caller must set
+ * mod.main first. */
 enum store_err key_tree_record_decode(struct slice row_key, struct slice row,
                                       struct kv_record *record) MUST_USE;
 
-/* Changes of one key, newest first: the contents of a row. */
+/* The contents of a row: changes to one key, newest first. */
 struct key_tree_run {
     uint32_t count;
     struct kv_record records[KEY_TREE_RUN_MAX];
@@ -89,18 +88,20 @@ struct key_tree_run {
 /* A run of one is encoded as a record. Returns the row's size. */
 size_t key_tree_run_encode(struct slice row_key, const struct kv_record *records, size_t count,
                            uint8_t ret_row[KEY_TREE_RUN_ROW_BYTES_MAX]);
-/* Decodes everything but the keys; `oldest` is the revision in the row's key. */
+/* Decodes everything except the keys. `oldest` is the revision in the row's key. */
 enum store_err key_tree_run_decode(struct slice row_key, struct slice row, int64_t oldest,
                                    struct key_tree_run *ret_run) MUST_USE;
 
-/* In an encrypted store, the records' checksums are hidden (cipher_hide). Encoding and decoding
- * pass them on as they are; these two change them before and after. The first returns the records
- * to encode, which are in `room` if they differ. */
+/* In an encrypted store, these encrypt the records' checksums before encoding (cipher_hide) and
+ * decrypt them after decoding. The first returns the records to encode, which are in `scratch` if
+ * they were changed. */
 const struct kv_record *key_tree_sums_hide(MDB_txn *txn, const struct kv_record *records,
-                                           size_t count, struct kv_record room[KEY_TREE_RUN_MAX]);
+                                           size_t count,
+                                           struct kv_record scratch[KEY_TREE_RUN_MAX]);
 void key_tree_sum_show(MDB_txn *txn, struct kv_record *record);
 
-/* Position of the newest record with mod.main <= revision; count when there is none. */
+/* Returns the position of the newest record with mod.main <= revision, or count if there is
+ * none. */
 static inline uint32_t key_tree_run_find(const struct key_tree_run *run, int64_t revision)
 {
     uint32_t i = 0;
@@ -109,7 +110,7 @@ static inline uint32_t key_tree_run_find(const struct key_tree_run *run, int64_t
     return i;
 }
 
-/* ---- the checksum of a row ---- */
+/* ---- row checksums ---- */
 
 uint32_t key_tree_row_check(struct slice row_key, const uint8_t *row, size_t size);
 enum store_err key_tree_row_verify(struct slice row_key, struct slice row) MUST_USE;
@@ -121,10 +122,10 @@ enum store_err key_tree_layer_decode(struct slice row_key, struct slice row, uin
 
 /* ---- layers ---- */
 
-/* A layer, and the part of the key that is left in it. */
+/* A layer, and the part of the key that remains in it. */
 struct key_tree_position {
     uint64_t layer;
-    struct slice rest; /* of the key, in that layer */
+    struct slice rest;
 };
 
 static inline struct key_tree_position key_tree_start(struct slice key)
@@ -132,21 +133,21 @@ static inline struct key_tree_position key_tree_start(struct slice key)
     return (struct key_tree_position){ .layer = KEY_TREE_ROOT, .rest = key };
 }
 
-/* A key that ends in this segment has its records in this layer. */
+/* Returns whether the key ends in this segment, so that its records are in this layer. */
 static inline bool key_tree_is_last_segment(const struct key_tree_position *p)
 {
     return p->rest.size <= KEY_TREE_SEGMENT_BYTES;
 }
 
-/* The key of the row that names the child layer of the position's full segment. */
+/* Builds the key of the row that points to the child layer of the position's full segment. */
 void key_tree_layer_row_key(const struct key_tree_position *p, struct key_tree_row_key *ret_key);
 
-/* Moves one layer down. When there is none, *ret_found is false and the position is unchanged. */
+/* Descends one layer. If there is none, *ret_found is false and the position is unchanged. */
 enum store_err key_tree_descend(MDB_txn *txn, MDB_dbi dbi, struct key_tree_position *p,
                                 bool *ret_found) MUST_USE;
 
-/* Decodes and checks the row of a child layer. A child is always made after its parent, so its id
- * is larger. Damage that the checksum missed therefore cannot send a walk in circles. */
+/* Decodes and checks a layer row. A child is always created after its parent, so its ID is larger.
+ * Damage that the checksum misses therefore cannot cause a cycle. */
 enum store_err key_tree_child(struct slice row_key, struct slice row, uint64_t parent,
                               uint64_t *ret_child) MUST_USE;
 

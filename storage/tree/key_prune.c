@@ -5,15 +5,15 @@
 #include "storage/tree/key_internal.h"
 #include "storage/tree/row.h"
 
-/* The layers on the way down to the key's last segment, for going up again. */
+/* The path of layers down to the key's last segment, for ascending again. */
 struct descent {
     uint64_t *layers; /* [0 .. depth): the layers above the last one; NULL for a key in the root */
     size_t depth;
     struct key_tree_position at;
 };
 
-static enum store_err descent_make(MDB_txn *txn, MDB_dbi dbi, struct slice key, struct descent *d,
-                                   bool *ret_found)
+static enum store_err descent_build(MDB_txn *txn, MDB_dbi dbi, struct slice key, struct descent *d,
+                                    bool *ret_found)
 {
     *d = (struct descent){ .at = key_tree_start(key) };
     *ret_found = true;
@@ -43,8 +43,8 @@ struct prune {
 };
 
 /* Reports the run's records from `first` on, newest first. */
-static enum store_err records_tell(const struct prune *prune, struct key_tree_run *run,
-                                   uint32_t first)
+static enum store_err records_report(const struct prune *prune, struct key_tree_run *run,
+                                     uint32_t first)
 {
     enum store_err err = STORE_OK;
     for (uint32_t i = first; i < run->count && err == STORE_OK; i++) {
@@ -54,8 +54,8 @@ static enum store_err records_tell(const struct prune *prune, struct key_tree_ru
     return err;
 }
 
-/* Removes the cursor's row and writes its remaining records as a new row, with their checksums as
- * they were there. */
+/* Replaces the cursor's row with one that holds only its first `kept` records. Their checksums stay
+ * in stored form. */
 static int row_shorten(const struct prune *prune, struct key_tree_place place,
                        const struct key_tree_run *run, uint32_t kept)
 {
@@ -100,10 +100,10 @@ static enum store_err prune_row(const struct prune *prune, const struct key_tree
     if (err != STORE_OK)
         return err;
     if (place.revision > prune->newest)
-        return STORE_E_CORRUPT; /* a search would never lead there */
+        return STORE_E_CORRUPT; /* a search cannot land there */
     uint32_t kept = key_tree_run_find(&run, prune->newest);
-    err = records_tell(prune, &run, kept);
-    place.segment = p->rest; /* the row's memory is gone once the rest of it is written */
+    err = records_report(prune, &run, kept);
+    place.segment = p->rest; /* rewriting the row invalidates its memory */
     return err == STORE_OK ? store_err_of_mdb(row_shorten(prune, place, &run, kept)) : err;
 }
 
@@ -148,8 +148,7 @@ static enum store_err layer_is_empty(MDB_txn *txn, MDB_dbi dbi, uint64_t layer, 
     return err;
 }
 
-/* From the bottom up: an empty layer is removed with the row that names it, which may leave the
- * layer above empty. */
+/* Removes empty layers bottom up. Removing a layer's row may leave its parent empty. */
 static enum store_err layers_remove_empty(MDB_txn *txn, MDB_dbi dbi, struct descent *d)
 {
     while (d->depth > 0) {
@@ -180,7 +179,7 @@ enum store_err key_tree_prune(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64
     struct prune prune = { .key = key, .newest = newest, .removed = removed, .owner = owner };
     struct descent d;
     bool found;
-    enum store_err err = descent_make(txn, dbi, key, &d, &found);
+    enum store_err err = descent_build(txn, dbi, key, &d, &found);
     if (err == STORE_OK && found)
         err = prune_records(txn, dbi, &prune, &d.at, &found);
     if (err == STORE_OK && found)

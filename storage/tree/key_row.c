@@ -18,7 +18,7 @@ enum {
     LAYER_FORMAT_AND_ZERO = 0,
     LAYER_ID = 4,
     LAYER_CHECK = 12,
-    LAYER_FORMAT = 1, /* first byte of the row; the others are zeros */
+    LAYER_FORMAT = 1, /* first byte of the row; the next three are zero */
 };
 _Static_assert(LAYER_CHECK + ROW_CHECK_BYTES == KEY_TREE_LAYER_ROW_BYTES, "layer row");
 
@@ -69,9 +69,9 @@ enum store_err key_tree_row_key_decode(struct slice bytes, struct key_tree_place
             return STORE_E_CORRUPT;
     } else {
         place.kind = KEY_TREE_LAYER;
-        bool is_ours = suffix[0] == KEY_TREE_LAYER && inverted == 0 &&
-                       place.segment.size == KEY_TREE_SEGMENT_BYTES;
-        if (!is_ours)
+        bool is_valid = suffix[0] == KEY_TREE_LAYER && inverted == 0 &&
+                        place.segment.size == KEY_TREE_SEGMENT_BYTES;
+        if (!is_valid)
             return STORE_E_CORRUPT;
     }
     *ret_place = place;
@@ -94,15 +94,16 @@ int key_tree_compare(const MDB_val *a, const MDB_val *b)
 
 /* ---- rows ---- */
 
-/* Includes the row's key, so that a row under a wrong key is noticed. 32 bits are enough to notice
- * damage and keep rows small. */
+/* Includes the row's key, to detect a row under the wrong key. 32 bits are enough to detect damage,
+ * and keep rows small. */
 uint32_t key_tree_row_check(struct slice row_key, const uint8_t *row, size_t size)
 {
     uint64_t seed = checksum(row_key, 0);
     return (uint32_t)checksum(slice_of(row, size - ROW_CHECK_BYTES), seed);
 }
 
-/* The checksum comes first, so that an unknown format means a newer version, not damage. */
+/* The checksum is verified first, so that an unknown format means a newer version rather than
+ * damage. */
 enum store_err key_tree_row_verify(struct slice row_key, struct slice row)
 {
     if (row.size < ROW_BYTES_MIN)
@@ -132,7 +133,7 @@ enum store_err key_tree_record_decode(struct slice row_key, struct slice row,
     size_t size;
     err = record_row_decode(slice_of(row.data, check_at), record, &record->mod.sub, &size);
     if (err == STORE_E_VERSION && get_le32(row.data + LAYER_FORMAT_AND_ZERO) == LAYER_FORMAT)
-        return STORE_E_CORRUPT; /* a layer's row in the place of a record */
+        return STORE_E_CORRUPT; /* a layer row where a record belongs */
     if (err != STORE_OK)
         return err;
     record->value = slice_of(NULL, 0);

@@ -1,5 +1,5 @@
-/* Rows of runs. A key that changes often would fill leaves with nearly equal rows. In a run each
- * change takes a quarter of the space of its own row. */
+/* Run rows. A frequently changed key would fill leaves with nearly identical rows. In a run, each
+ * change takes a quarter of the space of a separate row. */
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/varint.h"
@@ -19,13 +19,13 @@ enum {
     SUM_BYTES = 8,
 };
 
-/* The version of the put before this one, for any value. */
+/* Returns the preceding version, without signed overflow. */
 static int64_t version_before(const struct kv_record *newer)
 {
     return (int64_t)((uint64_t)newer->version - 1);
 }
 
-/* Whether `record` is the put that came right before the newer one. */
+/* Returns whether `record` is the put directly before `newer`. */
 static bool is_put_before(const struct kv_record *record, const struct kv_record *newer)
 {
     return !record->tombstone && !newer->tombstone && record->lease == newer->lease &&
@@ -35,7 +35,7 @@ static bool is_put_before(const struct kv_record *record, const struct kv_record
 
 /* ---- writing ---- */
 
-static uint8_t *life_put(uint8_t *to, const struct kv_record *record)
+static uint8_t *fields_put(uint8_t *to, const struct kv_record *record)
 {
     to = varint_put(to, (uint64_t)record->mod.main - (uint64_t)record->create_revision);
     to = varint_put(to, (uint64_t)record->version);
@@ -55,7 +55,7 @@ static uint8_t *record_put(uint8_t *to, const struct kv_record *record, uint64_t
     to = varint_put(to, record->mod.sub);
     to = varint_put(to, record->value_bytes);
     if (!is_before)
-        to = life_put(to, record);
+        to = fields_put(to, record);
     put_le64(to, record->sum);
     return to + SUM_BYTES;
 }
@@ -84,8 +84,8 @@ size_t key_tree_run_encode(struct slice row_key, const struct kv_record *records
 
 /* ---- reading ---- */
 
-static const uint8_t *life_get(const uint8_t *at, const uint8_t *end, bool has_lease,
-                               struct kv_record *record)
+static const uint8_t *fields_get(const uint8_t *at, const uint8_t *end, bool has_lease,
+                                 struct kv_record *record)
 {
     uint64_t age, version;
     at = varint_get(at, end, &age);
@@ -103,7 +103,7 @@ static const uint8_t *life_get(const uint8_t *at, const uint8_t *end, bool has_l
     return record->lease != 0 ? at + LEASE_BYTES : NULL;
 }
 
-/* `from` is the revision that the distance counts from. Its sign gives the direction. */
+/* Applies a distance to `from`: forwards for the first record, and backwards for the others. */
 static bool distance_get(uint64_t distance, int64_t from, bool is_first, int64_t *ret_main)
 {
     bool fits = is_first ? distance <= (uint64_t)(INT64_MAX - from) : distance <= (uint64_t)from;
@@ -113,7 +113,7 @@ static bool distance_get(uint64_t distance, int64_t from, bool is_first, int64_t
     return true;
 }
 
-/* newer is NULL for the first record. Returns the address after the record, or NULL when it is
+/* `newer` is NULL for the first record. Returns the address after the record, or NULL if it is
  * malformed. */
 static const uint8_t *record_get(const uint8_t *at, const uint8_t *end, int64_t oldest,
                                  const struct kv_record *newer, struct kv_record *ret_record)
@@ -137,14 +137,14 @@ static const uint8_t *record_get(const uint8_t *at, const uint8_t *end, int64_t 
                       &ret_record->mod.main))
         return NULL;
     if (!is_before) {
-        at = life_get(at, end, (flags & FLAG_LEASE) != 0, ret_record);
+        at = fields_get(at, end, (flags & FLAG_LEASE) != 0, ret_record);
     } else if (newer != NULL && (flags & FLAG_LEASE) == 0) {
         ret_record->create_revision = newer->create_revision;
         ret_record->version = version_before(newer);
         ret_record->lease = newer->lease;
     }
-    bool has_one_form = newer == NULL ? !is_before : is_before == is_put_before(ret_record, newer);
-    if (at == NULL || !has_one_form || end - at < SUM_BYTES)
+    bool is_canonical = newer == NULL ? !is_before : is_before == is_put_before(ret_record, newer);
+    if (at == NULL || !is_canonical || end - at < SUM_BYTES)
         return NULL;
     ret_record->sum = get_le64(at);
     return at + SUM_BYTES;
@@ -161,8 +161,8 @@ static enum store_err run_get(struct slice row, int64_t oldest, struct key_tree_
         at = record_get(at, end, oldest, i > 0 ? &ret_run->records[i - 1] : NULL,
                         &ret_run->records[i]);
     ret_run->count = count;
-    bool is_whole = at == end && ret_run->records[count - 1].mod.main == oldest;
-    return is_whole ? STORE_OK : STORE_E_CORRUPT;
+    bool is_complete = at == end && ret_run->records[count - 1].mod.main == oldest;
+    return is_complete ? STORE_OK : STORE_E_CORRUPT;
 }
 
 enum store_err key_tree_run_decode(struct slice row_key, struct slice row, int64_t oldest,

@@ -21,7 +21,7 @@ enum {
 _Static_assert(AT_NUMBERS + 2 * VARINT32_BYTES_MAX + 2 * VARINT_BYTES_MAX + LEASE_BYTES +
                        SUM_BYTES ==
                    RECORD_ROW_BYTES_MAX,
-               "the longest");
+               "maximum header size");
 
 size_t record_row_encode(const struct kv_record *record, uint32_t number,
                          uint8_t ret_bytes[RECORD_ROW_BYTES_MAX])
@@ -31,11 +31,11 @@ size_t record_row_encode(const struct kv_record *record, uint32_t number,
         (uint8_t)((record->tombstone ? FLAG_TOMBSTONE : 0) | (record->lease != 0 ? FLAG_LEASE : 0));
     uint8_t *to = varint_put(ret_bytes + AT_NUMBERS, number);
     to = varint_put(to, record->value_bytes);
-    /* Create revisions are mostly recent, so the difference is small. A tombstone stores the
-     * revision itself. Any pair of numbers can be restored. */
+    /* Create revisions are usually recent, so the difference is small. For a tombstone it is the
+     * revision itself. Modular arithmetic makes any pair recoverable. */
     to = varint_put(to, (uint64_t)record->mod.main - (uint64_t)record->create_revision);
     to = varint_put(to, (uint64_t)record->version);
-    if (record->lease != 0) { /* a random number: a varint would not be shorter */
+    if (record->lease != 0) { /* random, so a varint would be no shorter */
         put_le64(to, (uint64_t)record->lease);
         to += LEASE_BYTES;
     }
@@ -62,7 +62,7 @@ static enum store_err numbers_decode(struct slice row, struct kv_record *record,
         return STORE_E_CORRUPT;
     record->lease = has_lease ? (int64_t)get_le64(at) : 0;
     if (has_lease && record->lease == 0)
-        return STORE_E_CORRUPT; /* it has a different encoding */
+        return STORE_E_CORRUPT; /* not canonical */
     at += lease_bytes;
     record->value_bytes = (uint32_t)value_bytes;
     record->create_revision = (int64_t)((uint64_t)record->mod.main - age);

@@ -1,12 +1,12 @@
-/* record_row.h: the numbers of a record as rows of the key tree and of the rev tree begin.
+/* record_row.h: the record header with which rows of the key and rev trees start.
  *
  *   format (1: 2) | flags (1: tombstone, 2: lease) | number, value bytes,
  *   mod.main - create revision (modulo 2^64), version (varints) | lease (8, if any) | sum (8)
- *   The number is the tree's own: sub in the key tree, the key's bytes in the rev tree.
+ * `number` depends on the tree: sub in the key tree, and the key size in the rev tree.
  *
- * A record has exactly one encoding. Nothing here says that bytes are whole: each tree
- * has a checksum for that. Internal to storage/. Thread: any.
- */
+ * The encoding is canonical. It does not detect damage; each tree has its own checksum for that.
+ *
+ * Internal to storage/. Thread: any. */
 #ifndef STORAGE_TREE_RECORD_ROW_H
 #define STORAGE_TREE_RECORD_ROW_H
 
@@ -20,10 +20,9 @@ enum { RECORD_ROW_BYTES_MAX = 48 };
 size_t record_row_encode(const struct kv_record *record, uint32_t number,
                          uint8_t ret_bytes[RECORD_ROW_BYTES_MAX]);
 
-/* Decodes from the beginning of `row`; *ret_size is where the tree's own part begins. The caller
- * sets record->mod.main, which rows have in their keys; key, value and sub are not touched.
- * STORE_E_VERSION at an unknown format or flag, STORE_E_CORRUPT when malformed; the record's
- * contents are then undefined. */
+/* Decodes the header at the start of `row`, and returns its size in *ret_size. The caller sets
+ * record->mod.main from the row's key; key, value and sub are not touched. Returns STORE_E_VERSION
+ * for an unknown format or flag, or STORE_E_CORRUPT if malformed, leaving the record undefined. */
 enum store_err record_row_decode(struct slice row, struct kv_record *record, uint32_t *ret_number,
                                  size_t *ret_size) MUST_USE;
 

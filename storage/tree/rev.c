@@ -6,18 +6,18 @@
 #include "storage/tree/row.h"
 
 enum { ROW_AT_SUB = 8, ROW_AT_CHUNK = 12, ROW_KEY_BYTES = 16 };
-enum { PIECE_SIZE_BYTES = 4 }; /* in front of an encrypted piece */
+enum { SIZE_PREFIX_BYTES = 4 }; /* precedes a ciphertext */
 
-/* How much of a row is prefetched. The processor itself prefetches the rest of a longer one. */
+/* How much of a row to prefetch. The hardware prefetcher handles the rest of a longer one. */
 enum { PREFETCH_BYTES_MAX = 512, CACHE_LINE_BYTES = 64 };
 
-/* Not inlined, so that comparing keys of our own needs no stack. */
+/* Not inlined, so that the fast path needs no stack frame. */
 __attribute__((noinline)) static int foreign_key_compare(const MDB_val *a, const MDB_val *b)
 {
     return slice_compare(slice_of(a->mv_data, a->mv_size), slice_of(b->mv_data, b->mv_size));
 }
 
-/* LMDB's own order. Our keys all have one size, and there it is the order of two numbers. */
+/* Matches LMDB's default order, but compares our fixed-size keys as two integers. */
 static int row_key_compare(const MDB_val *a, const MDB_val *b)
 {
     if (a->mv_size != ROW_KEY_BYTES || b->mv_size != ROW_KEY_BYTES)
@@ -50,24 +50,23 @@ static void row_key_put(uint8_t *key, struct kv_revision mod, uint32_t chunk)
 
 /* ---- writing ---- */
 
-/* Replaces header, key and value by one encrypted piece with its size in front. */
+/* Replaces header, key and value with their ciphertext, preceded by its size. */
 static bool run_encrypt(struct cipher *cipher, struct kv_revision mod, struct slice parts[3],
-                        uint8_t size[PIECE_SIZE_BYTES])
+                        uint8_t size[SIZE_PREFIX_BYTES])
 {
-    uint8_t place[ROW_KEY_BYTES];
-    struct slice piece;
-    row_key_put(place, mod, 0);
-    if (!cipher_encrypt_parts(cipher, parts, 3, slice_of(place, sizeof place), &piece))
+    uint8_t aad[ROW_KEY_BYTES];
+    struct slice ciphertext;
+    row_key_put(aad, mod, 0);
+    if (!cipher_encrypt_parts(cipher, parts, 3, slice_of(aad, sizeof aad), &ciphertext))
         return false;
-    put_le32(size, (uint32_t)piece.size);
-    parts[0] = slice_of(size, PIECE_SIZE_BYTES);
-    parts[1] = piece;
+    put_le32(size, (uint32_t)ciphertext.size);
+    parts[0] = slice_of(size, SIZE_PREFIX_BYTES);
+    parts[1] = ciphertext;
     parts[2] = slice_of(NULL, 0);
     return true;
 }
 
-/* Header, key and value form one run of bytes. Copies up to `size` bytes of it, starting at
- * `offset`. */
+/* Copies up to `size` bytes of the concatenated header, key and value, starting at `offset`. */
 static void run_copy(const struct slice parts[3], size_t offset, uint8_t *to, size_t size)
 {
     for (int i = 0; i < 3 && size > 0; i++) {
@@ -93,8 +92,8 @@ enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *r
     size_t header_bytes = record_row_encode(record, (uint32_t)record->key.size, header);
     struct slice parts[3] = { slice_of(header, header_bytes), record->key, record->value };
     struct cipher *cipher = store_row_cipher(txn);
-    uint8_t piece_size[PIECE_SIZE_BYTES];
-    if (cipher != NULL && !run_encrypt(cipher, record->mod, parts, piece_size))
+    uint8_t size_prefix[SIZE_PREFIX_BYTES];
+    if (cipher != NULL && !run_encrypt(cipher, record->mod, parts, size_prefix))
         return STORE_E_NOMEM;
     size_t run_bytes = parts[0].size + parts[1].size + parts[2].size;
     uint32_t chunk = 0;
@@ -103,19 +102,19 @@ enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *r
         size_t size = left < REV_TREE_CHUNK_BYTES ? left : REV_TREE_CHUNK_BYTES;
         uint8_t key[ROW_KEY_BYTES];
         row_key_put(key, record->mod, chunk++);
-        uint8_t *room;
-        enum store_err err = store_row_append(txn, dbi, slice_of(key, sizeof key), size, &room);
+        uint8_t *to_row;
+        enum store_err err = store_row_append(txn, dbi, slice_of(key, sizeof key), size, &to_row);
         if (err != STORE_OK)
             return err;
-        run_copy(parts, offset, room, size);
+        run_copy(parts, offset, to_row, size);
     }
     return STORE_OK;
 }
 
 /* ---- reading ---- */
 
-/* Decodes the sizes of key and value; record->mod is set. These rows have only the record's
- * checksum. So damage and a newer format look the same here; the meta row tells them apart. */
+/* Decodes the sizes of key and value; record->mod must be set. These rows have only the record's
+ * checksum, so damage and a newer format look alike here. The meta row distinguishes them. */
 static enum store_err header_get(struct slice row, struct kv_record *record,
                                  size_t *ret_header_bytes)
 {
@@ -130,7 +129,7 @@ static enum store_err header_get(struct slice row, struct kv_record *record,
     return STORE_OK;
 }
 
-/* A missing row is damage: chunk 0, or the key tree, said that it exists. */
+/* A missing row is damage, because chunk 0 or the key tree refers to it. */
 static enum store_err row_get(MDB_cursor *cursor, struct kv_revision mod, uint32_t chunk,
                               struct slice *ret_row)
 {
@@ -147,9 +146,8 @@ static enum store_err row_get(MDB_cursor *cursor, struct kv_revision mod, uint32
     return STORE_OK;
 }
 
-/* Copies a run of several rows into the arena, without its first `skip` bytes. The last row is
- * checked first, so a damaged length in chunk 0 cannot ask for memory that the rows do not
- * justify. */
+/* Joins a record's chunks in the arena, omitting the first `skip` bytes. The last chunk is checked
+ * first, so that a damaged length in chunk 0 cannot cause an oversized allocation. */
 static enum store_err chunks_join(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
                                   size_t run_bytes, size_t skip, struct arena *arena,
                                   uint8_t **ret_bytes)
@@ -182,7 +180,7 @@ static enum store_err chunks_join(MDB_cursor *cursor, struct kv_revision mod, st
     return STORE_OK;
 }
 
-/* Finds the bytes of a run behind its first `skip` ones. */
+/* Gets a record's bytes after the first `skip`. */
 static enum store_err run_get(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
                               size_t run_bytes, size_t skip, struct arena *arena,
                               uint8_t const **ret_bytes)
@@ -202,23 +200,23 @@ static enum store_err run_decrypt(MDB_cursor *cursor, const struct cipher *ciphe
                                   struct kv_revision mod, struct slice row, struct arena *arena,
                                   struct slice *ret_run)
 {
-    uint8_t place[ROW_KEY_BYTES];
+    uint8_t aad[ROW_KEY_BYTES];
     const uint8_t *bytes;
-    if (row.size < PIECE_SIZE_BYTES)
+    if (row.size < SIZE_PREFIX_BYTES)
         return STORE_E_CORRUPT;
     size_t size = get_le32(row.data);
     if (size < CIPHER_BYTES || size > REV_TREE_RECORD_BYTES_MAX + REV_TREE_HEADER_BYTES_MAX)
         return STORE_E_CORRUPT;
     enum store_err err =
-        run_get(cursor, mod, row, PIECE_SIZE_BYTES + size, PIECE_SIZE_BYTES, arena, &bytes);
+        run_get(cursor, mod, row, SIZE_PREFIX_BYTES + size, SIZE_PREFIX_BYTES, arena, &bytes);
     if (err != STORE_OK)
         return err;
     uint8_t *plain = arena_alloc(arena, size - CIPHER_BYTES);
     if (plain == NULL)
         return STORE_E_NOMEM;
-    row_key_put(place, mod, 0);
+    row_key_put(aad, mod, 0);
     *ret_run = slice_of(plain, size - CIPHER_BYTES);
-    return cipher_decrypt(cipher, slice_of(bytes, size), slice_of(place, sizeof place), plain)
+    return cipher_decrypt(cipher, slice_of(bytes, size), slice_of(aad, sizeof aad), plain)
                ? STORE_OK
                : STORE_E_CORRUPT;
 }
@@ -283,7 +281,7 @@ static int row_seek(MDB_cursor *cursor, struct kv_revision mod, MDB_val *ret_key
     return mdb_cursor_get(cursor, ret_key, ret_row, MDB_SET_RANGE);
 }
 
-/* The record whose chunk 0 is the first row at or after mod. */
+/* Reads the record whose chunk 0 is the first row at or after mod. */
 enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
                              struct kv_record *ret_record, bool *ret_found)
 {
@@ -299,7 +297,7 @@ enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct 
     if (k.mv_size != ROW_KEY_BYTES || get_be32(key + ROW_AT_CHUNK) != 0)
         return STORE_E_CORRUPT;
     struct kv_revision at = { .main = (int64_t)get_be64(key), .sub = get_be32(key + ROW_AT_SUB) };
-    /* A damaged branch page may lead elsewhere: a walk must not go in circles. */
+    /* A damaged branch page could lead backwards and make a scan loop forever. */
     if (at.main < mod.main || (at.main == mod.main && at.sub < mod.sub))
         return STORE_E_CORRUPT;
     ahead_on_row(v.mv_data);

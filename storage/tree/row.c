@@ -1,7 +1,7 @@
 #include "storage/tree/row.h"
 
 enum store_err store_row_append(MDB_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
-                                uint8_t **ret_room)
+                                uint8_t **ret_data)
 {
     MDB_val k = { .mv_size = key.size, .mv_data = (void *)(uintptr_t)key.data };
     MDB_val v = { .mv_size = size };
@@ -12,6 +12,6 @@ enum store_err store_row_append(MDB_txn *txn, MDB_dbi dbi, struct slice key, siz
     }
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    *ret_room = v.mv_data;
+    *ret_data = v.mv_data;
     return STORE_OK;
 }

@@ -8,7 +8,7 @@ enum { INDEX_BYTES = 8, NOTE_HEAD_BYTES = 1 + INDEX_BYTES };
 enum { AT_SUM = 0, AT_FLAGS = 8, AT_ROW = 9 };
 enum { FLAG_TOMBSTONE = 1 };
 
-/* A key of LMDB. */
+/* An LMDB key. */
 struct path {
     uint8_t bytes[PART_TREE_PATH_BYTES_MAX];
     size_t size;
@@ -16,11 +16,11 @@ struct path {
 
 static MDB_val val_of(const struct path *path)
 {
-    /* LMDB takes keys without const and does not write to them. */
+    /* LMDB takes non-const keys, but does not write to them. */
     return (MDB_val){ .mv_size = path->size, .mv_data = (void *)(uintptr_t)path->bytes };
 }
 
-static void path_make(struct path *path, struct slice key, int64_t index)
+static void path_build(struct path *path, struct slice key, int64_t index)
 {
     ASSERT(key.size > 0 && key.size <= PART_TREE_KEY_BYTES_MAX);
     ASSERT(index >= 0);
@@ -29,7 +29,7 @@ static void path_make(struct path *path, struct slice key, int64_t index)
     path->size = key.size + INDEX_BYTES;
 }
 
-static void note_make(struct path *path, struct slice key, int64_t index)
+static void note_build(struct path *path, struct slice key, int64_t index)
 {
     path->bytes[0] = 0;
     put_be64(path->bytes + 1, (uint64_t)index);
@@ -49,8 +49,8 @@ static int64_t index_of(const MDB_val *path)
     return (int64_t)~get_be64(end - INDEX_BYTES);
 }
 
-/* Orders by row key, then newest first. LMDB's own order would mix the rows of a key with those of
- * longer keys that begin with it. */
+/* Orders by row key, then newest first. LMDB's default order would interleave a key's rows with
+ * those of longer keys that it prefixes. */
 static int path_compare(const MDB_val *a, const MDB_val *b)
 {
     if (a->mv_size < INDEX_BYTES || b->mv_size < INDEX_BYTES) /* damaged keys: any order will do */
@@ -73,7 +73,7 @@ enum store_err part_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi)
 
 /* ---- reading ---- */
 
-/* Returns STORE_OK with *ret_found false when LMDB finds nothing. */
+/* Returns STORE_OK with *ret_found false if LMDB finds nothing. */
 static enum store_err cursor_get(MDB_cursor *cursor, MDB_val *path, MDB_val *value,
                                  MDB_cursor_op op, bool *ret_found)
 {
@@ -84,12 +84,12 @@ static enum store_err cursor_get(MDB_cursor *cursor, MDB_val *path, MDB_val *val
     return rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
 }
 
-/* Replaces the row's value and checksum, as they are on the disk, by what they mean. */
+/* Decrypts the row's value and checksum. */
 static enum store_err row_decrypt(const struct cipher *cipher, const MDB_val *path,
                                   struct arena *arena, struct kv_record *row)
 {
-    struct slice piece = row->value;
-    if (piece.size < CIPHER_BYTES)
+    struct slice ciphertext = row->value;
+    if (ciphertext.size < CIPHER_BYTES)
         return STORE_E_CORRUPT;
     row->value.size -= CIPHER_BYTES;
     uint8_t *plain = arena_alloc(arena, row->value.size);
@@ -97,7 +97,7 @@ static enum store_err row_decrypt(const struct cipher *cipher, const MDB_val *pa
         return STORE_E_NOMEM;
     row->value.data = plain;
     row->sum = cipher_show(cipher, row->sum, (uint64_t)index_of(path));
-    return cipher_decrypt(cipher, piece, slice_of(path->mv_data, path->mv_size), plain)
+    return cipher_decrypt(cipher, ciphertext, slice_of(path->mv_data, path->mv_size), plain)
                ? STORE_OK
                : STORE_E_CORRUPT;
 }
@@ -126,21 +126,21 @@ static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *path, const 
     return STORE_OK;
 }
 
-/* Starts at the cursor's row and looks at the newest change of each key up to `index`. Returns the
- * first of them that is not a tombstone. */
+/* Scans from the cursor's row for the first key whose newest change up to `index` is not a
+ * tombstone. */
 static enum store_err live_find(MDB_cursor *cursor, MDB_val path, MDB_val value, bool found,
                                 int64_t index, struct arena *arena, struct kv_record *ret_row,
                                 bool *ret_found)
 {
     enum store_err err = STORE_OK;
-    struct slice ended = { 0 }; /* key of the last tombstone: its further changes are older */
+    struct slice deleted = { 0 }; /* key of the last tombstone, whose older changes are skipped */
     while (err == STORE_OK && found) {
-        bool is_over = ended.size > 0 && slice_equal(key_of(&path), ended);
-        if (!is_over && index_of(&path) <= index) {
+        bool is_deleted = deleted.size > 0 && slice_equal(key_of(&path), deleted);
+        if (!is_deleted && index_of(&path) <= index) {
             err = row_decode(cursor, &path, &value, arena, ret_row);
             if (err != STORE_OK || !ret_row->tombstone)
                 break;
-            ended = ret_row->key;
+            deleted = ret_row->key;
         }
         err = cursor_get(cursor, &path, &value, MDB_NEXT, &found);
     }
@@ -153,7 +153,7 @@ enum store_err part_tree_seek(MDB_cursor *cursor, struct slice key, enum part_tr
                               bool *ret_found)
 {
     struct path at;
-    path_make(&at, key, from == PART_TREE_AT ? index : 0); /* index 0: behind all changes */
+    path_build(&at, key, from == PART_TREE_AT ? index : 0); /* index 0: after all changes */
     MDB_val path = val_of(&at);
     MDB_val value;
     bool found;
@@ -167,7 +167,7 @@ static enum store_err change_find(MDB_cursor *cursor, struct slice key, int64_t 
                                   struct kv_record *ret_row, bool *ret_found)
 {
     struct path at;
-    path_make(&at, key, index);
+    path_build(&at, key, index);
     MDB_val path = val_of(&at);
     MDB_val value;
     enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, ret_found);
@@ -198,7 +198,7 @@ enum store_err part_tree_load(MDB_cursor *cursor, struct arena *arena, struct kv
 {
     if (row->tombstone) /* it did not exist yet */
         return STORE_OK;
-    /* The key is a view into LMDB's key, so the index follows it. */
+    /* The key points into the LMDB key, so the index follows it. */
     const MDB_val path = { row->key.size + INDEX_BYTES, (void *)(uintptr_t)row->key.data };
     const MDB_val value = { row->value.size, (void *)(uintptr_t)row->value.data };
     return row_decode(cursor, &path, &value, arena, row);
@@ -212,7 +212,7 @@ enum store_err part_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     struct path at;
-    path_make(&at, key, index);
+    path_build(&at, key, index);
     MDB_val path = val_of(&at);
     MDB_val value;
     enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, ret_found);
@@ -229,7 +229,7 @@ enum store_err part_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_
 static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
 {
     struct path at;
-    path_make(&at, row->key, row->mod.main);
+    path_build(&at, row->key, row->mod.main);
     MDB_val path = val_of(&at);
     struct cipher *cipher = store_row_cipher(mdb_cursor_txn(cursor));
     struct slice stored = row->value;
@@ -254,18 +254,18 @@ static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
 static enum store_err note_write(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *row)
 {
     struct path note;
-    note_make(&note, row->key, row->mod.main);
+    note_build(&note, row->key, row->mod.main);
     MDB_val path = val_of(&note);
     MDB_val nothing = { 0 };
     return store_err_of_mdb(mdb_put(txn, dbi, &path, &nothing, 0));
 }
 
-/* Whether the tree has the row in any state. The cursor is then at the row, otherwise behind its
- * place. */
-static enum store_err row_is_there(MDB_cursor *cursor, struct slice key, bool *ret_found)
+/* Checks whether the tree has any version of the row. The cursor is left at the row, or after where
+ * it would be. */
+static enum store_err row_exists(MDB_cursor *cursor, struct slice key, bool *ret_found)
 {
     struct path at;
-    path_make(&at, key, INT64_MAX);
+    path_build(&at, key, INT64_MAX);
     MDB_val path = val_of(&at);
     MDB_val value;
     enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, ret_found);
@@ -273,24 +273,23 @@ static enum store_err row_is_there(MDB_cursor *cursor, struct slice key, bool *r
     return err;
 }
 
-/* Whether the row that was just put, where the cursor is, stands right behind the one that was put
- * before. */
-static enum store_err is_beside_last(struct part_tree_writer *w, MDB_cursor *cursor,
-                                     const struct kv_record *row, bool *ret_is_beside)
+/* Checks whether the row just written, at the cursor, directly follows the previous one written. */
+static enum store_err adjacency_check(struct part_tree_writer *w, MDB_cursor *cursor,
+                                      const struct kv_record *row, bool *ret_is_adjacent)
 {
     MDB_val path;
     MDB_val value;
     bool found;
     enum store_err err = cursor_get(cursor, &path, &value, MDB_PREV, &found);
-    *ret_is_beside = err == STORE_OK && found && w->last_bytes > 0 &&
-                     slice_equal(key_of(&path), slice_of(w->last, w->last_bytes));
+    *ret_is_adjacent = err == STORE_OK && found && w->last_bytes > 0 &&
+                       slice_equal(key_of(&path), slice_of(w->last, w->last_bytes));
     memcpy(w->last, row->key.data, row->key.size);
     w->last_bytes = row->key.size;
     return err;
 }
 
 enum store_err part_tree_put(struct part_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
-                             const struct kv_record *row, bool *ret_is_beside)
+                             const struct kv_record *row, bool *ret_is_adjacent)
 {
     ASSERT(row->mod.main > 0);
     ASSERT(row->value.size <= PART_TREE_ROW_BYTES_MAX);
@@ -298,26 +297,26 @@ enum store_err part_tree_put(struct part_tree_writer *w, MDB_txn *txn, MDB_dbi d
     int rc = mdb_cursor_open(txn, dbi, &cursor);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    bool is_there;
-    enum store_err err = row_is_there(cursor, row->key, &is_there);
-    bool is_written = is_there || !row->tombstone;
-    *ret_is_beside = !is_written;
+    bool exists;
+    enum store_err err = row_exists(cursor, row->key, &exists);
+    bool is_written = exists || !row->tombstone;
+    *ret_is_adjacent = !is_written;
     if (err == STORE_OK && is_written)
         err = row_write(cursor, row);
     if (err == STORE_OK && is_written)
-        err = is_beside_last(w, cursor, row, ret_is_beside);
+        err = adjacency_check(w, cursor, row, ret_is_adjacent);
     mdb_cursor_close(cursor);
-    return err == STORE_OK && is_there ? note_write(txn, dbi, row) : err;
+    return err == STORE_OK && exists ? note_write(txn, dbi, row) : err;
 }
 
-/* ---- cleaning ---- */
+/* ---- cleanup ---- */
 
-/* Removes the changes of a row that no reader at index `limit` or later needs. */
+/* Removes the versions of a row that no reader at index `limit` or later needs. */
 static enum store_err row_clean(MDB_cursor *cursor, struct slice key, int64_t limit,
                                 struct arena *arena, uint32_t *removed)
 {
     struct path at;
-    path_make(&at, key, limit);
+    path_build(&at, key, limit);
     MDB_val path = val_of(&at);
     MDB_val value;
     struct kv_record newest = { 0 };
@@ -332,7 +331,7 @@ static enum store_err row_clean(MDB_cursor *cursor, struct slice key, int64_t li
             err = store_err_of_mdb(mdb_cursor_del(cursor, 0));
             (*removed)++;
         }
-        if (err == STORE_OK) /* after a deletion, this finds the row that followed */
+        if (err == STORE_OK) /* after a delete, this yields the following row */
             err = cursor_get(cursor, &path, &value, MDB_NEXT, &found);
     }
     return err;
@@ -354,7 +353,7 @@ enum store_err part_tree_clean(MDB_txn *txn, MDB_dbi dbi, int64_t limit, uint32_
                   path.mv_size > NOTE_HEAD_BYTES + INDEX_BYTES &&
                   path.mv_size <= PART_TREE_PATH_BYTES_MAX && (int64_t)get_be64(bytes + 1) <= limit;
     if (is_due) {
-        uint8_t key[PART_TREE_KEY_BYTES_MAX]; /* a copy: the page changes */
+        uint8_t key[PART_TREE_KEY_BYTES_MAX]; /* copied, because the page changes */
         size_t key_bytes = path.mv_size - NOTE_HEAD_BYTES - INDEX_BYTES;
         memcpy(key, bytes + NOTE_HEAD_BYTES, key_bytes);
         err = store_err_of_mdb(mdb_cursor_del(cursor, 0));

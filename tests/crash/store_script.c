@@ -296,7 +296,7 @@ static bool trees_hold(struct store_script *s, struct store *store, uint32_t ste
     ASSERT(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn) == 0);
     bool is_good = revs_hold(s, txn, handles.rev, step, held, error) &&
                    keys_hold(s, txn, handles.key, step, is_compacted, held, error) &&
-                   (rows_model_holds(&s->model.rows, txn, handles.part,
+                   (rows_model_holds(&s->model.rows, txn, handles.table,
                                      (int64_t)s->steps[step].state.applied.index) ||
                     error_set(error, "the rows beside the keys are others"));
     mdb_txn_abort(txn);

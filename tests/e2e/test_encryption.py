@@ -81,7 +81,7 @@ def test_the_key_can_be_replaced(tmp_path):
             etcdctl(node.endpoint, "put", "a", "b")
         node.stop()
         key_file(tmp_path, old)
-        assert "it is encrypted with another key" in refusal(node)
+        assert "it is encrypted with a different key" in refusal(node)
         node.flags = plain
         assert "is encrypted; start with --encryption-key" in refusal(node)
         node.flags = [*plain, "--encryption-key", f"command:echo {new}"]
@@ -118,7 +118,7 @@ def test_without_its_file_of_keys_a_directory_stays_as_it_is(tmp_path):
         os.rename(file, file + ".saved")
         for node.flags in (plain, other.flags):
             assert node.start().wait_exit() == 4
-            assert "missing or belongs to another one" in node.log
+            assert "missing or belongs to another directory" in node.log
         shutil.copy(os.path.join(other.data_dir, "keys"), file)
         assert node.start().wait_exit() == 4
         os.rename(file + ".saved", file)
@@ -134,7 +134,7 @@ def test_a_plain_directory_is_not_encrypted_in_place(tmp_path):
         node.flags += ["--encryption-key", key_file(tmp_path, secrets.token_hex(32))]
         assert "is not encrypted; start without --encryption-key" in refusal(node)
         key_file(tmp_path, "short")
-        assert "a key is a line of 64 hexadecimal digits" in refusal(node)
+        assert "a key must be a line of 64 hexadecimal digits" in refusal(node)
 
 
 @pytest.mark.tsan

@@ -258,10 +258,10 @@ def test_damaged_and_unsuitable_files_are_refused(etcd_snapshot, tmp_path):
     flipped[len(whole) // 2] ^= 1
     cases = {
         "flipped": (bytes(flipped), "is damaged"),
-        "cut": (whole[:len(whole) // 2], "it was cut off"),
+        "cut": (whole[:len(whole) // 2], "it is truncated"),
         "unhashed": (whole[:-32], "for a copy use --skip-hash-check"),
-        "text": (b"not a database" * 1000, "not a snapshot or database file of etcd"),
-        "empty": (b"", "not a snapshot or database file of etcd"),
+        "text": (b"not a database" * 1000, "not an etcd snapshot or database file"),
+        "empty": (b"", "not an etcd snapshot or database file"),
     }
     with Cluster(1) as cluster:
         node = cluster.nodes[0]

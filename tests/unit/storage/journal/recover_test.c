@@ -241,7 +241,7 @@ Test(journal_recover, a_segment_that_lost_its_beginning_is_not_a_spare_one)
     uint8_t zeros[3 * PAGE] = { 0 };
     fake_disk_poke(fake_io_disk(lab->fake), lab_segment_path(2), 0, slice_of(zeros, sizeof zeros));
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-    cr_assert(strstr(lab->recovery.error.message, "which was durable, is gone"), "%s",
+    cr_assert(strstr(lab->recovery.error.message, "durable write "), "%s",
               lab->recovery.error.message);
     lab_free(lab);
 }

@@ -598,7 +598,7 @@ Test(kv, rows_that_do_not_belong_together_are_damage)
 Test(kv, errors_have_their_texts)
 {
     cr_assert_str_eq(kv_strerror(KV_OK), "ok");
-    cr_assert_str_eq(kv_strerror(KV_E_CORRUPT), "a row of the store fails its checksum");
+    cr_assert_str_eq(kv_strerror(KV_E_CORRUPT), "a row in the store has a bad checksum");
     static const struct {
         enum store_err store;
         enum kv_err kv;

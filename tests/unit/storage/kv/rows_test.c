@@ -135,7 +135,7 @@ static size_t tree_rows(void)
     MDB_txn *txn;
     MDB_stat stat;
     cr_assert_eq(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn), 0);
-    cr_assert_eq(mdb_stat(txn, handles.part, &stat), 0);
+    cr_assert_eq(mdb_stat(txn, handles.table, &stat), 0);
     mdb_txn_abort(txn);
     return stat.ms_entries;
 }
@@ -248,7 +248,7 @@ Test(kv_rows, a_replay_passes_over_newer_rows)
         row.sum = kv_record_sum(&row);
         row.mod.main = applied + 5;
         bool is_beside;
-        cr_assert_eq(part_tree_put(&writer, txn, handles.part, &row, &is_beside), STORE_OK);
+        cr_assert_eq(part_tree_put(&writer, txn, handles.table, &row, &is_beside), STORE_OK);
     }
     cr_assert_eq(mdb_txn_commit(txn), 0);
     rows_expect();
@@ -325,7 +325,7 @@ Test(kv_rows, a_hold_keeps_what_it_may_still_read)
     MDB_txn *txn;
     MDB_cursor *cursor;
     cr_assert_eq(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn), 0);
-    cr_assert_eq(mdb_cursor_open(txn, handles.part, &cursor), 0);
+    cr_assert_eq(mdb_cursor_open(txn, handles.table, &cursor), 0);
     struct kv_record row = { .key = slice_of_text("\1") };
     bool found = true;
     size_t seen = 0;

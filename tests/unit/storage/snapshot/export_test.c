@@ -240,5 +240,5 @@ Test(snapshot_export, says_where_a_file_is_damaged)
     fake_disk_flip(fake_io_disk(fake), "db", size - 1, 1);
     cr_assert_eq(check(&error), SEAL_DAMAGED);
     cr_assert_str_eq(error.message,
-                     "its data is whole, but the SHA-256 in its last 32 bytes is damaged");
+                     "its data is intact, but the SHA-256 in its last 32 bytes is damaged");
 }
