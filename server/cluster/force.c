@@ -52,7 +52,7 @@ struct node_force {
 /* Recovery does the work. The role stops asking for it before this founder can confirm anything. */
 static enum exit_code unproven_data_mark(struct node *node, struct error *error)
 {
-    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
+    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNVERIFIED };
     struct role role = role_load_at(node->io, node->dir_fd);
     if (role.kind != ROLE_INITIAL_MEMBER)
         return node_error_set(error, EXIT_CODE_IO, "cannot read the file \"role\" in",

@@ -24,7 +24,7 @@ static void reserve_change(struct io *io, const char *data_dir, bool is_kept)
     int fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
     if (fd < 0)
         return; /* on a first start, the reserve is made later */
-    int err = is_kept ? reserve_keep(io, fd) : reserve_release(io, fd);
+    int err = is_kept ? reserve_ensure(io, fd) : reserve_release(io, fd);
     if (err != 0)
         LOG_WARNF("cannot create or delete the file \"reserve\"", log_text("why", strerror(-err)));
     io->ops->file_close(io, fd);

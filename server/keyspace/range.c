@@ -312,7 +312,7 @@ static inline enum range_outcome gather_record(struct range_context *c, struct g
     }
     /* Charged before the batch is loaded, so that the walk ends before it has too many values. */
     range_steps_use(c, record->value_bytes / VALUE_BYTES_PER_STEP);
-    enum kv_err err = kv_cursor_value_later(cursor, c->arena, g->batch);
+    enum kv_err err = kv_cursor_value_defer(cursor, c->arena, g->batch);
     if (err != KV_OK)
         return fail(err, ret_kv_err);
     return g->batch->count == KV_BATCH_MAX ? batch_take(c, g, ret_kv_err) : RANGE_DONE;

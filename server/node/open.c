@@ -82,9 +82,9 @@ static enum exit_code open_keys(struct node *node, bool is_blank, struct error *
     if (err == KEYRING_E_ABSENT && !owner)
         return EXIT_CODE_OK;
     if (err == KEYRING_E_ABSENT && is_blank)
-        err = keyring_make(node->io, node->dir_fd, owner, &node->keys);
+        err = keyring_create(node->io, node->dir_fd, owner, &node->keys);
     else if (err == KEYRING_OK && is_outdated)
-        err = keyring_renew(node->io, node->dir_fd, owner, &node->keys);
+        err = keyring_rotate(node->io, node->dir_fd, owner, &node->keys);
     if (err == KEYRING_OK)
         return EXIT_CODE_OK;
     enum exit_code code = err == KEYRING_E_NOSPACE   ? EXIT_CODE_NO_SPACE
@@ -144,7 +144,7 @@ static uint64_t wanted_id(const struct node *node)
  * identity changes, and a crash in between repeats that. Recovery acts on the mark. */
 static enum exit_code forget_standby(struct node *node, struct error *error)
 {
-    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNPROVEN };
+    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNVERIFIED };
     int err = node_auth_state_forget(node);
     enum repair_mark_err marked = REPAIR_MARK_OK;
     if (err == 0 && node->options.start.kind == START_LATE_JOIN)

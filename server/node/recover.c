@@ -241,7 +241,7 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
 {
     struct journal_options options = journal_options_of(node);
     options.drops_entries =
-        node->repair.state == REPAIR_STORE_LOST && node->repair.cause == REPAIR_CAUSE_UNPROVEN;
+        node->repair.state == REPAIR_STORE_LOST && node->repair.cause == REPAIR_CAUSE_UNVERIFIED;
     options.salvage = options.drops_entries || node_repair_is_needed(node);
     enum journal_err err = journal_open(&node->journal, &options, flushed, recovery);
     if (err == JOURNAL_E_CORRUPT && !options.salvage && !is_alone(node))

@@ -163,10 +163,10 @@ void cipher_renew(struct cipher *c)
 
 void cipher_encrypt(struct cipher *c, uint8_t *ciphertext, size_t size, struct slice aad)
 {
-    ASSERT(size <= CIPHER_PIECE_BYTES_MAX);
+    ASSERT(size <= CIPHER_PLAINTEXT_BYTES_MAX);
     ASSERT(aad.size > 0);
     EVP_CIPHER_CTX *context = c->encrypting;
-    uint8_t *bytes = ciphertext + CIPHER_BEFORE_BYTES;
+    uint8_t *bytes = ciphertext + CIPHER_HEADER_BYTES;
     int done;
     ciphertext[AT_KEY] = (uint8_t)(c->keys.count - 1);
     memcpy(ciphertext + AT_NONCE, c->nonce, CIPHER_NONCE_BYTES);
@@ -174,7 +174,7 @@ void cipher_encrypt(struct cipher *c, uint8_t *ciphertext, size_t size, struct s
     ASSERT(EVP_EncryptUpdate(context, NULL, &done, aad.data, (int)aad.size) == 1);
     ASSERT(EVP_EncryptUpdate(context, bytes, &done, bytes, (int)size) == 1);
     ASSERT(EVP_EncryptFinal_ex(context, bytes + size, &done) == 1);
-    ASSERT(EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_GET_TAG, CIPHER_AFTER_BYTES, bytes + size) ==
+    ASSERT(EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_GET_TAG, CIPHER_TAG_BYTES, bytes + size) ==
            1);
     put_be64(c->nonce + RANDOM_BYTES, get_be64(c->nonce + RANDOM_BYTES) + 1);
 }
@@ -194,7 +194,7 @@ bool cipher_encrypt_parts(struct cipher *c, const struct slice *parts, size_t co
         c->ciphertext_capacity = 0;
         return false;
     }
-    uint8_t *to = c->ciphertext + CIPHER_BEFORE_BYTES;
+    uint8_t *to = c->ciphertext + CIPHER_HEADER_BYTES;
     for (size_t i = 0; i < count; i++) {
         if (parts[i].size > 0)
             memcpy(to, parts[i].data, parts[i].size);
@@ -223,13 +223,13 @@ static EVP_CIPHER_CTX *context_for_decrypt(const struct cipher *c, const uint8_t
 bool cipher_decrypt(const struct cipher *c, struct slice ciphertext, struct slice aad, uint8_t *to)
 {
     if (ciphertext.size < CIPHER_BYTES ||
-        ciphertext.size > CIPHER_PIECE_BYTES_MAX + (size_t)CIPHER_BYTES ||
+        ciphertext.size > CIPHER_PLAINTEXT_BYTES_MAX + (size_t)CIPHER_BYTES ||
         ciphertext.data[AT_KEY] >= c->keys.count)
         return false;
     size_t size = ciphertext.size - CIPHER_BYTES;
     const uint8_t *nonce = ciphertext.data + AT_NONCE;
-    const uint8_t *bytes = ciphertext.data + CIPHER_BEFORE_BYTES;
-    uint8_t tag[CIPHER_AFTER_BYTES]; /* OpenSSL wants a non-const pointer */
+    const uint8_t *bytes = ciphertext.data + CIPHER_HEADER_BYTES;
+    uint8_t tag[CIPHER_TAG_BYTES]; /* OpenSSL wants a non-const pointer */
     int done;
     memcpy(tag, bytes + size, sizeof tag);
     EVP_CIPHER_CTX *context = context_for_decrypt(c, c->keys.keys[ciphertext.data[AT_KEY]], nonce);
@@ -270,7 +270,7 @@ static uint32_t mix(EVP_CIPHER_CTX *context, uint32_t round, uint32_t half, uint
 /* A 64-bit block cipher built from AES with four Feistel rounds (Luby and Rackoff, 1988). */
 enum { ROUNDS = 4 };
 
-uint64_t cipher_hide(const struct cipher *c, uint64_t number, uint64_t tweak)
+uint64_t cipher_encrypt_u64(const struct cipher *c, uint64_t number, uint64_t tweak)
 {
     EVP_CIPHER_CTX *context = context_for_numbers(c);
     uint32_t left = (uint32_t)(number >> 32);
@@ -283,7 +283,7 @@ uint64_t cipher_hide(const struct cipher *c, uint64_t number, uint64_t tweak)
     return (uint64_t)left << 32 | right;
 }
 
-uint64_t cipher_show(const struct cipher *c, uint64_t encrypted, uint64_t tweak)
+uint64_t cipher_decrypt_u64(const struct cipher *c, uint64_t encrypted, uint64_t tweak)
 {
     EVP_CIPHER_CTX *context = context_for_numbers(c);
     uint32_t left = (uint32_t)(encrypted >> 32);

@@ -14,7 +14,7 @@
  *
  * Owner:  the caller of cipher_new; the keys are copied.
  * Thread: one thread encrypts at a time; any number may decrypt concurrently.
- * Bounds: CIPHER_PIECE_BYTES_MAX. */
+ * Bounds: CIPHER_PLAINTEXT_BYTES_MAX. */
 #ifndef STORAGE_DISK_CIPHER_H
 #define STORAGE_DISK_CIPHER_H
 
@@ -25,10 +25,10 @@ enum {
     CIPHER_KEY_BYTES = 32,
     CIPHER_KEYS_MAX = 64,
     CIPHER_NONCE_BYTES = 24,
-    CIPHER_BEFORE_BYTES = 1 + CIPHER_NONCE_BYTES,
-    CIPHER_AFTER_BYTES = 16,
-    CIPHER_BYTES = CIPHER_BEFORE_BYTES + CIPHER_AFTER_BYTES, /* header plus tag */
-    CIPHER_PIECE_BYTES_MAX = 1 << 30,
+    CIPHER_HEADER_BYTES = 1 + CIPHER_NONCE_BYTES,
+    CIPHER_TAG_BYTES = 16,
+    CIPHER_BYTES = CIPHER_HEADER_BYTES + CIPHER_TAG_BYTES, /* header plus tag */
+    CIPHER_PLAINTEXT_BYTES_MAX = 1 << 30,
 };
 
 /* The last key encrypts. Earlier keys only decrypt older data. */
@@ -47,7 +47,7 @@ void cipher_free(struct cipher *c); /* accepts NULL */
  * contents. */
 void cipher_renew(struct cipher *c);
 
-/* Encrypts in place the `size` bytes at ciphertext + CIPHER_BEFORE_BYTES, and fills in the header
+/* Encrypts in place the `size` bytes at ciphertext + CIPHER_HEADER_BYTES, and fills in the header
  * before them and the tag after them. */
 void cipher_encrypt(struct cipher *c, uint8_t *ciphertext, size_t size, struct slice aad);
 
@@ -57,13 +57,13 @@ bool cipher_encrypt_parts(struct cipher *c, const struct slice *parts, size_t co
                           struct slice aad, struct slice *ret_ciphertext) MUST_USE;
 
 /* Writes ciphertext.size - CIPHER_BYTES bytes to `to`, which may be ciphertext.data +
- * CIPHER_BEFORE_BYTES. Returns false if authentication fails, leaving `to` undefined. */
+ * CIPHER_HEADER_BYTES. Returns false if authentication fails, leaving `to` undefined. */
 bool cipher_decrypt(const struct cipher *c, struct slice ciphertext, struct slice aad, uint8_t *to)
     MUST_USE;
 
 /* Encrypt or decrypt a 64-bit value deterministically, with `tweak` as its location. Used for
  * checksums of plaintext, which would otherwise let an attacker test guesses. Thread-safe. */
-uint64_t cipher_hide(const struct cipher *c, uint64_t number, uint64_t tweak);
-uint64_t cipher_show(const struct cipher *c, uint64_t encrypted, uint64_t tweak);
+uint64_t cipher_encrypt_u64(const struct cipher *c, uint64_t number, uint64_t tweak);
+uint64_t cipher_decrypt_u64(const struct cipher *c, uint64_t encrypted, uint64_t tweak);
 
 #endif

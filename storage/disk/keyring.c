@@ -64,7 +64,7 @@ static enum keyring_err save(struct io *io, int dir_fd, const struct keyring_own
     memcpy(file + AT_MAGIC, magic, MAGIC_BYTES);
     put_le32(file + AT_FORMAT, KEYRING_FORMAT);
     put_le32(file + AT_COUNT, keys->count);
-    memcpy(file + AT_CIPHERTEXT + CIPHER_BEFORE_BYTES, keys->keys, keys_bytes);
+    memcpy(file + AT_CIPHERTEXT + CIPHER_HEADER_BYTES, keys->keys, keys_bytes);
     cipher_encrypt(cipher, file + AT_CIPHERTEXT, keys_bytes, aad_of(file));
     cipher_free(cipher);
     put_le64(file + AT_SUM, checksum(slice_of(file + AT_MAGIC, size - AT_MAGIC), 0));
@@ -141,16 +141,16 @@ enum keyring_err keyring_check(enum keyring_err loaded, const struct cipher_keys
     return is_known && keyring_id(keys) != id ? KEYRING_E_FOREIGN : loaded;
 }
 
-enum keyring_err keyring_renew(struct io *io, int dir_fd, const struct keyring_owner *owner,
-                               struct cipher_keys *keys)
+enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct keyring_owner *owner,
+                                struct cipher_keys *keys)
 {
     if (keys->count < CIPHER_KEYS_MAX)
         add_key(io, keys);
     return save(io, dir_fd, owner, keys);
 }
 
-enum keyring_err keyring_make(struct io *io, int dir_fd, const struct keyring_owner *owner,
-                              struct cipher_keys *ret_keys)
+enum keyring_err keyring_create(struct io *io, int dir_fd, const struct keyring_owner *owner,
+                                struct cipher_keys *ret_keys)
 {
     ASSERT(owner->count > 0);
     *ret_keys = (struct cipher_keys){ 0 };

@@ -44,7 +44,7 @@ struct keyring_owner {
 enum keyring_err keyring_load(struct io *io, int dir_fd, const struct keyring_owner *owner,
                               struct cipher_keys *ret_keys, bool *ret_is_outdated) MUST_USE;
 
-/* Returns an ID for the keyring that is stable across keyring_renew, or 0 if there are no keys. */
+/* Returns an ID for the keyring that is stable across keyring_rotate, or 0 if there are no keys. */
 uint32_t keyring_id(const struct cipher_keys *keys);
 
 /* Checks the result of keyring_load against the keyring_id recorded when the directory was created.
@@ -54,11 +54,11 @@ enum keyring_err keyring_check(enum keyring_err loaded, const struct cipher_keys
     MUST_USE;
 
 /* Adds a data key and re-encrypts the file with the operator's current key. */
-enum keyring_err keyring_renew(struct io *io, int dir_fd, const struct keyring_owner *owner,
-                               struct cipher_keys *keys) MUST_USE;
+enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct keyring_owner *owner,
+                                struct cipher_keys *keys) MUST_USE;
 
 /* Creates the file with one data key. It is durable when this returns KEYRING_OK. */
-enum keyring_err keyring_make(struct io *io, int dir_fd, const struct keyring_owner *owner,
-                              struct cipher_keys *ret_keys) MUST_USE;
+enum keyring_err keyring_create(struct io *io, int dir_fd, const struct keyring_owner *owner,
+                                struct cipher_keys *ret_keys) MUST_USE;
 
 #endif

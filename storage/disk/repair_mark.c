@@ -79,7 +79,7 @@ static enum repair_mark_err decode(struct slice in, struct repair_mark *ret_mark
         state > REPAIR_CATCH_UP)
         return REPAIR_MARK_E_VERSION;
     ret_mark->state = (enum repair_state)state;
-    if (cause <= REPAIR_CAUSE_UNPROVEN)
+    if (cause <= REPAIR_CAUSE_UNVERIFIED)
         ret_mark->cause = (enum repair_cause)cause;
     return REPAIR_MARK_OK;
 }

@@ -6,7 +6,7 @@
  *   CATCH_UP    The store is correct but may be old, and the log may lack entries that the node
  *               has acknowledged. The node neither votes nor acknowledges entries
  *               (raft_start.awaits_repair) until it has caught up (ready.repaired), and then
- *               clears the mark. With REPAIR_CAUSE_UNPROVEN it lacks nothing that it has
+ *               clears the mark. With REPAIR_CAUSE_UNVERIFIED it lacks nothing that it has
  *               acknowledged, so it may vote (server/cluster/force.c).
  *
  * The mark is saved before the damaged store or journal is set aside (store.lost, journal.lost),
@@ -51,14 +51,14 @@ enum repair_state {
 };
 
 /* Except for the last one, causes are purely informational. */
-#define REPAIR_CAUSES(X)                                                    \
-    X(REPAIR_CAUSE_UNKNOWN, 0, "unknown")                                   \
-    X(REPAIR_CAUSE_ROW, 1, "a row in the store has a bad checksum")         \
-    X(REPAIR_CAUSE_FAULT, 2, "the process crashed while reading the store") \
-    X(REPAIR_CAUSE_OPEN, 3, "the store is damaged and could not be opened") \
-    X(REPAIR_CAUSE_JOURNAL, 4, "durable journal entries are damaged")       \
-    X(REPAIR_CAUSE_STRAYED, 5, "it has changes that its new cluster lacks") \
-    X(REPAIR_CAUSE_UNPROVEN, 6, "its data could not be verified against the promoted standby")
+#define REPAIR_CAUSES(X)                                                     \
+    X(REPAIR_CAUSE_UNKNOWN, 0, "unknown")                                    \
+    X(REPAIR_CAUSE_ROW, 1, "a row in the store has a bad checksum")          \
+    X(REPAIR_CAUSE_FAULT, 2, "the process crashed while reading the store")  \
+    X(REPAIR_CAUSE_OPEN, 3, "the store is damaged and could not be opened")  \
+    X(REPAIR_CAUSE_JOURNAL, 4, "durable journal entries are damaged")        \
+    X(REPAIR_CAUSE_DIVERGED, 5, "it has changes that its new cluster lacks") \
+    X(REPAIR_CAUSE_UNVERIFIED, 6, "its data could not be verified against the promoted standby")
 
 #define REPAIR_CAUSE_ENUM_ENTRY(name, number, text) name = number,
 enum repair_cause { REPAIR_CAUSES(REPAIR_CAUSE_ENUM_ENTRY) };

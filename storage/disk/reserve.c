@@ -17,7 +17,7 @@ static int fill(struct io *io, int fd)
     return err;
 }
 
-int reserve_keep(struct io *io, int dir_fd)
+int reserve_ensure(struct io *io, int dir_fd)
 {
     int fd = io->ops->file_open(io, dir_fd, file_name, IO_OPEN_CREATE);
     if (fd < 0)

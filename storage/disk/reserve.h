@@ -13,7 +13,7 @@
 enum { RESERVE_BYTES = 32 << 20 };
 
 /* Creates the reserve if it is missing or too small. If it does not fit, no file is left. */
-int reserve_keep(struct io *io, int dir_fd);
+int reserve_ensure(struct io *io, int dir_fd);
 int reserve_release(struct io *io, int dir_fd); /* succeeds if there is none */
 
 #endif

@@ -146,7 +146,7 @@ static struct slice batch_aad(const uint8_t *header)
 
 size_t journal_batch_entries_at(const struct journal_owner *owner)
 {
-    return JOURNAL_BATCH_HEADER_BYTES + (owner->cipher ? CIPHER_BEFORE_BYTES : 0);
+    return JOURNAL_BATCH_HEADER_BYTES + (owner->cipher ? CIPHER_HEADER_BYTES : 0);
 }
 
 uint64_t journal_batch_seal(uint8_t *to, const struct journal_owner *owner,
@@ -178,7 +178,7 @@ bool journal_batch_entries(const struct journal_owner *owner,
     if (!owner->cipher || header->payload_bytes < CIPHER_BYTES)
         return false;
     batch_header_put(aad, header);
-    uint8_t *entries = payload + CIPHER_BEFORE_BYTES;
+    uint8_t *entries = payload + CIPHER_HEADER_BYTES;
     struct slice ciphertext = *ret_entries;
     *ret_entries = slice_of(entries, ciphertext.size - CIPHER_BYTES);
     return cipher_decrypt(owner->cipher, ciphertext, batch_aad(aad), entries);

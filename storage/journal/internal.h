@@ -24,11 +24,11 @@ enum {
     JOURNAL_SEGMENT_BYTES_MAX = 1 << 30,
     /* Size of the segment prefix, including the header, that is all zeros in an unused segment.
      * Recovery checks all of it, because individual blocks may never have reached the disk. */
-    JOURNAL_BEGINNING_BYTES = 32 << 10,
+    JOURNAL_PREFIX_BYTES = 32 << 10,
     JOURNAL_MARK_INTERVAL_MS = 100,
     JOURNAL_MARK_BYTES = 8 << 20,
     JOURNAL_RETRY_MS = 1,
-    JOURNAL_ROOM_RETRY_MS = 500, /* on a full disk, each attempt fills the remaining space */
+    JOURNAL_NOSPACE_RETRY_MS = 500, /* on a full disk, each attempt fills the remaining space */
 };
 
 struct journal_segment {
@@ -65,7 +65,7 @@ struct journal_new_segment {
     struct io *io;
     int dir_fd;
     bool direct;
-    bool rests; /* in a job: pause often to let other writes through */
+    bool is_throttled; /* in a job: pause often to let other writes through */
     uint64_t bytes;
     uint32_t id;
 };
@@ -75,7 +75,7 @@ struct journal_maker {
     struct io_job job;
     struct journal *j;
     bool running;
-    struct journal_new_segment wanted;
+    struct journal_new_segment params;
     struct journal_segment *segment; /* its fd is -errno after a failure */
 };
 
@@ -98,9 +98,9 @@ struct journal {
     bool salvage;
     bool drops_entries;
     bool must_exist;
-    bool failed;               /* permanently (I6) */
-    bool no_room;              /* the last attempt to create a segment found the disk full */
-    uint64_t no_room_until_ms; /* with no_room: earliest retry, unless a segment is freed */
+    bool failed;                /* permanently (I6) */
+    bool no_space;              /* the last attempt to create a segment found the disk full */
+    uint64_t no_space_until_ms; /* with no_space: earliest retry, unless a segment is freed */
     bool closing;
     void (*close_fn)(void *owner);
     void *close_owner;
@@ -159,7 +159,7 @@ enum journal_err journal_err_of(int64_t negative_errno);
 /* Returns the parameters for a new segment of this journal. */
 struct journal_new_segment journal_new_segment(const struct journal *j, uint32_t id);
 /* Durably creates a zero-filled segment file. Blocking. Returns the fd, or -errno. */
-int journal_segment_make(const struct journal_new_segment *n);
+int journal_segment_create(const struct journal_new_segment *n);
 enum { JOURNAL_SEGMENT_NAME_BYTES = 16 };
 void journal_segment_name(char *to, uint32_t id);
 extern const char journal_segment_name_unfinished[];
@@ -169,24 +169,24 @@ struct journal_segment *journal_segment_new(uint32_t id);
 void journal_segment_forget(struct journal *j, struct journal_segment *s);
 
 /* Ensures that a free segment is ready or being created. Returns false if that is impossible. */
-bool journal_spare_keep(struct journal *j);
+bool journal_free_segment_ensure(struct journal *j);
 
 /* Makes the next free segment the current one. The free list must not be empty. */
-void journal_segment_take(struct journal *j);
+void journal_segment_activate(struct journal *j);
 
 /* ---- dirs.c ---- */
 
 /* Opens j->dir_fd, which stays negative if there is no journal and `create` is false. Completes a
  * directory switch that was interrupted by a crash. */
-enum journal_err journal_place_open(struct journal *j, bool create) MUST_USE;
+enum journal_err journal_dir_open(struct journal *j, bool create) MUST_USE;
 
 /* Points j->dir_fd at a new, empty directory next to the journal. The journal's files must be
  * closed. */
-enum journal_err journal_place_begin(struct journal *j) MUST_USE;
+enum journal_err journal_dir_begin(struct journal *j) MUST_USE;
 
 /* Installs the new directory as the journal and sets the old one aside. The new files must already
  * be synced. */
-enum journal_err journal_place_switch(struct journal *j) MUST_USE;
+enum journal_err journal_dir_switch(struct journal *j) MUST_USE;
 
 /* ---- slots.c ---- */
 
@@ -248,7 +248,7 @@ struct journal_scan {
     struct journal_found_batch *chain; /* newest first, back to `flushed` */
     size_t chain_count;
     size_t chain_capacity;
-    bool chain_is_whole;             /* it reaches back to `flushed`, or nothing was written */
+    bool chain_is_complete;          /* it reaches back to `flushed`, or nothing was written */
     uint64_t known_durable;          /* highest write number recorded as durable */
     uint64_t newest_header;          /* highest write number of any header */
     struct raft_hard_state hard;     /* the latest in any header */
@@ -294,7 +294,7 @@ enum journal_err journal_salvage(struct journal *j, struct raft_pos flushed,
 enum journal_err journal_recover_peek(struct journal *j, struct raft_pos flushed,
                                       struct journal_recovery *recovery) MUST_USE;
 
-extern const char journal_advice[];
+extern const char journal_hint[];
 
 /* Sets *hard to the later of the two states, never lowering a term or undoing a vote. Returns false
  * if they conflict. */

@@ -87,7 +87,7 @@ static void write_prepare(struct journal *j)
     struct journal_pending_write *w = &j->write;
     bool fresh = write_needs_segment(j, w->size);
     if (fresh)
-        journal_segment_take(j);
+        journal_segment_activate(j);
     struct journal_segment *s = journal_current(j);
     w->header.generation = s->generation;
     w->sum = journal_batch_seal(j->buffer + JOURNAL_ALIGN_BYTES, &j->owner, &w->header);
@@ -196,7 +196,7 @@ enum journal_err journal_write(struct journal *j, const struct journal_batch *ba
     payload += is_encrypted ? CIPHER_BYTES : 0;
     uint64_t size = journal_batch_bytes(payload);
     bool waits = write_needs_segment(j, size) && j->free_count == 0;
-    if (waits && !journal_spare_keep(j))
+    if (waits && !journal_free_segment_ensure(j))
         return JOURNAL_E_FULL;
     struct raft_pos end = batch->reset == JOURNAL_RESET_DROP ? batch->reset_pos : j->last;
     struct raft_pos last = end;
@@ -299,14 +299,14 @@ enum journal_err journal_open(struct journal **ret_j, const struct journal_optio
     struct journal *j = journal_new(options);
     if (!j)
         return JOURNAL_E_NOMEM;
-    enum journal_err err = journal_place_open(j, true);
+    enum journal_err err = journal_dir_open(j, true);
     if (err == JOURNAL_OK)
         err = journal_recover(j, flushed, ret_recovery);
     if (err != JOURNAL_OK) {
         journal_free(j);
         return err;
     }
-    IGNORE(journal_spare_keep(j), "journal_usage reports the free space");
+    IGNORE(journal_free_segment_ensure(j), "journal_usage reports the free space");
     *ret_j = j;
     return JOURNAL_OK;
 }
@@ -332,7 +332,7 @@ enum journal_err journal_find_reset(const struct journal_options *options, bool 
     struct journal *j = journal_new(options);
     if (!j)
         return JOURNAL_E_NOMEM;
-    enum journal_err err = journal_place_open(j, false);
+    enum journal_err err = journal_dir_open(j, false);
     if (err == JOURNAL_OK && j->dir_fd >= 0)
         err = journal_recover_reset(j, ret_found, ret_pos);
     journal_free(j);

@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "storage/journal/internal.h"
 
-const char journal_advice[] = "remove this member and re-add it with an empty data directory";
+const char journal_hint[] = "remove this member and re-add it with an empty data directory";
 
 /* ---- hard state ---- */
 
@@ -46,15 +46,14 @@ static enum journal_err hard_recover(struct journal *j, struct journal_scan *sca
     j->hard = hard;
     if (!agrees)
         return FAIL(scan->error, JOURNAL_E_CORRUPT,
-                    "the journal has votes for two candidates in one term; %s", journal_advice);
+                    "the journal has votes for two candidates in one term; %s", journal_hint);
     /* The newest batch has the same term and vote as the slots, so damaged slots can hide a vote
      * only if there are no batches. */
     bool slots_are_bad =
         slots->verdicts[0] == JOURNAL_VERDICT_BAD && slots->verdicts[1] == JOURNAL_VERDICT_BAD;
     if (scan->chain_count == 0 && slots_are_bad)
         return FAIL(scan->error, JOURNAL_E_CORRUPT,
-                    "journal/hard: both copies of the term and vote are damaged; %s",
-                    journal_advice);
+                    "journal/hard: both copies of the term and vote are damaged; %s", journal_hint);
     return JOURNAL_OK;
 }
 
@@ -66,18 +65,18 @@ static enum journal_err missing(struct journal_scan *scan, uint64_t number)
         scan->chain_count > 0 ? &scan->chain[scan->chain_count - 1] : NULL;
     if (scan->damaged)
         error_set(scan->error, "journal/%08u.seg, byte 0: the header is damaged; %s",
-                  scan->damaged->id, journal_advice);
+                  scan->damaged->id, journal_hint);
     else if (next && number < next->header.number)
         error_set(scan->error,
                   "durable write %llu is missing before journal/%08u.seg, byte %llu; %s",
                   (unsigned long long)number, next->segment->id, (unsigned long long)next->offset,
-                  journal_advice);
+                  journal_hint);
     else
         error_set(scan->error,
                   "durable write %llu is missing; the journal ends with write %llu in %08u.seg; %s",
                   (unsigned long long)number,
                   (unsigned long long)(next ? scan->chain[0].header.number : 0),
-                  next ? scan->chain[0].segment->id : 0, journal_advice);
+                  next ? scan->chain[0].segment->id : 0, journal_hint);
     return JOURNAL_E_CORRUPT;
 }
 
@@ -87,7 +86,7 @@ static enum journal_err chain_check(struct journal_scan *scan)
 {
     uint64_t newest = scan->chain_count > 0 ? scan->chain[0].header.number : 0;
     uint64_t oldest = scan->chain_count > 0 ? scan->chain[scan->chain_count - 1].header.number : 0;
-    if (!scan->chain_is_whole)
+    if (!scan->chain_is_complete)
         return missing(scan, oldest - 1);
     if (scan->known_durable > newest)
         return missing(scan, scan->known_durable);
@@ -107,7 +106,7 @@ static enum journal_err flushed_check(struct journal *j, struct journal_scan *sc
         scan->error, JOURNAL_E_CORRUPT,
         "the journal ends at index %llu, term %llu, but the store is at index %llu, term %llu; %s",
         (unsigned long long)j->last.index, (unsigned long long)j->hard.term,
-        (unsigned long long)flushed.index, (unsigned long long)flushed.term, journal_advice);
+        (unsigned long long)flushed.index, (unsigned long long)flushed.term, journal_hint);
 }
 
 /* ---- adopting the chain ---- */
@@ -183,7 +182,7 @@ static enum journal_err torn_clear(struct journal *j, struct journal_recovery *r
             s->generation > (current ? current->generation : 0) ? s->generation : j->generation + 1;
         err = torn_measure(j, s, JOURNAL_ALIGN_BYTES, next, &recovery->torn_bytes);
         if (err == JOURNAL_OK)
-            err = zeros_put(j, s, 0, JOURNAL_BEGINNING_BYTES);
+            err = zeros_put(j, s, 0, JOURNAL_PREFIX_BYTES);
         s->generation = 0;
     }
     return err;
@@ -209,7 +208,7 @@ static enum journal_err first_segment_create(struct journal *j)
     if (!s)
         return JOURNAL_E_NOMEM;
     struct journal_new_segment params = journal_new_segment(j, s->id);
-    s->fd = journal_segment_make(&params);
+    s->fd = journal_segment_create(&params);
     if (s->fd < 0) {
         enum journal_err err = journal_err_of(s->fd);
         free(s);
@@ -267,7 +266,7 @@ static enum journal_err existence_check(const struct journal *j, struct journal_
 {
     if (!j->must_exist || j->slots.fd >= 0 || scan->chain_count > 0)
         return JOURNAL_OK;
-    return FAIL(scan->error, JOURNAL_E_CORRUPT, "the journal is missing; %s", journal_advice);
+    return FAIL(scan->error, JOURNAL_E_CORRUPT, "the journal is missing; %s", journal_hint);
 }
 
 /* Scans, checks and replays the journal without changing it. */

@@ -88,7 +88,7 @@ static enum journal_err hard_salvage(struct salvage *s)
     size_t why_size = strcspn(s->why.message, ";"); /* strip the hint */
     return FAIL(s->scan.error, JOURNAL_E_CORRUPT, "%.*s, and the last vote is %s; %s",
                 why_size < 60 ? (int)why_size : 60, s->why.message, agrees ? "lost" : "in doubt",
-                journal_advice);
+                journal_hint);
 }
 
 /* ---- entries to keep ---- */
@@ -176,7 +176,7 @@ static enum journal_err segment_add(struct journal *j)
     if (!s)
         return JOURNAL_E_NOMEM;
     struct journal_new_segment params = journal_new_segment(j, s->id);
-    s->fd = journal_segment_make(&params);
+    s->fd = journal_segment_create(&params);
     if (s->fd < 0) {
         enum journal_err err = journal_err_of(s->fd);
         free(s);
@@ -246,7 +246,7 @@ static enum journal_err rebuild(struct salvage *s)
     struct journal *j = s->j;
     files_close(j);
     struct journal_page hard = { .a = s->hard.term, .b = s->hard.vote };
-    enum journal_err err = journal_place_begin(j);
+    enum journal_err err = journal_dir_begin(j);
     if (err == JOURNAL_OK)
         err = journal_slots_repair(&j->slots, &hard);
     if (err == JOURNAL_OK)
@@ -255,7 +255,7 @@ static enum journal_err rebuild(struct salvage *s)
         err = segment_add(j);
     if (err == JOURNAL_OK)
         err = batch_write(s);
-    return err == JOURNAL_OK ? journal_place_switch(j) : err;
+    return err == JOURNAL_OK ? journal_dir_switch(j) : err;
 }
 
 enum journal_err journal_salvage(struct journal *j, struct raft_pos flushed,

@@ -193,7 +193,7 @@ static enum journal_err segment_walk(struct journal *j, struct journal_scan *sca
 static enum journal_err prefix_is_zero(struct journal *j, const struct journal_segment *s,
                                        bool *ret_is_zero)
 {
-    size_t size = JOURNAL_BEGINNING_BYTES - JOURNAL_ALIGN_BYTES;
+    size_t size = JOURNAL_PREFIX_BYTES - JOURNAL_ALIGN_BYTES;
     int64_t got = j->io->ops->file_read(j->io, s->fd, j->buffer, size, JOURNAL_ALIGN_BYTES);
     if (got < 0 || (size_t)got != size)
         return JOURNAL_E_IO;
@@ -250,9 +250,9 @@ static bool chain_extend(struct journal_scan *scan, size_t from, uint64_t flushe
         if (scan->chain_count > 0 && !journal_batch_continues(next, &chain[scan->chain_count - 1]))
             return true;
         chain[scan->chain_count++] = *next;
-        scan->chain_is_whole =
+        scan->chain_is_complete =
             next->header.reset == JOURNAL_RESET_DROP || next->header.prev.index <= flushed_index;
-        if (scan->chain_is_whole)
+        if (scan->chain_is_complete)
             return true;
     }
     return false;
@@ -297,7 +297,7 @@ enum journal_err journal_scan_chain(struct journal *j, struct journal_scan *scan
             return err;
     }
     if (scan->chain_count == 0)
-        scan->chain_is_whole = true;
+        scan->chain_is_complete = true;
     return JOURNAL_OK;
 }
 

@@ -54,7 +54,7 @@ static int zeros_write(const struct journal_new_segment *n, int fd)
     for (uint64_t at = 0; at < n->bytes && err == 0; at += ZERO_BYTES) {
         size_t size = n->bytes - at < ZERO_BYTES ? (size_t)(n->bytes - at) : ZERO_BYTES;
         err = n->io->ops->file_write_now(n->io, fd, slice_of(zeros, size), at);
-        if (n->rests)
+        if (n->is_throttled)
             n->io->ops->pause(n->io, PAUSE_US);
     }
     free(zeros);
@@ -86,7 +86,7 @@ struct journal_new_segment journal_new_segment(const struct journal *j, uint32_t
     };
 }
 
-int journal_segment_make(const struct journal_new_segment *n)
+int journal_segment_create(const struct journal_new_segment *n)
 {
     struct io *io = n->io;
     int err = io->ops->file_remove(io, n->dir_fd, journal_segment_name_unfinished);
@@ -108,7 +108,7 @@ int journal_segment_make(const struct journal_new_segment *n)
 static void maker_run(struct io_job *job)
 {
     struct journal_maker *m = LIST_ENTRY(job, struct journal_maker, job);
-    m->segment->fd = journal_segment_make(&m->wanted);
+    m->segment->fd = journal_segment_create(&m->params);
 }
 
 /* Returns true for a lack of descriptors or memory, which is transient and leaves nothing on disk
@@ -125,8 +125,8 @@ static void maker_failed(struct journal *j, int negative_errno)
         journal_fail(j);
         return;
     }
-    j->no_room = true;
-    j->no_room_until_ms = io_now_ms(j->io) + JOURNAL_ROOM_RETRY_MS;
+    j->no_space = true;
+    j->no_space_until_ms = io_now_ms(j->io) + JOURNAL_NOSPACE_RETRY_MS;
 }
 
 static void maker_done(struct io_job *job)
@@ -155,7 +155,7 @@ static bool maker_begin(struct journal *j)
     struct journal_maker *m = &j->maker;
     bool may_grow = j->live_count + j->free_count < j->segment_count_max &&
                     j->id_last < JOURNAL_SEGMENT_IDS_MAX;
-    if (j->failed || j->closing || j->no_room || !may_grow)
+    if (j->failed || j->closing || j->no_space || !may_grow)
         return false;
     struct journal_segment *s = journal_segment_new(j->id_last + 1);
     if (!s)
@@ -164,23 +164,23 @@ static bool maker_begin(struct journal *j)
         .job = { .run = maker_run, .done = maker_done },
         .j = j,
         .running = true,
-        .wanted = journal_new_segment(j, s->id),
+        .params = journal_new_segment(j, s->id),
         .segment = s,
     };
-    m->wanted.rests = true;
+    m->params.is_throttled = true;
     list_init(&m->job.link);
     io_offload(j->io, &m->job);
     return true;
 }
 
-bool journal_spare_keep(struct journal *j)
+bool journal_free_segment_ensure(struct journal *j)
 {
     return j->free_count > 0 || j->maker.running || maker_begin(j);
 }
 
 /* ---- activation and release ---- */
 
-void journal_segment_take(struct journal *j)
+void journal_segment_activate(struct journal *j)
 {
     ASSERT(j->free_count > 0);
     struct journal_segment *s = LIST_ENTRY(list_pop_front(&j->free), struct journal_segment, link);
@@ -190,7 +190,7 @@ void journal_segment_take(struct journal *j)
     s->prev_index_min = UINT64_MAX;
     list_push_back(&j->live, &s->link);
     j->live_count++;
-    IGNORE(journal_spare_keep(j), "the next segment switch reports the failure");
+    IGNORE(journal_free_segment_ensure(j), "the next segment switch reports the failure");
 }
 
 /* A batch whose prev.index is flushed does not depend on earlier writes. Recovery starts at the
@@ -211,9 +211,9 @@ void journal_release(struct journal *j, uint64_t flushed_index)
         j->live_count--;
         j->free_count++;
     }
-    if (j->free_count > 0 || io_now_ms(j->io) >= j->no_room_until_ms)
-        j->no_room = false;
-    IGNORE(journal_spare_keep(j), "journal_usage reports the free space");
+    if (j->free_count > 0 || io_now_ms(j->io) >= j->no_space_until_ms)
+        j->no_space = false;
+    IGNORE(journal_free_segment_ensure(j), "journal_usage reports the free space");
     journal_write_resume(j);
 }
 
@@ -235,7 +235,7 @@ struct journal_usage journal_usage(const struct journal *j)
     struct journal_segment *current = journal_current(j);
     uint32_t count = j->live_count + j->free_count;
     uint32_t to_create =
-        j->no_room || count >= j->segment_count_max ? 0 : j->segment_count_max - count;
+        j->no_space || count >= j->segment_count_max ? 0 : j->segment_count_max - count;
     uint64_t each = j->segment_bytes - JOURNAL_ALIGN_BYTES;
     return (struct journal_usage){
         .room_bytes = (current ? j->segment_bytes - current->end : 0) +

@@ -43,7 +43,7 @@ enum kv_err kv_cursor_next(struct kv_cursor *cursor, struct kv_record *ret_recor
         if (err != KV_OK)
             return err;
         c->segments += kv_merge_take_segments(&c->merge);
-        bool took_a_step = keys == KV_DELETED_APART || c->segments >= SEGMENTS_PER_STEP;
+        bool took_a_step = keys == KV_DELETED_STRIDE || c->segments >= SEGMENTS_PER_STEP;
         if (!found || !key_interval_reaches(&c->merge.keys, c->last.key))
             c->at_end = true;
         else if (!c->last.tombstone || (c->shows_deleted && took_a_step))
@@ -83,7 +83,7 @@ enum kv_err kv_cursor_value(struct kv_cursor *cursor, struct arena *arena, struc
     return KV_OK;
 }
 
-enum kv_err kv_cursor_value_later(struct kv_cursor *cursor, struct arena *arena,
+enum kv_err kv_cursor_value_defer(struct kv_cursor *cursor, struct arena *arena,
                                   struct kv_batch *batch)
 {
     const struct kv_cursor *c = cursor;

@@ -12,7 +12,7 @@
 enum {
     /* Memory for one decrypted row. Rows must not accumulate, because clients control how many a
      * view reads, and running out of memory during apply would stop every member. */
-    KV_PART_BYTES_MAX = 2 * KV_ROW_BYTES_MAX,
+    KV_DECRYPTED_BYTES_MAX = 2 * KV_ROW_BYTES_MAX,
 };
 
 struct kv {
@@ -45,10 +45,10 @@ struct kv_view {
     struct key_tree_cursor *rows; /* reused by the next scan; NULL before the first */
     MDB_cursor *counts;           /* reused cursor on the count tree */
     MDB_cursor *values;           /* reused cursor on the rev tree; stays at the last value */
-    bool values_are_ours;         /* `values` is bound to the current transaction */
+    bool values_are_current;      /* `values` is bound to the current transaction */
     uint64_t verified_end;        /* see end_verify in rows.c; kept while the view is idle */
     bool is_walking;
-    struct arena parts; /* decrypted table rows, until the view is closed */
+    struct arena decrypted; /* decrypted table rows, until the view is closed */
 };
 
 enum kv_err kv_err_of_store(enum store_err err);

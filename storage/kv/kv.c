@@ -46,7 +46,7 @@ static enum kv_err views_open(struct kv *kv)
         if (code != 0)
             return kv_err_of_store(store_err_of_mdb(code));
         mdb_txn_reset(view->txn);
-        arena_init(&view->parts, KV_PART_BYTES_MAX);
+        arena_init(&view->decrypted, KV_DECRYPTED_BYTES_MAX);
         list_push_back(&kv->idle_views, &view->link);
     }
     return KV_OK;
@@ -94,7 +94,7 @@ static void views_close(struct kv *kv)
             mdb_cursor_close(view->values);
         if (view->txn)
             mdb_txn_abort(view->txn);
-        arena_done(&view->parts);
+        arena_done(&view->decrypted);
     }
     free(kv->views);
 }

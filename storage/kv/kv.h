@@ -100,11 +100,11 @@ void kv_view_close(struct kv_view *view); /* accepts NULL */
 struct kv *kv_view_kv(const struct kv_view *view);
 
 /* Returns the number of open views plus direct readers. A reader that runs longer than a view
- * should live accesses the store directly, between kv_keep and kv_let_go. That keeps the store open
- * without pinning any pages. */
+ * should live accesses the store directly, between kv_retain and kv_release. That keeps the store
+ * open without pinning any pages. */
 uint32_t kv_views_open(const struct kv *kv);
-void kv_keep(struct kv *kv);
-void kv_let_go(struct kv *kv);
+void kv_retain(struct kv *kv);
+void kv_release(struct kv *kv);
 
 /* Finds the newest change of key with mod.main <= revision, which must be >= 0. *ret_found is false
  * if there is none or it is a tombstone. *ret_record still describes the tombstone, or has mod.main
@@ -122,13 +122,13 @@ struct kv_range {
     struct slice end;
     bool end_is_open;
     int64_t revision;
-    /* In a run of deleted keys, return one tombstone in every KV_DELETED_APART, so that the caller
+    /* In a run of deleted keys, return one tombstone in every KV_DELETED_STRIDE, so that the caller
      * can count steps. Keys created after the revision count as deleted. Every deleted key of at
      * least KV_LONG_KEY_BYTES is returned. */
     bool shows_deleted;
 };
 
-enum { KV_DELETED_APART = 16, KV_LONG_KEY_BYTES = 2048 };
+enum { KV_DELETED_STRIDE = 16, KV_LONG_KEY_BYTES = 2048 };
 
 struct kv_cursor;
 
@@ -164,7 +164,7 @@ struct kv_batch {
 
 /* Adds the last record returned by kv_cursor_next to a batch, which must not be full. The key is
  * kept in the arena until kv_batch_load loads the value. */
-enum kv_err kv_cursor_value_later(struct kv_cursor *cursor, struct arena *arena,
+enum kv_err kv_cursor_value_defer(struct kv_cursor *cursor, struct arena *arena,
                                   struct kv_batch *batch) MUST_USE;
 
 /* Loads the values of all records in the batch, as kv_view_get does. */

@@ -5,8 +5,8 @@
 #include "storage/kv/internal.h"
 #include "storage/tree/table.h"
 
-_Static_assert((int)KV_ROW_KEY_BYTES_MAX == (int)PART_TREE_KEY_BYTES_MAX, "key limits must match");
-_Static_assert((int)KV_ROW_BYTES_MAX == (int)PART_TREE_ROW_BYTES_MAX, "row limits must match");
+_Static_assert((int)KV_ROW_KEY_BYTES_MAX == (int)TABLE_TREE_KEY_BYTES_MAX, "key limits must match");
+_Static_assert((int)KV_ROW_BYTES_MAX == (int)TABLE_TREE_ROW_BYTES_MAX, "row limits must match");
 
 static enum kv_err insert_row(struct memtable *memtable, struct kv_record *row)
 {
@@ -41,9 +41,9 @@ enum kv_err kv_view_row(struct kv_view *view, struct slice key, struct slice *re
         }
     }
     struct kv_record row;
-    arena_reset(&view->parts);
-    enum store_err err = part_tree_get(view->txn, view->kv->trees.table, key, view->published_index,
-                                       &view->parts, &row, ret_found);
+    arena_reset(&view->decrypted);
+    enum store_err err = table_tree_get(view->txn, view->kv->trees.table, key,
+                                        view->published_index, &view->decrypted, &row, ret_found);
     if (err == STORE_OK && *ret_found)
         *ret_row = row.value;
     return kv_err_of_store(err);
@@ -58,7 +58,7 @@ enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slic
 {
     *walk = (struct kv_rows){ .view = view };
     walk->steps_left = steps_left;
-    arena_init(&walk->decrypted, KV_PART_BYTES_MAX);
+    arena_init(&walk->decrypted, KV_DECRYPTED_BYTES_MAX);
     for (size_t i = 0; i < view->memtable_count; i++) {
         const struct memtable *rows = memtable_rows(view->memtables[i]);
         walk->nodes[i] = rows ? memtable_seek(rows, start, INT64_MAX) : NULL;
@@ -66,8 +66,8 @@ enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slic
     int rc = mdb_cursor_open(view->txn, view->kv->trees.table, &walk->cursor);
     if (rc != 0)
         return kv_err_of_store(store_err_of_mdb(rc));
-    enum store_err err = part_tree_find(walk->cursor, start, PART_TREE_AT, view->published_index,
-                                        &walk->row, &walk->row_found);
+    enum store_err err = table_tree_find(walk->cursor, start, TABLE_TREE_AT, view->published_index,
+                                         &walk->row, &walk->row_found);
     if (err != STORE_OK)
         kv_rows_close(walk);
     return kv_err_of_store(err);
@@ -104,7 +104,7 @@ static void steps_use(struct kv_rows *walk, const struct kv_record *row)
 static enum store_err row_load(struct kv_rows *walk, struct kv_record *row)
 {
     arena_reset(&walk->decrypted);
-    return part_tree_load(walk->cursor, &walk->decrypted, row);
+    return table_tree_load(walk->cursor, &walk->decrypted, row);
 }
 
 /* Finds the lowest key among the sources and returns its newest change. Memtables are searched from
@@ -148,8 +148,8 @@ static enum store_err sources_advance(struct kv_rows *walk, struct slice key)
         walk->nodes[i] = node_after(walk, i, key);
     if (!walk->row_found || !slice_equal(walk->row.key, key))
         return STORE_OK;
-    return part_tree_find(walk->cursor, key, PART_TREE_BEHIND, walk->view->published_index,
-                          &walk->row, &walk->row_found);
+    return table_tree_find(walk->cursor, key, TABLE_TREE_AFTER, walk->view->published_index,
+                           &walk->row, &walk->row_found);
 }
 
 /* Verifies the first tree row beyond the prefix, because a damaged key could otherwise end the scan

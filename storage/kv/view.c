@@ -60,7 +60,7 @@ enum kv_err kv_view_open(struct kv *kv, struct kv_view **ret_view)
         return err;
     }
     list_remove(&view->link);
-    view->values_are_ours = false;
+    view->values_are_current = false;
     kv->open_count++;
     *ret_view = view;
     return KV_OK;
@@ -74,7 +74,7 @@ void kv_view_close(struct kv_view *view)
     ASSERT(!view->is_walking);
     struct kv *kv = view->kv;
     mdb_txn_reset(view->txn);
-    arena_reset(&view->parts);
+    arena_reset(&view->decrypted);
     memtables_unpin(view);
     list_push_back(&kv->idle_views, &view->link);
     kv->open_count--;
@@ -90,12 +90,12 @@ uint32_t kv_views_open(const struct kv *kv)
     return kv->open_count;
 }
 
-void kv_keep(struct kv *kv)
+void kv_retain(struct kv *kv)
 {
     kv->open_count++;
 }
 
-void kv_let_go(struct kv *kv)
+void kv_release(struct kv *kv)
 {
     kv->open_count--;
 }
@@ -119,11 +119,11 @@ static bool find_in_memtables(const struct kv_view *view, struct slice key, int6
 
 enum kv_err kv_view_values_open(struct kv_view *view)
 {
-    if (view->values_are_ours)
+    if (view->values_are_current)
         return KV_OK;
     int code = view->values ? mdb_cursor_renew(view->txn, view->values)
                             : mdb_cursor_open(view->txn, view->kv->trees.rev, &view->values);
-    view->values_are_ours = code == 0;
+    view->values_are_current = code == 0;
     return kv_err_of_store(store_err_of_mdb(code));
 }
 

@@ -113,7 +113,7 @@ void *chunks_alloc(struct chunks *c, size_t size)
     ASSERT(size > 0);
     ASSERT(size <= SIZE_MAX / 2);
     size = (size + 7) & ~(size_t)7;
-    if (size > c->room_bytes) {
+    if (size > c->available_bytes) {
         if (size > c->next_bytes / 4) { /* use a dedicated chunk, to avoid waste */
             struct chunk *dedicated = chunks_grow(c, size);
             return dedicated ? dedicated->data : NULL;
@@ -122,12 +122,12 @@ void *chunks_alloc(struct chunks *c, size_t size)
         if (!chunk)
             return NULL;
         c->free_bytes = (uint8_t *)chunk->data;
-        c->room_bytes = c->next_bytes;
+        c->available_bytes = c->next_bytes;
         if (c->next_bytes < CHUNK_BYTES_MAX)
             c->next_bytes *= 2;
     }
     void *p = c->free_bytes;
     c->free_bytes += size;
-    c->room_bytes -= size;
+    c->available_bytes -= size;
     return p;
 }

@@ -36,7 +36,7 @@ struct chunks {
     struct chunk_pool *pool; /* NULL: no pool */
     struct chunk *newest;
     uint8_t *free_bytes;
-    size_t room_bytes;
+    size_t available_bytes;
     size_t next_bytes;  /* size of the next chunk; grows, so small allocators stay small */
     size_t total_bytes; /* bytes in all chunks */
 };

@@ -266,8 +266,8 @@ size_t memtable_bytes(const struct memtable *m)
 size_t memtable_filled_bytes(const struct memtable *m)
 {
     const struct memtable *rows = memtable_rows(m);
-    return m->nodes.total_bytes - m->nodes.room_bytes + m->values.total_bytes -
-           m->values.room_bytes + (rows ? memtable_filled_bytes(rows) : 0);
+    return m->nodes.total_bytes - m->nodes.available_bytes + m->values.total_bytes -
+           m->values.available_bytes + (rows ? memtable_filled_bytes(rows) : 0);
 }
 
 size_t memtable_count(const struct memtable *m)

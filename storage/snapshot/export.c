@@ -27,7 +27,7 @@ struct pass {
     struct kv_revision at;  /* the next row of the bucket `key` */
     int64_t last_revision;  /* the newest revision of the rows so far */
     size_t table_key_bytes; /* size of table_key, the last row written; 0: none in this bucket */
-    uint8_t table_key[PART_TREE_KEY_BYTES_MAX];
+    uint8_t table_key[TABLE_TREE_KEY_BYTES_MAX];
     bool ended;
 };
 
@@ -105,7 +105,7 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
         bytes += ROW_STEP_BYTES + record.key.size + record.value.size;
         e->pass.last_revision = record.mod.main;
         e->pass.at = (struct kv_revision){ .main = record.mod.main, .sub = record.mod.sub + 1 };
-        if (bolt_writer_output(e->pass.writer).size >= SNAPSHOT_EXPORT_PIECE_BYTES)
+        if (bolt_writer_output(e->pass.writer).size >= SNAPSHOT_EXPORT_CHUNK_BYTES)
             break;
     }
     mdb_txn_abort(txn);
@@ -124,8 +124,8 @@ static enum snapshot_err table_row_put(struct snapshot_export *e, const struct e
     struct kv_record row;
     bool found;
     arena_reset(&e->arena);
-    enum store_err err = part_tree_seek(rows, from, has_started ? PART_TREE_BEHIND : PART_TREE_AT,
-                                        (int64_t)e->state.applied.index, &e->arena, &row, &found);
+    enum store_err err = table_tree_seek(rows, from, has_started ? TABLE_TREE_AFTER : TABLE_TREE_AT,
+                                         (int64_t)e->state.applied.index, &e->arena, &row, &found);
     if (err != STORE_OK)
         return snapshot_err_of_store(err);
     *ret_ended = !found || row.key.data[0] != table->number;
@@ -154,7 +154,7 @@ static enum snapshot_err table_put(struct snapshot_export *e, const struct etcd_
     enum snapshot_err err = snapshot_err_of_store(store_err_of_mdb(rc));
     for (int i = 0; i < TABLE_STEP_ROWS && err == SNAPSHOT_OK && !*ret_ended; i++) {
         err = table_row_put(e, table, rows, ret_ended);
-        if (bolt_writer_output(e->pass.writer).size >= SNAPSHOT_EXPORT_PIECE_BYTES)
+        if (bolt_writer_output(e->pass.writer).size >= SNAPSHOT_EXPORT_CHUNK_BYTES)
             break;
     }
     if (rc == MDB_SUCCESS)
@@ -309,7 +309,7 @@ static void read_run(struct io_job *job)
         return;
     size_t from = (size_t)(e->offset - e->waiting_offset);
     size_t size = e->waiting.size - from;
-    size = size < SNAPSHOT_EXPORT_PIECE_BYTES ? size : SNAPSHOT_EXPORT_PIECE_BYTES;
+    size = size < SNAPSHOT_EXPORT_CHUNK_BYTES ? size : SNAPSHOT_EXPORT_CHUNK_BYTES;
     read->bytes = slice_of(e->waiting.data + from, size);
 }
 

@@ -25,7 +25,7 @@
 #include "storage/snapshot/etcd_table.h"
 #include "storage/snapshot/format.h"
 
-enum { SNAPSHOT_EXPORT_PIECE_BYTES = 128 << 10 };
+enum { SNAPSHOT_EXPORT_CHUNK_BYTES = 128 << 10 };
 
 struct snapshot_export;
 
@@ -50,7 +50,7 @@ struct snapshot_export_read {
     void *owner;
     /* Set on completion. */
     enum snapshot_err err;
-    struct slice bytes;       /* at most SNAPSHOT_EXPORT_PIECE_BYTES; valid until the next read */
+    struct slice bytes;       /* at most SNAPSHOT_EXPORT_CHUNK_BYTES; valid until the next read */
     uint64_t remaining_bytes; /* bytes of the file after this chunk */
     bool last;                /* this is the last chunk */
     /* Internal. */

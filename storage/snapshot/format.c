@@ -252,8 +252,8 @@ static enum snapshot_err record_check(const struct kv_record *record)
 
 static enum snapshot_err table_row_check(const struct kv_record *row)
 {
-    bool is_sane = row->key.size <= PART_TREE_KEY_BYTES_MAX &&
-                   row->value.size <= PART_TREE_ROW_BYTES_MAX && !row->tombstone &&
+    bool is_sane = row->key.size <= TABLE_TREE_KEY_BYTES_MAX &&
+                   row->value.size <= TABLE_TREE_ROW_BYTES_MAX && !row->tombstone &&
                    row->mod.main == 0 && row->mod.sub == 0 && row->create_revision == 0 &&
                    row->version == 0 && row->lease == 0;
     return is_sane ? SNAPSHOT_OK : SNAPSHOT_E_BAD;

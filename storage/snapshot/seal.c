@@ -137,7 +137,7 @@ static enum seal_verdict read_at(const struct check *c, uint64_t offset, uint8_t
 {
     int64_t got = c->io->ops->file_read(c->io, c->fd, to, size, offset);
     if (got >= 0 && (uint64_t)got == size)
-        return SEAL_WHOLE;
+        return SEAL_INTACT;
     return FAIL(c->error, SEAL_UNREADABLE, "%s at offset %llu",
                 got < 0 ? strerror((int)-got) : "unexpected end of file",
                 (unsigned long long)offset);
@@ -148,10 +148,10 @@ static enum seal_verdict trailer_load(struct check *c)
 {
     uint8_t footer[SEAL_FOOTER_BYTES];
     if (c->hashed_bytes < sizeof footer)
-        return SEAL_WHOLE;
+        return SEAL_INTACT;
     enum seal_verdict verdict = read_at(c, c->hashed_bytes - sizeof footer, footer, sizeof footer);
     uint64_t pages_bytes = get_le64(footer + AT_PAGES_BYTES);
-    if (verdict != SEAL_WHOLE || memcmp(footer + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
+    if (verdict != SEAL_INTACT || memcmp(footer + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
         get_le32(footer + AT_FORMAT) != SEAL_FORMAT ||
         get_le32(footer + AT_BLOCK_BYTES) != SEAL_BLOCK_BYTES || pages_bytes > c->hashed_bytes ||
         pages_bytes % SEAL_PAGE_BYTES != 0 ||
@@ -162,25 +162,25 @@ static enum seal_verdict trailer_load(struct check *c)
     if (trailer == NULL)
         return SEAL_NO_MEMORY;
     verdict = read_at(c, pages_bytes, trailer, size);
-    if (verdict != SEAL_WHOLE || get_le64(footer + AT_SUM) != trailer_sum(trailer, size)) {
+    if (verdict != SEAL_INTACT || get_le64(footer + AT_SUM) != trailer_sum(trailer, size)) {
         free(trailer);
         return verdict;
     }
     c->trailer = trailer;
     c->pages_bytes = pages_bytes;
-    return SEAL_WHOLE;
+    return SEAL_INTACT;
 }
 
 /* Checks a block that was just read. The last block may include part of the seal. */
 static enum seal_verdict block_check(const struct check *c, uint64_t offset, struct slice block)
 {
     if (c->trailer == NULL || offset >= c->pages_bytes)
-        return SEAL_WHOLE;
+        return SEAL_INTACT;
     uint64_t left = c->pages_bytes - offset;
     size_t size = left < block.size ? (size_t)left : block.size;
     if (pages_sum(slice_of(block.data, size), 0) ==
         get_le64(c->trailer + 8 * (offset / SEAL_BLOCK_BYTES)))
-        return SEAL_WHOLE;
+        return SEAL_INTACT;
     return FAIL(c->error, SEAL_DAMAGED, "it is damaged between bytes %llu and %llu of %llu",
                 (unsigned long long)offset, (unsigned long long)(offset + size),
                 (unsigned long long)(c->hashed_bytes + SEAL_HASH_BYTES));
@@ -192,7 +192,7 @@ static enum seal_verdict hash_check(const struct check *c, EVP_MD_CTX *hash)
     uint8_t expected[SEAL_HASH_BYTES];
     EVP_DigestFinal_ex(hash, actual, NULL);
     enum seal_verdict verdict = read_at(c, c->hashed_bytes, expected, sizeof expected);
-    if (verdict != SEAL_WHOLE || memcmp(actual, expected, sizeof expected) == 0)
+    if (verdict != SEAL_INTACT || memcmp(actual, expected, sizeof expected) == 0)
         return verdict;
     if (c->trailer != NULL)
         error_set(c->error, "its data is intact, but the SHA-256 in its last %d bytes is damaged",
@@ -210,9 +210,9 @@ static enum seal_verdict blocks_check(const struct check *c, EVP_MD_CTX *hash, u
         uint64_t left = c->hashed_bytes - at;
         size_t size = left < SEAL_BLOCK_BYTES ? (size_t)left : SEAL_BLOCK_BYTES;
         enum seal_verdict verdict = read_at(c, at, buffer, size);
-        if (verdict == SEAL_WHOLE)
+        if (verdict == SEAL_INTACT)
             verdict = block_check(c, at, slice_of(buffer, size));
-        if (verdict != SEAL_WHOLE)
+        if (verdict != SEAL_INTACT)
             return verdict;
         EVP_DigestUpdate(hash, buffer, size);
         if (progress != NULL)
@@ -236,7 +236,7 @@ enum seal_verdict seal_check(struct io *io, int fd, uint64_t file_bytes,
     enum seal_verdict verdict = SEAL_NO_MEMORY;
     if (buffer != NULL && hash != NULL && EVP_DigestInit_ex(hash, EVP_sha256(), NULL) == 1)
         verdict = trailer_load(&c);
-    if (verdict == SEAL_WHOLE)
+    if (verdict == SEAL_INTACT)
         verdict = blocks_check(&c, hash, buffer, progress, owner);
     EVP_MD_CTX_free(hash);
     free(buffer);

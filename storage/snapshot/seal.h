@@ -54,7 +54,7 @@ struct slice seal_writer_end(struct seal_writer *w);
 /* ---- checking ---- */
 
 enum seal_verdict {
-    SEAL_WHOLE,      /* the hash matches */
+    SEAL_INTACT,     /* the hash matches */
     SEAL_NO_HASH,    /* no hash: a copy of a database, or a truncated file */
     SEAL_DAMAGED,    /* `error` gives the location if the file has a seal */
     SEAL_UNREADABLE, /* an I/O error, described in `error` */

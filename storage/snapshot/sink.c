@@ -47,9 +47,9 @@ struct snapshot_sink {
     struct snapshot_meta meta;
     struct memtable *memtable; /* records without their values, and table rows */
     struct pending pending;
-    struct buffer partial;                           /* a partially received row */
-    struct kv_revision last;                         /* revision of the last record so far */
-    uint8_t last_table_key[PART_TREE_KEY_BYTES_MAX]; /* of the last table row */
+    struct buffer partial;                            /* a partially received row */
+    struct kv_revision last;                          /* revision of the last record so far */
+    uint8_t last_table_key[TABLE_TREE_KEY_BYTES_MAX]; /* of the last table row */
     size_t last_table_key_bytes;
     uint64_t next_seq;
     uint64_t rows_total;
@@ -109,7 +109,7 @@ static enum store_err memtable_write(struct snapshot_sink *sink, struct store_wr
     if (err == STORE_OK)
         err = store_keys_write(w, sink->memtable, INT64_MAX, NULL);
     if (err == STORE_OK)
-        err = store_parts_write(w, sink->memtable, INT64_MAX);
+        err = store_tables_write(w, sink->memtable, INT64_MAX);
     memtable_unref(sink->memtable);
     sink->memtable = NULL;
     return err;

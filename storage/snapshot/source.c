@@ -19,7 +19,7 @@ struct cursor {
     /* Table rows come first. table_key is the last one that was started. */
     bool tables_ended;
     uint32_t table_key_bytes; /* 0: none yet */
-    uint8_t table_key[PART_TREE_KEY_BYTES_MAX];
+    uint8_t table_key[TABLE_TREE_KEY_BYTES_MAX];
     uint64_t rows_total;
     uint64_t bytes_total;
     uint64_t chain;
@@ -172,9 +172,9 @@ static enum store_err table_row_find(struct snapshot_source *source, MDB_txn *tx
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     enum store_err err =
-        part_tree_seek(rows, key.size > 0 ? key : slice_of(first_key, sizeof first_key),
-                       key.size == 0 || has_started ? PART_TREE_AT : PART_TREE_BEHIND,
-                       (int64_t)source->state.applied.index, &source->arena, ret_row, ret_found);
+        table_tree_seek(rows, key.size > 0 ? key : slice_of(first_key, sizeof first_key),
+                        key.size == 0 || has_started ? TABLE_TREE_AT : TABLE_TREE_AFTER,
+                        (int64_t)source->state.applied.index, &source->arena, ret_row, ret_found);
     mdb_cursor_close(rows);
     ret_row->mod.main = 0; /* the receiver does not need the index of the change */
     if (err == STORE_OK && has_started && !(*ret_found && slice_equal(ret_row->key, key)))

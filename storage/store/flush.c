@@ -87,7 +87,7 @@ static enum store_err memtable_write(struct store_writer *w, const struct memtab
     enum store_err err = store_keys_write(w, memtable, next.revision, changes);
     if (err == STORE_OK)
         err = revs_write(w, memtable);
-    return err == STORE_OK ? store_parts_write(w, memtable, next.index) : err;
+    return err == STORE_OK ? store_tables_write(w, memtable, next.index) : err;
 }
 
 /* Writes all rows, and only then sets w->publish to the resulting state (I3). */
@@ -157,7 +157,7 @@ static enum store_err flush_write(struct store_writer *w, struct store_flush *fl
     if (err == STORE_OK)
         err = store_log_trim(w, flush->log_keep_index);
     if (err == STORE_OK)
-        err = store_parts_clean(w, tables_clean_max(flush));
+        err = store_tables_clean(w, tables_clean_max(flush));
     if (err == STORE_OK)
         err = store_compact(w, flush->compact_rows_max, &flush->compaction_pending);
     if (err == STORE_OK)
@@ -276,7 +276,7 @@ void store_flush_begin(struct store *s, struct store_flush *flush)
     atomic_store_explicit(&s->pace.done, 0, memory_order_relaxed);
     s->began_us = s->io->ops->now_us(s->io);
     s->compact_limit = store_holds_limit(s);
-    s->part_limit = store_parts_limit(s);
+    s->table_limit = store_tables_limit(s);
     flush->store = s;
     flush->err = STORE_OK;
     flush->compaction_pending = false;

@@ -44,7 +44,7 @@ int64_t store_holds_limit(struct store *s)
     return holds_limit(s, now_ms);
 }
 
-int64_t store_parts_limit(const struct store *s)
+int64_t store_tables_limit(const struct store *s)
 {
     int64_t limit = INT64_MAX;
     for (const struct list *l = s->holds.next; l != &s->holds; l = l->next) {

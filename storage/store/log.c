@@ -225,7 +225,7 @@ static bool entry_decrypt(const struct cipher *cipher, uint64_t index, uint8_t *
     if (bytes->size < CIPHER_BYTES)
         return false;
     struct slice ciphertext = *bytes;
-    uint8_t *plain = at + CIPHER_BEFORE_BYTES;
+    uint8_t *plain = at + CIPHER_HEADER_BYTES;
     row_key_put(aad, index, 0);
     *bytes = slice_of(plain, ciphertext.size - CIPHER_BYTES);
     return cipher_decrypt(cipher, ciphertext, slice_of(aad, sizeof aad), plain);

@@ -53,7 +53,7 @@ enum store_err store_meta_put(MDB_txn *txn, MDB_dbi dbi, const struct store_meta
     Holdfastpb__StoreMeta m = message_of(meta);
     const struct cipher *cipher = store_row_cipher(txn);
     if (cipher != NULL)
-        m.state_hash = cipher_hide(cipher, m.state_hash, (uint64_t)m.revision);
+        m.state_hash = cipher_encrypt_u64(cipher, m.state_hash, (uint64_t)m.revision);
     Holdfastpb__TermStart starts[STORE_TERM_STARTS_MAX];
     Holdfastpb__TermStart *start_pointers[STORE_TERM_STARTS_MAX];
     for (uint32_t i = 0; i < state->term_start_count; i++) {
@@ -165,7 +165,8 @@ enum store_err store_meta_get(MDB_txn *txn, MDB_dbi dbi, struct arena *arena,
         return STORE_E_CORRUPT;
     const struct cipher *cipher = store_row_cipher(txn);
     if (cipher != NULL)
-        ret_meta->state.state_hash = cipher_show(cipher, m->state_hash, (uint64_t)m->revision);
+        ret_meta->state.state_hash =
+            cipher_decrypt_u64(cipher, m->state_hash, (uint64_t)m->revision);
     return STORE_OK;
 }
 

@@ -6,7 +6,7 @@
  *        8    8  revision, duplicated from the message for new read transactions
  *       16    -  holdfastpb.StoreMeta
  *
- * Little-endian. In an encrypted store, the state hash is encrypted (cipher_hide).
+ * Little-endian. In an encrypted store, the state hash is encrypted (cipher_encrypt_u64).
  *
  * Thread: that of the transaction. Errors: store_err. */
 #ifndef STORAGE_STORE_META_H

@@ -10,7 +10,7 @@ enum {
 void store_pace_begin(struct store_pace *p, uint64_t row_work)
 {
     p->work = 0;
-    p->rest_at = PAUSE_WORK;
+    p->pause_at = PAUSE_WORK;
     p->steps = 0;
     p->total = row_work == 0 ? 0 : row_work + p->steps_before * STORE_PACE_STEP;
     if (row_work == 0)
@@ -36,9 +36,9 @@ void store_pace_work(struct store_pace *p, struct io *io, uint32_t work)
     if (p->total == 0)
         return;
     p->work += work;
-    if (p->work < p->rest_at)
+    if (p->work < p->pause_at)
         return;
-    p->rest_at = p->work + PAUSE_WORK;
+    p->pause_at = p->work + PAUSE_WORK;
     uint64_t done = work_done(p);
     atomic_store_explicit(&p->done, (uint32_t)(done * DONE / p->total), memory_order_relaxed);
     uint32_t demand = atomic_load_explicit(&p->demand, memory_order_relaxed);
@@ -46,7 +46,7 @@ void store_pace_work(struct store_pace *p, struct io *io, uint32_t work)
         return;
     uint64_t start_us = io->ops->now_us(io);
     io->ops->pause(io, PAUSE_US);
-    p->rested_us += io->ops->now_us(io) - start_us;
+    p->paused_us += io->ops->now_us(io) - start_us;
 }
 
 void store_pace_step(struct store_pace *p, struct io *io)

@@ -33,10 +33,10 @@ struct store_pace {
     _Atomic uint32_t done;   /* permille of the flush's work; 0 before it starts */
     uint64_t work;           /* done so far */
     uint64_t total;          /* expected total work; 0: never pause */
-    uint64_t rest_at;        /* pause when `work` reaches this */
+    uint64_t pause_at;       /* pause when `work` reaches this */
     uint64_t steps;          /* disk write steps so far */
     uint64_t steps_before;   /* the same for the previous flush */
-    uint64_t rested_us;      /* total for all flushes */
+    uint64_t paused_us;      /* total for all flushes */
 };
 
 /* row_work is all work except disk write steps. If it is 0, the flush never pauses. */

@@ -133,7 +133,7 @@ static enum store_err trees_open(struct store *s, MDB_txn *txn, unsigned flags)
     if (err == STORE_OK)
         err = count_tree_open(txn, flags, &s->trees.count);
     if (err == STORE_OK)
-        err = part_tree_open(txn, flags, &s->trees.table);
+        err = table_tree_open(txn, flags, &s->trees.table);
     return err;
 }
 

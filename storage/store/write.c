@@ -57,13 +57,13 @@ static int commit_in_steps(struct store_writer *w)
 {
     struct store *s = w->store;
     uint64_t began_us = s->io->ops->now_us(s->io);
-    uint64_t rested_us = s->pace.rested_us;
+    uint64_t paused_us = s->pace.paused_us;
     lmdb_write_steps_begin(step_done, s);
     int rc = mdb_txn_commit(w->txn);
     lmdb_write_steps_end();
     uint64_t took_us = s->io->ops->now_us(s->io) - began_us;
-    rested_us = s->pace.rested_us - rested_us;
-    histogram_add(&s->next_commit_times, took_us > rested_us ? took_us - rested_us : 0);
+    paused_us = s->pace.paused_us - paused_us;
+    histogram_add(&s->next_commit_times, took_us > paused_us ? took_us - paused_us : 0);
     return rc;
 }
 

@@ -60,7 +60,7 @@ struct store {
     /* Limits set by the holds when the job started. Versions superseded by changes above them are
      * kept. */
     int64_t compact_limit;     /* a revision */
-    int64_t part_limit;        /* a log index, for table rows */
+    int64_t table_limit;       /* a log index, for table rows */
     struct store_sweep *sweep; /* compaction in progress (compact.c); NULL: none */
     uint64_t next_layer_id;
     uint64_t reclaim_page; /* where reclaiming resumes (reclaim.h) */
@@ -138,12 +138,12 @@ enum store_err store_rev_write(struct store_writer *w, const struct kv_record *r
 /* ---- table rows (storage/tree/table.h) ---- */
 
 /* Writes a memtable's table rows. Changes up to log index `index` are about to be published. */
-enum store_err store_parts_write(struct store_writer *w, const struct memtable *memtable,
-                                 int64_t index) MUST_USE;
+enum store_err store_tables_write(struct store_writer *w, const struct memtable *memtable,
+                                  int64_t index) MUST_USE;
 
 /* Removes the versions superseded by changes up to w->publish.applied, unless a hold needs them.
  * Handles up to notes_max changes. w->publish must be the state of the next commit. */
-enum store_err store_parts_clean(struct store_writer *w, uint64_t notes_max) MUST_USE;
+enum store_err store_tables_clean(struct store_writer *w, uint64_t notes_max) MUST_USE;
 
 /* ---- live key counts (tree/count.h) ---- */
 
@@ -192,7 +192,7 @@ struct store_sweep;
 int64_t store_holds_limit(struct store *s);
 
 /* Returns the corresponding limit for table rows, as a log index. */
-int64_t store_parts_limit(const struct store *s);
+int64_t store_tables_limit(const struct store *s);
 
 /* Removes the versions superseded by revisions up to w->publish.compact_revision, but not past the
  * store's compact_limit. Visits at most rows_max rows, where a long key counts as several. Sets

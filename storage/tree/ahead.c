@@ -20,11 +20,11 @@ struct ahead_pages ahead_step(struct ahead *a, uintptr_t page)
     if (a->steps < AHEAD_PAGES_MAX / PAGES_PER_STEP)
         a->steps++;
     uintptr_t window = a->steps * PAGES_PER_STEP;
-    if (a->steps < AHEAD_STEPS || a->asked_end > page + window / 2)
+    if (a->steps < AHEAD_STEPS || a->requested_end > page + window / 2)
         return none;
-    uintptr_t first = a->asked_end > page ? a->asked_end : page;
-    a->asked_end = page + window;
-    return (struct ahead_pages){ first, a->asked_end - first };
+    uintptr_t first = a->requested_end > page ? a->requested_end : page;
+    a->requested_end = page + window;
+    return (struct ahead_pages){ first, a->requested_end - first };
 }
 
 void ahead_on_row(const void *row)

@@ -19,9 +19,9 @@ enum {
 
 /* The state of one scan. Zero-initialize it. */
 struct ahead {
-    uintptr_t page;      /* current position */
-    uintptr_t steps;     /* forward steps since the last jump */
-    uintptr_t asked_end; /* the first page not yet requested */
+    uintptr_t page;          /* current position */
+    uintptr_t steps;         /* forward steps since the last jump */
+    uintptr_t requested_end; /* the first page not yet requested */
 };
 
 struct ahead_pages {

@@ -11,7 +11,7 @@
  *   kind 1:    the child layer of this segment, which sorts after kind 0
  * The comparator compares layer and segment bytewise, shorter first, and then the last 9 bytes.
  *
- * In an encrypted store, only the records' checksums are encrypted (cipher_hide).
+ * In an encrypted store, only the records' checksums are encrypted (cipher_encrypt_u64).
  *
  * Internal to storage/. Thread: that of the transaction. Errors: store_err. */
 #ifndef STORAGE_TREE_KEY_H

@@ -92,13 +92,13 @@ size_t key_tree_run_encode(struct slice row_key, const struct kv_record *records
 enum store_err key_tree_run_decode(struct slice row_key, struct slice row, int64_t oldest,
                                    struct key_tree_run *ret_run) MUST_USE;
 
-/* In an encrypted store, these encrypt the records' checksums before encoding (cipher_hide) and
- * decrypt them after decoding. The first returns the records to encode, which are in `scratch` if
- * they were changed. */
-const struct kv_record *key_tree_sums_hide(MDB_txn *txn, const struct kv_record *records,
-                                           size_t count,
-                                           struct kv_record scratch[KEY_TREE_RUN_MAX]);
-void key_tree_sum_show(MDB_txn *txn, struct kv_record *record);
+/* In an encrypted store, these encrypt the records' checksums before encoding (cipher_encrypt_u64)
+ * and decrypt them after decoding. The first returns the records to encode, which are in `scratch`
+ * if they were changed. */
+const struct kv_record *key_tree_sums_encrypt(MDB_txn *txn, const struct kv_record *records,
+                                              size_t count,
+                                              struct kv_record scratch[KEY_TREE_RUN_MAX]);
+void key_tree_sum_decrypt(MDB_txn *txn, struct kv_record *record);
 
 /* Returns the position of the newest record with mod.main <= revision, or count if there is
  * none. */

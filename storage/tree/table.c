@@ -10,7 +10,7 @@ enum { FLAG_TOMBSTONE = 1 };
 
 /* An LMDB key. */
 struct path {
-    uint8_t bytes[PART_TREE_PATH_BYTES_MAX];
+    uint8_t bytes[TABLE_TREE_PATH_BYTES_MAX];
     size_t size;
 };
 
@@ -22,7 +22,7 @@ static MDB_val val_of(const struct path *path)
 
 static void path_build(struct path *path, struct slice key, int64_t index)
 {
-    ASSERT(key.size > 0 && key.size <= PART_TREE_KEY_BYTES_MAX);
+    ASSERT(key.size > 0 && key.size <= TABLE_TREE_KEY_BYTES_MAX);
     ASSERT(index >= 0);
     memcpy(path->bytes, key.data, key.size);
     put_be64(path->bytes + key.size, ~(uint64_t)index);
@@ -63,7 +63,7 @@ static int path_compare(const MDB_val *a, const MDB_val *b)
     return (x < y) - (x > y);
 }
 
-enum store_err part_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi)
+enum store_err table_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi)
 {
     int rc = mdb_dbi_open(txn, "part", flags, ret_dbi);
     if (rc == MDB_SUCCESS)
@@ -96,7 +96,7 @@ static enum store_err row_decrypt(const struct cipher *cipher, const MDB_val *pa
     if (plain == NULL)
         return STORE_E_NOMEM;
     row->value.data = plain;
-    row->sum = cipher_show(cipher, row->sum, (uint64_t)index_of(path));
+    row->sum = cipher_decrypt_u64(cipher, row->sum, (uint64_t)index_of(path));
     return cipher_decrypt(cipher, ciphertext, slice_of(path->mv_data, path->mv_size), plain)
                ? STORE_OK
                : STORE_E_CORRUPT;
@@ -107,7 +107,8 @@ static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *path, const 
 {
     const struct cipher *cipher = store_row_cipher(mdb_cursor_txn(cursor));
     const uint8_t *bytes = value->mv_data;
-    if (value->mv_size < AT_ROW || value->mv_size > AT_ROW + PART_TREE_ROW_BYTES_MAX + CIPHER_BYTES)
+    if (value->mv_size < AT_ROW ||
+        value->mv_size > AT_ROW + TABLE_TREE_ROW_BYTES_MAX + CIPHER_BYTES)
         return STORE_E_CORRUPT;
     struct kv_record row = {
         .key = key_of(path),
@@ -118,7 +119,7 @@ static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *path, const 
     enum store_err err = cipher != NULL ? row_decrypt(cipher, path, arena, &row) : STORE_OK;
     if (err != STORE_OK)
         return err;
-    if (row.value.size > PART_TREE_ROW_BYTES_MAX || kv_record_sum(&row) != row.sum)
+    if (row.value.size > TABLE_TREE_ROW_BYTES_MAX || kv_record_sum(&row) != row.sum)
         return STORE_E_CORRUPT;
     row.mod.main = index_of(path);
     row.value_bytes = (uint32_t)row.value.size;
@@ -148,12 +149,12 @@ static enum store_err live_find(MDB_cursor *cursor, MDB_val path, MDB_val value,
     return err;
 }
 
-enum store_err part_tree_seek(MDB_cursor *cursor, struct slice key, enum part_tree_from from,
-                              int64_t index, struct arena *arena, struct kv_record *ret_row,
-                              bool *ret_found)
+enum store_err table_tree_seek(MDB_cursor *cursor, struct slice key, enum table_tree_from from,
+                               int64_t index, struct arena *arena, struct kv_record *ret_row,
+                               bool *ret_found)
 {
     struct path at;
-    path_build(&at, key, from == PART_TREE_AT ? index : 0); /* index 0: after all changes */
+    path_build(&at, key, from == TABLE_TREE_AT ? index : 0); /* index 0: after all changes */
     MDB_val path = val_of(&at);
     MDB_val value;
     bool found;
@@ -176,14 +177,14 @@ static enum store_err change_find(MDB_cursor *cursor, struct slice key, int64_t 
     *ret_row = (struct kv_record){ .key = key_of(&path),
                                    .value = slice_of(value.mv_data, value.mv_size),
                                    .mod.main = index_of(&path) };
-    return ret_row->key.size <= PART_TREE_KEY_BYTES_MAX ? STORE_OK : STORE_E_CORRUPT;
+    return ret_row->key.size <= TABLE_TREE_KEY_BYTES_MAX ? STORE_OK : STORE_E_CORRUPT;
 }
 
-enum store_err part_tree_find(MDB_cursor *cursor, struct slice key, enum part_tree_from from,
-                              int64_t index, struct kv_record *ret_row, bool *ret_found)
+enum store_err table_tree_find(MDB_cursor *cursor, struct slice key, enum table_tree_from from,
+                               int64_t index, struct kv_record *ret_row, bool *ret_found)
 {
     enum store_err err =
-        change_find(cursor, key, from == PART_TREE_AT ? index : 0, ret_row, ret_found);
+        change_find(cursor, key, from == TABLE_TREE_AT ? index : 0, ret_row, ret_found);
     if (err != STORE_OK || !*ret_found || ret_row->mod.main <= index)
         return err;
     struct slice newer = ret_row->key;
@@ -194,7 +195,7 @@ enum store_err part_tree_find(MDB_cursor *cursor, struct slice key, enum part_tr
     return err;
 }
 
-enum store_err part_tree_load(MDB_cursor *cursor, struct arena *arena, struct kv_record *row)
+enum store_err table_tree_load(MDB_cursor *cursor, struct arena *arena, struct kv_record *row)
 {
     if (row->tombstone) /* it did not exist yet */
         return STORE_OK;
@@ -204,8 +205,8 @@ enum store_err part_tree_load(MDB_cursor *cursor, struct arena *arena, struct kv
     return row_decode(cursor, &path, &value, arena, row);
 }
 
-enum store_err part_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t index,
-                             struct arena *arena, struct kv_record *ret_row, bool *ret_found)
+enum store_err table_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t index,
+                              struct arena *arena, struct kv_record *ret_row, bool *ret_found)
 {
     MDB_cursor *cursor;
     int rc = mdb_cursor_open(txn, dbi, &cursor);
@@ -235,7 +236,7 @@ static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
     struct slice stored = row->value;
     uint64_t sum = row->sum;
     if (cipher != NULL) {
-        sum = cipher_hide(cipher, sum, (uint64_t)row->mod.main);
+        sum = cipher_encrypt_u64(cipher, sum, (uint64_t)row->mod.main);
         if (!cipher_encrypt_parts(cipher, &row->value, 1, slice_of(at.bytes, at.size), &stored))
             return STORE_E_NOMEM;
     }
@@ -274,7 +275,7 @@ static enum store_err row_exists(MDB_cursor *cursor, struct slice key, bool *ret
 }
 
 /* Checks whether the row just written, at the cursor, directly follows the previous one written. */
-static enum store_err adjacency_check(struct part_tree_writer *w, MDB_cursor *cursor,
+static enum store_err adjacency_check(struct table_tree_writer *w, MDB_cursor *cursor,
                                       const struct kv_record *row, bool *ret_is_adjacent)
 {
     MDB_val path;
@@ -288,11 +289,11 @@ static enum store_err adjacency_check(struct part_tree_writer *w, MDB_cursor *cu
     return err;
 }
 
-enum store_err part_tree_put(struct part_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
-                             const struct kv_record *row, bool *ret_is_adjacent)
+enum store_err table_tree_put(struct table_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
+                              const struct kv_record *row, bool *ret_is_adjacent)
 {
     ASSERT(row->mod.main > 0);
-    ASSERT(row->value.size <= PART_TREE_ROW_BYTES_MAX);
+    ASSERT(row->value.size <= TABLE_TREE_ROW_BYTES_MAX);
     MDB_cursor *cursor;
     int rc = mdb_cursor_open(txn, dbi, &cursor);
     if (rc != MDB_SUCCESS)
@@ -337,7 +338,7 @@ static enum store_err row_clean(MDB_cursor *cursor, struct slice key, int64_t li
     return err;
 }
 
-enum store_err part_tree_clean(MDB_txn *txn, MDB_dbi dbi, int64_t limit, uint32_t *ret_removed)
+enum store_err table_tree_clean(MDB_txn *txn, MDB_dbi dbi, int64_t limit, uint32_t *ret_removed)
 {
     *ret_removed = 0;
     MDB_cursor *cursor;
@@ -349,17 +350,17 @@ enum store_err part_tree_clean(MDB_txn *txn, MDB_dbi dbi, int64_t limit, uint32_
     bool found;
     enum store_err err = cursor_get(cursor, &path, &value, MDB_FIRST, &found);
     const uint8_t *bytes = found ? path.mv_data : NULL;
-    bool is_due = err == STORE_OK && found && bytes[0] == 0 &&
-                  path.mv_size > NOTE_HEAD_BYTES + INDEX_BYTES &&
-                  path.mv_size <= PART_TREE_PATH_BYTES_MAX && (int64_t)get_be64(bytes + 1) <= limit;
+    bool is_due =
+        err == STORE_OK && found && bytes[0] == 0 && path.mv_size > NOTE_HEAD_BYTES + INDEX_BYTES &&
+        path.mv_size <= TABLE_TREE_PATH_BYTES_MAX && (int64_t)get_be64(bytes + 1) <= limit;
     if (is_due) {
-        uint8_t key[PART_TREE_KEY_BYTES_MAX]; /* copied, because the page changes */
+        uint8_t key[TABLE_TREE_KEY_BYTES_MAX]; /* copied, because the page changes */
         size_t key_bytes = path.mv_size - NOTE_HEAD_BYTES - INDEX_BYTES;
         memcpy(key, bytes + NOTE_HEAD_BYTES, key_bytes);
         err = store_err_of_mdb(mdb_cursor_del(cursor, 0));
         *ret_removed = 1;
         struct arena arena;
-        arena_init(&arena, 2 * PART_TREE_ROW_BYTES_MAX);
+        arena_init(&arena, 2 * TABLE_TREE_ROW_BYTES_MAX);
         if (err == STORE_OK)
             err = row_clean(cursor, slice_of(key, key_bytes), limit, &arena, ret_removed);
         arena_done(&arena);

@@ -72,7 +72,7 @@ static void run(struct slice input)
             put_le64(file_bytes + at + BOLT_AT_SUM, bolt_meta_sum(file_bytes + at));
     }
     struct error error;
-    IGNORE(seal_check(&io, 0, file_size, NULL, NULL, &error) == SEAL_WHOLE, "any");
+    IGNORE(seal_check(&io, 0, file_size, NULL, NULL, &error) == SEAL_INTACT, "any");
     struct etcd_file file;
     struct etcd_status status;
     struct etcd_hash_kv hash;

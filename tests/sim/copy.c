@@ -62,7 +62,7 @@ static void keys_make(struct copy *c)
     const struct keyring_owner *owner = sim_host_encryption(c->host);
     if (!owner)
         return;
-    ASSERT(keyring_make(c->io, c->dir_fd, owner, &c->made_keys) == KEYRING_OK);
+    ASSERT(keyring_create(c->io, c->dir_fd, owner, &c->made_keys) == KEYRING_OK);
     c->identity.keys_id = keyring_id(&c->made_keys);
     c->keys = &c->made_keys;
 }

@@ -13,9 +13,9 @@ void rows_model_init(struct rows_model *m, uint64_t seed)
     m->count = 0;
 }
 
-static struct slice key_of(int i, uint8_t bytes[PART_TREE_KEY_BYTES_MAX])
+static struct slice key_of(int i, uint8_t bytes[TABLE_TREE_KEY_BYTES_MAX])
 {
-    size_t size = i % 5 == 0 ? PART_TREE_KEY_BYTES_MAX : 2 + (size_t)i % 3;
+    size_t size = i % 5 == 0 ? TABLE_TREE_KEY_BYTES_MAX : 2 + (size_t)i % 3;
     memset(bytes, 'k', size);
     bytes[0] = (uint8_t)(1 + i % 2); /* the row's part */
     bytes[size - 1] = (uint8_t)i;
@@ -37,7 +37,7 @@ void rows_model_change(struct rows_model *m, struct memtable *memtable, int64_t 
     bool tombstone = prng_below(&m->prng, 3) == 0;
     uint64_t bytes_max = prng_below(&m->prng, 10) == 0 ? VALUE_BYTES_MAX : SMALL_BYTES_MAX;
     uint32_t value_bytes = tombstone ? 0 : (uint32_t)prng_below(&m->prng, bytes_max);
-    uint8_t key_bytes[PART_TREE_KEY_BYTES_MAX];
+    uint8_t key_bytes[TABLE_TREE_KEY_BYTES_MAX];
     uint8_t value[VALUE_BYTES_MAX];
     struct kv_record row = { .key = key_of(key, key_bytes),
                              .value = value_of(key, index, value_bytes, value),
@@ -76,11 +76,11 @@ static bool row_holds(const struct rows_model *m, int key, MDB_txn *txn, MDB_dbi
                       size_t *live)
 {
     size_t i = change_find(m, key, index);
-    uint8_t key_bytes[PART_TREE_KEY_BYTES_MAX];
+    uint8_t key_bytes[TABLE_TREE_KEY_BYTES_MAX];
     uint8_t value[VALUE_BYTES_MAX];
     struct kv_record row;
     bool found;
-    if (part_tree_get(txn, dbi, key_of(key, key_bytes), index, &arena, &row, &found) != STORE_OK ||
+    if (table_tree_get(txn, dbi, key_of(key, key_bytes), index, &arena, &row, &found) != STORE_OK ||
         found != (i > 0))
         return false;
     *live += found;
@@ -100,7 +100,7 @@ bool rows_model_holds(const struct rows_model *m, MDB_txn *txn, MDB_dbi dbi, int
     struct kv_record row = { .key = slice_of_text("\1") };
     bool found = true;
     for (; found; live -= found)
-        if (part_tree_seek(cursor, row.key, PART_TREE_BEHIND, index, &arena, &row, &found) !=
+        if (table_tree_seek(cursor, row.key, TABLE_TREE_AFTER, index, &arena, &row, &found) !=
             STORE_OK)
             break;
     mdb_cursor_close(cursor);

@@ -95,7 +95,7 @@ static bool keys_make(struct directory *d)
     if (!keyring_owner_read(source, &owner, d->error))
         return false;
     d->keys = &d->made_keys;
-    enum keyring_err err = keyring_make(d->io, d->dir_fd, &owner, &d->made_keys);
+    enum keyring_err err = keyring_create(d->io, d->dir_fd, &owner, &d->made_keys);
     return err == KEYRING_OK ||
            error_set(d->error, "cannot write %.200s: %s", d->path, keyring_strerror(err));
 }

@@ -86,7 +86,7 @@ static bool hash_check(struct restore *r)
         return true;
     struct error error;
     switch (seal_check(r->io, r->source_fd, r->file.file_bytes, on_check_progress, r, &error)) {
-    case SEAL_WHOLE:
+    case SEAL_INTACT:
         return true;
     case SEAL_NO_HASH:
         return error_set(

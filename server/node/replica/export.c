@@ -33,7 +33,7 @@ void node_export_end(struct node_export *x)
     x->file = NULL;
     x->source = NULL;
     if (x->kv != NULL)
-        kv_let_go(x->kv);
+        kv_release(x->kv);
     x->kv = NULL;
 }
 
@@ -93,7 +93,7 @@ static bool snapshot_open(struct node *node, struct node_export *x)
         return false;
     if (x->err == SNAPSHOT_OK) {
         x->kv = node->kv;
-        kv_keep(x->kv);
+        kv_retain(x->kv);
     }
     return true;
 }

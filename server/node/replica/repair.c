@@ -105,8 +105,8 @@ void node_fail_damaged(struct node *node, const char *what, const char *why)
 
 void node_fail_strayed(struct node *node)
 {
-    fail_marked(node, REPAIR_CAUSE_STRAYED, "the new cluster began without this standby",
-                repair_cause_text(REPAIR_CAUSE_STRAYED));
+    fail_marked(node, REPAIR_CAUSE_DIVERGED, "the new cluster began without this standby",
+                repair_cause_text(REPAIR_CAUSE_DIVERGED));
 }
 
 /* A founder or joiner that has set its data aside has confirmed nothing under its new ID. It must
@@ -115,7 +115,7 @@ bool node_repair_is_needed(const struct node *node)
 {
     bool goes_on_alone = node->is_forced && !node_promoted_group(node);
     return node->repair.state != REPAIR_NONE &&
-           (node->repair.cause != REPAIR_CAUSE_UNPROVEN || goes_on_alone);
+           (node->repair.cause != REPAIR_CAUSE_UNVERIFIED || goes_on_alone);
 }
 
 /* ---- repaired ---- */

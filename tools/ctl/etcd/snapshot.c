@@ -171,7 +171,7 @@ static bool hash_check(struct save *save)
     struct error error;
     enum seal_verdict verdict =
         seal_check(plain_files_io(), save->fd, save->bytes, on_check, save, &error);
-    if (verdict == SEAL_WHOLE)
+    if (verdict == SEAL_INTACT)
         return true;
     if (verdict == SEAL_NO_HASH)
         return ctl_fail(save->error, CTL_EXIT_INTERRUPTED,

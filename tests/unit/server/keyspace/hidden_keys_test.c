@@ -4,7 +4,7 @@
 
 #include "tests/support/machine_rig.h"
 
-enum { HIDDEN = 40000, HIDDEN_PER_SLICE = 500 * KV_DELETED_APART };
+enum { HIDDEN = 40000, HIDDEN_PER_SLICE = 500 * KV_DELETED_STRIDE };
 
 static struct machine_rig rig;
 static struct arena *a = &rig.arena;

@@ -110,11 +110,11 @@ Test(cipher, numbers_are_hidden_and_shown)
     for (int i = 0; i < 1000; i++) {
         uint64_t number = prng_next(&chance);
         uint64_t place = prng_next(&chance);
-        uint64_t hidden = cipher_hide(cipher, number, place);
+        uint64_t hidden = cipher_encrypt_u64(cipher, number, place);
         cr_assert_neq(hidden, number);
-        cr_assert_neq(hidden, cipher_hide(cipher, number, place + 1));
-        cr_assert_eq(cipher_show(cipher, hidden, place), number);
+        cr_assert_neq(hidden, cipher_encrypt_u64(cipher, number, place + 1));
+        cr_assert_eq(cipher_decrypt_u64(cipher, hidden, place), number);
     }
     /* They are on disks: this value must not change. */
-    cr_assert_eq(cipher_hide(cipher, 1, 2), 0x521121327d7782a7u);
+    cr_assert_eq(cipher_encrypt_u64(cipher, 1, 2), 0x521121327d7782a7u);
 }

@@ -17,7 +17,7 @@ static enum keyring_err load(void)
     bool is_outdated = false;
     int root = fake_io_root(io);
     enum keyring_err err = keyring_load(fake_io_io(io), root, &owner, &loaded, &is_outdated);
-    return err == KEYRING_OK && is_outdated ? keyring_renew(fake_io_io(io), root, &owner, &loaded)
+    return err == KEYRING_OK && is_outdated ? keyring_rotate(fake_io_io(io), root, &owner, &loaded)
                                             : err;
 }
 
@@ -27,7 +27,7 @@ static void setup(void)
     owner.count = 1;
     memset(owner.keys[0], 1, CIPHER_KEY_BYTES);
     cr_assert_eq(load(), KEYRING_E_ABSENT);
-    cr_assert_eq(keyring_make(fake_io_io(io), fake_io_root(io), &owner, &made), KEYRING_OK);
+    cr_assert_eq(keyring_create(fake_io_io(io), fake_io_root(io), &owner, &made), KEYRING_OK);
     cr_assert_eq(made.count, 1);
 }
 
@@ -91,7 +91,7 @@ Test(keyring, a_lost_or_exchanged_file_is_refused)
     cr_assert_eq(keyring_check(load(), &loaded, 0), KEYRING_E_FOREIGN);
     replace_owner();
     cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_OK, "also with a new key");
-    cr_assert_eq(keyring_make(fake_io_io(io), fake_io_root(io), &owner, &made), KEYRING_OK);
+    cr_assert_eq(keyring_create(fake_io_io(io), fake_io_root(io), &owner, &made), KEYRING_OK);
     cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_E_FOREIGN);
     cr_assert_eq(fake_io_io(io)->ops->file_remove(fake_io_io(io), fake_io_root(io), "keys"), 0);
     cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_E_FOREIGN);

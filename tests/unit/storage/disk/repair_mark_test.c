@@ -167,6 +167,6 @@ Test(repair_mark, failures_are_told)
     cr_assert_eq(repair_mark_clear(io, root_fd), REPAIR_MARK_E_IO);
     for (int err = 0; err <= REPAIR_MARK_E_VERSION; err++)
         cr_assert_str_neq(repair_mark_strerror((enum repair_mark_err)err), "unknown error");
-    for (int cause = 1; cause <= REPAIR_CAUSE_UNPROVEN; cause++)
+    for (int cause = 1; cause <= REPAIR_CAUSE_UNVERIFIED; cause++)
         cr_assert_str_neq(repair_cause_text((enum repair_cause)cause), "unknown");
 }

@@ -8,9 +8,9 @@ Test(reserve, is_made_once_and_given_back)
     struct fake_io *fake = fake_io_new(1);
     struct fake_disk *disk = fake_io_disk(fake);
     int dir_fd = fake_io_root(fake);
-    cr_assert_eq(reserve_keep(fake_io_io(fake), dir_fd), 0);
+    cr_assert_eq(reserve_ensure(fake_io_io(fake), dir_fd), 0);
     cr_assert_eq(fake_disk_path_size(disk, "reserve"), RESERVE_BYTES);
-    cr_assert_eq(reserve_keep(fake_io_io(fake), dir_fd), 0);
+    cr_assert_eq(reserve_ensure(fake_io_io(fake), dir_fd), 0);
     cr_assert_eq(reserve_release(fake_io_io(fake), dir_fd), 0);
     cr_assert_lt(fake_disk_path_size(disk, "reserve"), 0);
     cr_assert_eq(reserve_release(fake_io_io(fake), dir_fd), 0, "none is fine");
@@ -22,7 +22,7 @@ Test(reserve, is_none_where_it_does_not_fit)
     struct fake_io *fake = fake_io_new(1);
     struct fake_disk *disk = fake_io_disk(fake);
     fake_disk_set_capacity(disk, RESERVE_BYTES / 2);
-    cr_assert_lt(reserve_keep(fake_io_io(fake), fake_io_root(fake)), 0);
+    cr_assert_lt(reserve_ensure(fake_io_io(fake), fake_io_root(fake)), 0);
     cr_assert_lt(fake_disk_path_size(disk, "reserve"), 0);
     fake_io_free(fake);
 }

@@ -230,7 +230,7 @@ Test(journal_write, a_full_disk_shrinks_the_room_and_no_more)
     cr_assert_eq(lab_write(lab, &next), JOURNAL_E_FULL);
     lab_append(lab, 1, 200);
     fake_disk_set_capacity(disk, UINT64_MAX);
-    fake_io_advance(lab->fake, JOURNAL_ROOM_RETRY_MS);
+    fake_io_advance(lab->fake, JOURNAL_NOSPACE_RETRY_MS);
     lab_flush(lab, lab->durable.last);
     fake_io_run(lab->fake);
     lab_append(lab, 1, most);
@@ -257,7 +257,7 @@ Test(journal_write, a_write_that_waits_for_room_says_so_until_there_is_some)
     journal_release(lab->j, 0);
     cr_assert(journal_usage(lab->j).is_stuck, "a full disk is not asked again at once");
     fake_disk_set_capacity(disk, UINT64_MAX);
-    fake_io_advance(lab->fake, JOURNAL_ROOM_RETRY_MS);
+    fake_io_advance(lab->fake, JOURNAL_NOSPACE_RETRY_MS);
     journal_release(lab->j, 0);
     cr_assert(!journal_usage(lab->j).is_stuck, "it is tried again");
     fake_io_run(lab->fake);
@@ -276,7 +276,7 @@ Test(journal_write, a_segment_is_made_again_after_a_lack_of_descriptors_or_memor
         lab_append(lab, 1, 100);
         fake_io_run(lab->fake);
         cr_assert_eq(journal_usage(lab->j).size_bytes, LAB_SEGMENT_BYTES);
-        fake_io_advance(lab->fake, JOURNAL_ROOM_RETRY_MS);
+        fake_io_advance(lab->fake, JOURNAL_NOSPACE_RETRY_MS);
         journal_release(lab->j, 0);
         fake_io_run(lab->fake);
         cr_assert_eq(journal_usage(lab->j).size_bytes, 2 * LAB_SEGMENT_BYTES);

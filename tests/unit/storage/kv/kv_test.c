@@ -85,7 +85,7 @@ static void later_add(struct later *l, struct kv_rig *r, struct kv_cursor *c,
                       const struct kv_record *want)
 {
     l->wants[l->batch.count] = want;
-    cr_assert_eq(kv_cursor_value_later(c, &r->arena, &l->batch), KV_OK);
+    cr_assert_eq(kv_cursor_value_defer(c, &r->arena, &l->batch), KV_OK);
 }
 
 static void check_range(struct kv_rig *r, struct kv_view *view, const struct kv_model *m,
@@ -533,7 +533,7 @@ Test(kv, damage_is_reported_and_not_read)
     cr_assert_eq(kv_cursor_next(c, &got, &found), KV_OK);
     cr_assert_eq(kv_cursor_value(c, &r.arena, &got), KV_E_CORRUPT);
     struct kv_batch batch = { .count = 0 };
-    cr_assert_eq(kv_cursor_value_later(c, &r.arena, &batch), KV_OK);
+    cr_assert_eq(kv_cursor_value_defer(c, &r.arena, &batch), KV_OK);
     cr_assert_eq(kv_batch_load(view, &r.arena, &batch), KV_E_CORRUPT);
     kv_cursor_close(c);
     kv_view_close(view);

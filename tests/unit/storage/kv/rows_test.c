@@ -102,7 +102,7 @@ static void setup_encrypted(void)
 
 Test(kv_rows_encrypted, decrypted_rows_do_not_accumulate, .init = setup_encrypted, .fini = teardown)
 {
-    enum { ROWS = 3 * KV_PART_BYTES_MAX / KV_ROW_BYTES_MAX };
+    enum { ROWS = 3 * KV_DECRYPTED_BYTES_MAX / KV_ROW_BYTES_MAX };
     static uint8_t value[KV_ROW_BYTES_MAX];
     char name[8];
     for (int i = 0; i < ROWS; i++) {
@@ -242,13 +242,13 @@ Test(kv_rows, a_replay_passes_over_newer_rows)
     MDB_txn *txn;
     cr_assert_eq(mdb_txn_begin(handles.env, NULL, 0, &txn), 0);
     for (int i = 0; i < KEYS; i += 2) {
-        struct part_tree_writer writer = { 0 };
+        struct table_tree_writer writer = { 0 };
         char key[8];
         struct kv_record row = { .key = key_of(i, key), .value = slice_of_text("of the future") };
         row.sum = kv_record_sum(&row);
         row.mod.main = applied + 5;
         bool is_beside;
-        cr_assert_eq(part_tree_put(&writer, txn, handles.table, &row, &is_beside), STORE_OK);
+        cr_assert_eq(table_tree_put(&writer, txn, handles.table, &row, &is_beside), STORE_OK);
     }
     cr_assert_eq(mdb_txn_commit(txn), 0);
     rows_expect();
@@ -330,7 +330,7 @@ Test(kv_rows, a_hold_keeps_what_it_may_still_read)
     bool found = true;
     size_t seen = 0;
     for (; found; seen += found)
-        cr_assert_eq(part_tree_seek(cursor, row.key, PART_TREE_BEHIND, held, &arena, &row, &found),
+        cr_assert_eq(table_tree_seek(cursor, row.key, TABLE_TREE_AFTER, held, &arena, &row, &found),
                      STORE_OK);
     mdb_cursor_close(cursor);
     mdb_txn_abort(txn);

@@ -248,7 +248,7 @@ Test(memtable_index, a_split_moves_no_key_away_from_its_place)
 /* What was taken of the chunks, with what was left over at their ends. */
 static size_t bytes_taken(const struct rig *r)
 {
-    return r->memory.total_bytes - r->memory.room_bytes;
+    return r->memory.total_bytes - r->memory.available_bytes;
 }
 
 /* Two segments and a directory: the largest of those has 2^DEPTH_MAX entries. A chunk whose rest is

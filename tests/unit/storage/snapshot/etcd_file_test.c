@@ -103,7 +103,8 @@ Test(etcd_file, reads_what_each_version_writes)
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         uint64_t size = fixture_load(files[i].path);
         struct error error;
-        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, &error), SEAL_WHOLE, "%s", error.message);
+        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, &error), SEAL_INTACT, "%s",
+                     error.message);
         struct etcd_file file;
         cr_assert_eq(etcd_file_open(&file, io, fd), BOLT_OK, "%s", file.bolt.error.message);
         cr_assert_eq(file.compact_revision, 7);

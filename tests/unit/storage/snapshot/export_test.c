@@ -87,7 +87,7 @@ static uint64_t file_write(struct snapshot_export *e, uint64_t offset)
     do {
         read_next(e, &read);
         cr_assert_eq(read.err, SNAPSHOT_OK);
-        cr_assert_leq(read.bytes.size, SNAPSHOT_EXPORT_PIECE_BYTES);
+        cr_assert_leq(read.bytes.size, SNAPSHOT_EXPORT_CHUNK_BYTES);
         if (read.bytes.size > 0)
             cr_assert_eq(io->ops->file_write_now(io, fd, read.bytes, offset), 0);
         offset += read.bytes.size;
@@ -223,7 +223,7 @@ Test(snapshot_export, says_where_a_file_is_damaged)
     flush(CHANGES, 0, 1);
     file_make();
     struct error error;
-    cr_assert_eq(check(&error), SEAL_WHOLE);
+    cr_assert_eq(check(&error), SEAL_INTACT);
     uint64_t size = (uint64_t)io->ops->file_size(io, fd);
     cr_assert_gt(size, 2 * SEAL_BLOCK_BYTES, "%llu", (unsigned long long)size);
     for (uint64_t at = 0; at < size; at += 77777) {

@@ -29,8 +29,8 @@ static uint64_t rests_of(struct store_pace *p, uint64_t rows)
     struct resting_io io = { .io = { .ops = &resting_ops } };
     for (uint64_t i = 0; i < rows; i++)
         store_pace_work(p, &io.io, ROW);
-    cr_expect_eq(p->rested_us % 1000, 0);
-    cr_expect_geq(p->rested_us, io.rests * 1000);
+    cr_expect_eq(p->paused_us % 1000, 0);
+    cr_expect_geq(p->paused_us, io.rests * 1000);
     return io.rests;
 }
 

@@ -13,7 +13,7 @@ static struct arena arena; /* nothing is encrypted here */
 static void setup(void)
 {
     tree_env_init(&env);
-    cr_assert_eq(part_tree_open(env.txn, MDB_CREATE, &dbi), STORE_OK);
+    cr_assert_eq(table_tree_open(env.txn, MDB_CREATE, &dbi), STORE_OK);
 }
 
 static void teardown(void)
@@ -37,11 +37,11 @@ static struct kv_record row_of(const char *key, const char *value)
 /* value: NULL ends the row. */
 static void put(const char *key, int64_t index, const char *value)
 {
-    struct part_tree_writer writer = { 0 };
+    struct table_tree_writer writer = { 0 };
     struct kv_record row = row_of(key, value);
     row.mod.main = index;
     bool is_beside;
-    cr_assert_eq(part_tree_put(&writer, env.txn, dbi, &row, &is_beside), STORE_OK);
+    cr_assert_eq(table_tree_put(&writer, env.txn, dbi, &row, &is_beside), STORE_OK);
 }
 
 /* value: NULL for no row. */
@@ -49,7 +49,7 @@ static void get_expect(const char *key, int64_t index, const char *value)
 {
     struct kv_record row;
     bool found;
-    cr_assert_eq(part_tree_get(env.txn, dbi, slice_of_text(key), index, &arena, &row, &found),
+    cr_assert_eq(table_tree_get(env.txn, dbi, slice_of_text(key), index, &arena, &row, &found),
                  STORE_OK);
     cr_assert_eq(found, value != NULL, "%s at %ld", key, (long)index);
     if (found)
@@ -67,7 +67,7 @@ static void clean(int64_t limit)
 {
     uint32_t removed = 1;
     while (removed > 0)
-        cr_assert_eq(part_tree_clean(env.txn, dbi, limit, &removed), STORE_OK);
+        cr_assert_eq(table_tree_clean(env.txn, dbi, limit, &removed), STORE_OK);
 }
 
 Test(part_tree, a_row_is_read_as_of_an_index)
@@ -107,14 +107,14 @@ Test(part_tree, a_walk_shows_one_index_in_the_order_of_keys)
         size_t size = 0;
         struct kv_record row;
         bool found;
-        enum store_err err = part_tree_seek(cursor, slice_of_text("\1"), PART_TREE_AT,
-                                            cases[i].index, &arena, &row, &found);
+        enum store_err err = table_tree_seek(cursor, slice_of_text("\1"), TABLE_TREE_AT,
+                                             cases[i].index, &arena, &row, &found);
         while (err == STORE_OK && found) {
             memcpy(seen + size, row.value.data, row.value.size);
             size += row.value.size;
             seen[size++] = ' ';
-            err = part_tree_seek(cursor, row.key, PART_TREE_BEHIND, cases[i].index, &arena, &row,
-                                 &found);
+            err = table_tree_seek(cursor, row.key, TABLE_TREE_AFTER, cases[i].index, &arena, &row,
+                                  &found);
         }
         cr_assert_eq(err, STORE_OK);
         cr_assert_str_eq(seen, cases[i].values, "at %ld", (long)cases[i].index);
@@ -155,7 +155,7 @@ Test(part_tree, the_end_of_a_row_that_never_got_here_is_not_written)
 
 Test(part_tree, a_row_that_stands_beside_the_one_before_says_so)
 {
-    struct part_tree_writer writer = { 0 };
+    struct table_tree_writer writer = { 0 };
     static const struct {
         const char *key;
         bool is_beside;
@@ -166,7 +166,7 @@ Test(part_tree, a_row_that_stands_beside_the_one_before_says_so)
         struct kv_record row = row_of(cases[i].key, "x");
         row.mod.main = 2;
         bool is_beside;
-        cr_assert_eq(part_tree_put(&writer, env.txn, dbi, &row, &is_beside), STORE_OK);
+        cr_assert_eq(table_tree_put(&writer, env.txn, dbi, &row, &is_beside), STORE_OK);
         cr_assert_eq(is_beside, cases[i].is_beside, "%s", cases[i].key);
     }
 }
@@ -206,7 +206,7 @@ Test(part_tree, a_damaged_row_is_told)
         cr_assert_eq(mdb_put(env.txn, dbi, &key, &value, 0), 0);
         struct kv_record row;
         bool found;
-        cr_assert_eq(part_tree_get(env.txn, dbi, slice_of_text("\1a"), 5, &arena, &row, &found),
+        cr_assert_eq(table_tree_get(env.txn, dbi, slice_of_text("\1a"), 5, &arena, &row, &found),
                      STORE_E_CORRUPT, "byte %zu", cut);
         bytes[cut < size ? cut : size - 1] ^= 1;
     }

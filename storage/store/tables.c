@@ -28,7 +28,7 @@ static const struct memtable_node *change_at(const struct memtable_node *node, i
     return node != NULL && slice_equal(memtable_key(node), key) ? node : NULL;
 }
 
-static enum store_err change_write(struct store_writer *w, struct part_tree_writer *writer,
+static enum store_err change_write(struct store_writer *w, struct table_tree_writer *writer,
                                    const struct memtable_node *node)
 {
     struct kv_record row = memtable_record(node);
@@ -37,7 +37,7 @@ static enum store_err change_write(struct store_writer *w, struct part_tree_writ
     bool is_adjacent = false;
     enum store_err err = store_writer_reserve(w, overflow_bytes);
     if (err == STORE_OK)
-        err = part_tree_put(writer, w->txn, w->store->trees.table, &row, &is_adjacent);
+        err = table_tree_put(writer, w->txn, w->store->trees.table, &row, &is_adjacent);
     if (err == STORE_OK)
         err = store_writer_reserve(w, is_adjacent ? store_row_dirty_bytes(w->store, row_bytes)
                                                   : store_leaf_dirty_bytes(w->store));
@@ -46,11 +46,11 @@ static enum store_err change_write(struct store_writer *w, struct part_tree_writ
     return err;
 }
 
-enum store_err store_parts_write(struct store_writer *w, const struct memtable *memtable,
-                                 int64_t index)
+enum store_err store_tables_write(struct store_writer *w, const struct memtable *memtable,
+                                  int64_t index)
 {
     const struct memtable *rows = memtable_rows(memtable);
-    struct part_tree_writer writer = { 0 };
+    struct table_tree_writer writer = { 0 };
     enum store_err err = STORE_OK;
     if (rows == NULL)
         return STORE_OK;
@@ -65,13 +65,13 @@ enum store_err store_parts_write(struct store_writer *w, const struct memtable *
     return err;
 }
 
-enum store_err store_parts_clean(struct store_writer *w, uint64_t notes_max)
+enum store_err store_tables_clean(struct store_writer *w, uint64_t notes_max)
 {
     int64_t applied = (int64_t)w->publish.applied.index;
-    int64_t limit = w->store->part_limit < applied ? w->store->part_limit : applied;
+    int64_t limit = w->store->table_limit < applied ? w->store->table_limit : applied;
     uint32_t removed = 1;
     for (uint64_t i = 0; i < notes_max && removed > 0; i++) {
-        enum store_err err = part_tree_clean(w->txn, w->store->trees.table, limit, &removed);
+        enum store_err err = table_tree_clean(w->txn, w->store->trees.table, limit, &removed);
         if (err == STORE_OK)
             err = store_writer_reserve(w, removed * store_leaf_dirty_bytes(w->store));
         if (err != STORE_OK)

@@ -92,7 +92,7 @@ static int switch_finish(struct io *io, int parent_fd)
     return err == 0 && new_exists ? dir_rename(io, parent_fd, DIR_NEW, DIR_ACTIVE) : err;
 }
 
-enum journal_err journal_place_open(struct journal *j, bool create)
+enum journal_err journal_dir_open(struct journal *j, bool create)
 {
     struct io *io = j->io;
     int err = switch_finish(io, j->parent_fd);
@@ -107,7 +107,7 @@ enum journal_err journal_place_open(struct journal *j, bool create)
     return outcome(create ? io->ops->dir_sync(io, j->parent_fd) : 0);
 }
 
-enum journal_err journal_place_begin(struct journal *j)
+enum journal_err journal_dir_begin(struct journal *j)
 {
     struct io *io = j->io;
     int err = dir_remove(io, j->parent_fd, DIR_NEW);
@@ -121,7 +121,7 @@ enum journal_err journal_place_begin(struct journal *j)
     return JOURNAL_OK;
 }
 
-enum journal_err journal_place_switch(struct journal *j)
+enum journal_err journal_dir_switch(struct journal *j)
 {
     struct io *io = j->io;
     bool is_replacement;
