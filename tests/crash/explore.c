@@ -21,7 +21,7 @@ static void find(struct explorer *x, const char *where, size_t point, const stru
     if (!x->wants_finding)
         printf("seed %lu%s, %s operation %zu, loss %d, salt %lu: %s\n", x->seed,
                x->is_deeper ? ", after a recovery" : "", where, point, cut ? (int)cut->loss : -1,
-               cut ? cut->salt : 0, x->why);
+               cut ? cut->salt : 0, x->why.message);
 }
 
 static bool is_enough(const struct explorer *x)
