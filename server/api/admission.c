@@ -5,14 +5,14 @@
 #include "server/api/caller.h"
 #include "server/api/space.h"
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct deferred {
     struct api_call *call;
     const ProtobufCMessage *request;
     struct read read;
 };
 
-/* The caller may make this request. */
+/* Runs a request that has been authorised. */
 static void serve(struct api_call *call, const ProtobufCMessage *request)
 {
     if (call->api->options.audit && !api_audit_admits(call, request)) {
@@ -23,7 +23,7 @@ static void serve(struct api_call *call, const ProtobufCMessage *request)
         call->method->handle(call, request);
 }
 
-/* NULL: the call has ended, because its arena is full. */
+/* Fails the call and returns NULL if its arena is full. */
 static struct deferred *defer(struct api_call *call, const ProtobufCMessage *request,
                               void (*done)(struct read *read, enum etcd_error error))
 {
@@ -95,7 +95,8 @@ static bool is_serializable(const ProtobufCMessage *request)
            ((const Etcdserverpb__RangeRequest *)request)->serializable;
 }
 
-/* Whether the denial may only be due to this member's lag. A standby has no leader to ask. */
+/* Whether the denial could be caused by this member's lag. A standby has no leader to confirm
+ * it. */
 static bool denial_is_in_doubt(const struct api_call *call, const ProtobufCMessage *request,
                                enum etcd_error error)
 {
@@ -134,7 +135,7 @@ static void confirm_denial(struct api_call *call, const ProtobufCMessage *reques
 
 /* ---- the decision ---- */
 
-/* Whether the call is answered from this member's state. */
+/* Whether the call is served from this member's state. */
 static bool concerns_keys(const struct api_method *method)
 {
     return method->access == API_READS_KEYS || method->access == API_WRITES_KEYS;

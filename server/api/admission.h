@@ -1,21 +1,22 @@
-/* admission.h: authorises a decoded request, and hands it to its handler.
+/* admission.h: authorises a decoded request and passes it to its handler.
  *
  * The decision is deferred in two cases:
  *   - This process does not know the cluster's auth state yet (node_auth_is_known). The request
- *     waits for it, up to the request timeout. A client stream cannot hold its messages back, so
- *     it fails with UNAVAILABLE at once.
+ *     waits for it, up to the request timeout. A client stream cannot buffer its messages, so it
+ *     fails immediately with UNAVAILABLE.
  *   - The request is denied, but this member may not have applied a permission that the client has
  *     already been granted. The denial is confirmed after a ReadIndex.
  *
- * Thread:   the loop's.
- * Bounds:   node_options.requests_max requests wait for the auth state; further ones fail with
- *           RESOURCE_EXHAUSTED. */
+ * Thread:   the event loop.
+ * Bounds:   up to node_options.requests_max requests wait for the auth state; further ones fail
+ *           with RESOURCE_EXHAUSTED. */
 #ifndef SERVER_API_ADMISSION_H
 #define SERVER_API_ADMISSION_H
 
 #include "server/api/call.h"
 
-/* Runs the handler, at once or later, or ends the call. `request` lives as method.h says. */
+/* Runs the handler, now or after a wait, or fails the call. See method.h for the lifetime of
+ * `request`. */
 void api_admit(struct api_call *call, const ProtobufCMessage *request);
 
 #endif

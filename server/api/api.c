@@ -7,12 +7,12 @@
 #include "server/keyspace/users.h"
 #include "server/watch/hub.h"
 
-/* A short read that needs more scratch memory becomes a job. Only copies of long values need much;
- * the rest are views. */
+/* A short read that needs more scratch memory becomes a job. Only copies of large values need much;
+ * everything else is referenced in place. */
 #define SCRATCH_BYTES_MAX ((size_t)512 << 10)
 
-/* A decoded message takes more memory than its encoded bytes. An arena has room for this many of
- * the largest messages. */
+/* A decoded message is larger than its encoding, so the arena is sized at this multiple of the
+ * request limit. */
 enum { STREAM_REQUEST_MESSAGES = 4, STREAM_REQUEST_BYTES_MIN = 64 << 10 };
 
 /* ---- streams ---- */
@@ -30,8 +30,8 @@ static void streams_check_later(struct api *api)
     io_wake_at(api->options.io, io_now_ms(api->options.io));
 }
 
-/* Ends a slice of the streams whose login or leader is gone (I10). The end of a stream also ends
- * the streams that it began itself (inner_call.h), which are often next in the list. */
+/* Closes streams that have lost their login or leader, one slice per turn (I10). Closing a stream
+ * also closes its inner streams (inner_call.h), which are often next in the list. */
 static void streams_check(struct api *api)
 {
     struct io *io = api->options.io;
@@ -43,7 +43,7 @@ static void streams_check(struct api *api)
         struct api_call *call = LIST_ENTRY(node, struct api_call, link);
         list_push_back(&api->streams, node);
         bool is_known = node_auth_is_known(api->options.node);
-        if (is_known && caller_is_shut_out(call))
+        if (is_known && caller_is_refused(call))
             api_call_abort(call, node_auth_refusal(api->options.node));
         else if (is_known && caller_is_logged_out(call))
             api_call_abort(call, ETCD_E_PERMISSION_DENIED);
@@ -58,7 +58,7 @@ static void streams_check(struct api *api)
 
 void api_end_streams(struct api *api)
 {
-    api->is_ending = true;
+    api->is_stopping = true;
     list_splice_back(&api->streams, &api->streams_to_check);
     while (!list_is_empty(&api->streams))
         api_call_abort(LIST_ENTRY(api->streams.next, struct api_call, link), ETCD_E_STOPPED);
@@ -68,11 +68,11 @@ static void leader_check_set(struct api *api)
 {
     struct io *io = api->options.io;
     IGNORE(io_timer_set(io, &api->leader_check, io_now_ms(io) + api->options.election_timeout_ms),
-           "without a place for it the next stream tries again");
+           "if the timer heap is full, the next stream retries");
 }
 
-/* Clients of a member that is cut off would wait in vain. So streams that asked for a leader are
- * ended, and their clients look for another member (etcd: monitorLeader). */
+/* Closes require-leader streams on a partitioned member, so that their clients switch to another
+ * member instead of waiting forever (etcd: monitorLeader). */
 static void on_leader_check(void *owner)
 {
     struct api *api = owner;
@@ -132,8 +132,8 @@ void api_close(struct api *api)
 void api_set_limits(const struct api *api, struct budget *budget)
 {
     const struct api_options *o = &api->options;
-    /* Of the anonymous calls, only logins get as far as the node's queues. The eviction of calls
-     * bounds them; a lower limit here would let a flood refuse everybody's logins. */
+    /* Logins are the only anonymous calls that reach the node's queues, and call eviction bounds
+     * them. A lower limit here would let a flood block all logins. */
     uint32_t queue_max = node_waiting(o->node).max;
     struct budget_limit queue = { .max = queue_max, .anonymous_max = GRPC_ANONYMOUS_CALLS_MAX };
     budget_set_limit(budget, BUDGET_WRITES, queue);
@@ -152,8 +152,8 @@ void api_set_limits(const struct api *api, struct budget *budget)
         (struct budget_limit){ .max = AUDIT_LATE_BYTES, .anonymous_max = AUDIT_LATE_BYTES / 64 });
 }
 
-/* How many more requests may wait before half of the capacity is taken; 0 when it is taken. Logins
- * and probes do not count, or a flood of them would hold back authenticated clients. */
+/* Returns how many more requests can be queued before the queue is half full. Logins and probes are
+ * not counted, so that a flood of them cannot throttle authenticated clients. */
 static uint64_t capacity_left(const struct api *api, const struct budget *budget,
                               enum budget_resource queue)
 {
@@ -164,7 +164,7 @@ static uint64_t capacity_left(const struct api *api, const struct budget *budget
     return queued < limit ? limit - queued : 0;
 }
 
-/* Resumes held connections a few at a time: all at once they would fill the remaining room. */
+/* Resumes paused connections a few at a time; together they would fill the remaining capacity. */
 static void take_more(struct api *api, struct grpc_server *grpc)
 {
     enum { REQUESTS_EACH = 32 }; /* small requests that one receive buffer may hold */
@@ -175,8 +175,8 @@ static void take_more(struct api *api, struct grpc_server *grpc)
         grpc_server_take_more(grpc, 1 + left / REQUESTS_EACH);
 }
 
-/* A connection is charged to a name, so every login from before the last check is taken to be its
- * own. One that has a newer token is charged to the user again with its next call. */
+/* A connection is charged to a user name, not to a login, so assume that its login predates the
+ * last check. If it has a newer token, its next call charges it to the user again. */
 static enum budget_tier login_tier(void *owner, struct slice user)
 {
     struct api *api = owner;
@@ -185,7 +185,8 @@ static enum budget_tier login_tier(void *owner, struct slice user)
     return caller_login_tier(api, user, checked_revision);
 }
 
-/* Running jobs, idle streams and idle connections reach no permission check on their own. */
+/* Rechecks running jobs, idle streams and idle connections, which would otherwise never reach a
+ * permission check. */
 static void enforce_auth_changes(struct api *api, struct grpc_server *grpc)
 {
     bool is_known = node_auth_is_known(api->options.node);
@@ -280,7 +281,7 @@ bool api_has_leader(const struct api *api)
     return node_status(api->options.node).raft.leader != 0;
 }
 
-bool api_answers_alone(const struct api_call *call)
+bool api_may_respond_locally(const struct api_call *call)
 {
     return grpc_call_is_control(call->grpc) && !api_has_leader(call->api);
 }

@@ -1,13 +1,13 @@
-/* api.h: the state and the helpers that all handlers (server/services) share, over one node.
+/* api.h: per-node state and helpers shared by all handlers (server/services).
  *
- * A handler checks its request. Then it either answers, or asks the node and answers when the
- * node's result arrives. What the handler keeps meanwhile is in the call's arena; a call that is
- * lost first withdraws its request from the node.
+ * A handler validates its request, then either responds directly or submits it to the node and
+ * responds when the result arrives. It keeps its state in the call's arena. If the call is lost
+ * first, it withdraws its request from the node.
  *
  * Owner:    struct services.
- * Thread:   the loop's; long reads run as jobs on views.
- * Bounds:   jobs_max long reads run at a time, read_waits_max wait for one of these to end, and an
- *           answer has at most response_bytes_max. Beyond these limits: RESOURCE_EXHAUSTED. */
+ * Thread:   the event loop; long reads run as jobs on views.
+ * Bounds:   up to jobs_max long reads run at a time, read_waits_max more are queued, and a response
+ *           is limited to response_bytes_max. Beyond that: RESOURCE_EXHAUSTED. */
 #ifndef SERVER_API_API_H
 #define SERVER_API_API_H
 
@@ -28,13 +28,13 @@ struct standby;
 struct api_options {
     struct io *io;
     struct node *node;
-    const struct keyspace *keyspace; /* that calls are served from */
+    const struct keyspace *keyspace; /* the keyspace that calls are served from */
     uint32_t request_bytes_max;      /* --max-request-bytes */
     uint32_t txn_ops_max;            /* --max-txn-ops */
-    uint32_t jobs_max;               /* as many as IO_LANE_READ has threads; at least 3 */
+    uint32_t jobs_max;               /* number of IO_LANE_READ threads; at least 3 */
     uint32_t read_waits_max;
     uint64_t response_bytes_max;
-    uint64_t snapshot_bytes_per_s; /* for one client */
+    uint64_t snapshot_bytes_per_s; /* per client */
     uint32_t watches_max;
     uint32_t watch_waiting_bytes;
     uint64_t watch_notify_ms;     /* --watch-progress-notify-interval */
@@ -44,10 +44,10 @@ struct api_options {
     uint32_t bcrypt_cost;         /* --bcrypt-cost */
     uint64_t slow_request_ms;     /* --warning-unary-request-duration; 0: never */
     uint64_t slow_work_ms;        /* --warning-apply-duration; 0: never */
-    uint32_t election_timeout_ms; /* streams that want a leader end after three without one */
-    const char *version;          /* what Status answers */
-    const char *const *warnings;  /* about unsafe settings, for /readyz?verbose; ends with NULL */
-    struct audit *audit;          /* NULL: there is no audit log */
+    uint32_t election_timeout_ms; /* require-leader streams fail after three without a leader */
+    const char *version;          /* reported by Status */
+    const char *const *warnings;  /* unsafe settings, for /readyz?verbose; NULL-terminated */
+    struct audit *audit;          /* NULL: no audit log */
     enum audit_level audit_level;
     struct standby *standby; /* NULL: this is a member */
 };
@@ -55,72 +55,72 @@ struct api_options {
 struct api {
     struct api_options options;
     struct arena scratch;        /* for one short read */
-    struct arena stream_request; /* for one message of a stream of requests */
+    struct arena stream_request; /* for one message of a client stream */
     const struct api_method *methods;
-    struct grpc_method grpc_methods[API_METHODS_MAX]; /* one for each of the methods */
-    struct list streams;          /* struct api_call: calls that may go on for long */
-    struct list streams_to_check; /* the same: those that may have lost their login or leader */
+    struct grpc_method grpc_methods[API_METHODS_MAX]; /* one per method */
+    struct list streams;          /* struct api_call: potentially long-lived calls */
+    struct list streams_to_check; /* streams that may have lost their login or leader */
     struct timer leader_check;
-    uint32_t leader_misses;        /* successive checks that found no leader */
+    uint32_t leader_misses;        /* consecutive checks that found no leader */
     uint64_t auth_unknown_refused; /* requests that failed with node_auth_refusal */
     int32_t probes_waiting;        /* for a ReadIndex */
-    uint64_t low_disk_aborts;      /* calls that api_jobs_abort_views has aborted */
+    uint64_t low_disk_aborts;      /* calls aborted by api_jobs_abort_views */
     uint64_t auth_epoch;           /* at which open calls were last checked */
     uint64_t tier_epoch;           /* at which connections were last assigned to budgets */
     struct sessions sessions;
     struct verifier verifier;
-    struct list jobs;       /* struct api_job: those that have been started */
-    uint32_t jobs_running;  /* those with a permit */
+    struct list jobs;       /* struct api_job: all started jobs */
+    uint32_t jobs_running;  /* jobs that hold a permit */
     bool has_job_ended;     /* since the last turn */
-    struct list read_waits; /* struct long_read, in the order of their turns */
+    struct list read_waits; /* struct long_read, in scheduling order */
     uint32_t read_wait_count;
-    atomic_bool overdraft_is_taken; /* job.h */
+    atomic_bool overdraft_is_taken; /* see job.h */
     struct short_reads short_reads;
     struct cold cold;
     uint64_t cold_reads;
     uint64_t drains;        /* as of the last turn */
-    uint64_t packing_bytes; /* of large_response.h */
+    uint64_t packing_bytes; /* see large_response.h */
     uint64_t jobs_refused;  /* by read_waits_max */
     uint64_t views_refused; /* because all views were in use */
     struct slow_call slowest[SLOW_CALLS_MAX];
     uint64_t slow_calls;
-    struct log_limit slow_lines;
-    bool is_ending;
+    struct log_limit slow_log_limit;
+    bool is_stopping;
 };
 
-/* False: no memory; api_close may be called then, too. */
+/* Returns false if out of memory. api_close is safe to call in either case. */
 bool api_open(struct api *api, const struct api_options *options);
-void api_close(struct api *api); /* call when no call and no job is left */
+void api_close(struct api *api); /* all calls and jobs must have finished */
 
-/* Whether no job is left. Jobs outlive their calls, and the node waits only for those with a view.
- */
+/* Whether all jobs have finished. Jobs outlive their calls, and the node waits only for jobs that
+ * hold a view. */
 bool api_is_idle(const struct api *api);
 
-/* Call when the server ends: it ends the streams, which would otherwise never end. Other calls are
- * completed. */
+/* Closes all streams at shutdown, since they would never finish otherwise. Other calls run to
+ * completion. */
 void api_end_streams(struct api *api);
 
 /* Sets the limits of the resources that the API charges. Call it before any client connects. */
 void api_set_limits(const struct api *api, struct budget *budget);
 
-/* Resumes work that waited for room, here or at the clients. */
+/* Resumes work that was waiting for capacity, on this node or at a client. */
 void api_turn_end(struct api *api, struct grpc_server *grpc);
 
 /* ---- for handlers ---- */
 
-/* Call when a call is about to wait in the node's queue of BUDGET_WRITES or BUDGET_READS. If it is
- * half full, the connections of the principals that hold most of it are not read for a while. So
- * requests that a client sends too fast wait at the client, where they cost nothing.
- * False: the principal's share is used up nevertheless; refuse with ETCD_E_TOO_MANY_REQUESTS. */
+/* Call before a call waits in the node's BUDGET_WRITES or BUDGET_READS queue. Once the queue is
+ * half full, reading pauses on the connections of its heaviest users, so that excess requests wait
+ * at the client, where they cost nothing. Returns false if the principal's share is exhausted
+ * anyway; the caller then fails with ETCD_E_TOO_MANY_REQUESTS. */
 bool api_wait_begin(struct api_call *call, enum budget_resource queue) MUST_USE;
 
 /* Call when any wait for the node is over. */
 void api_wait_end(struct api_call *call);
 
-/* Releases the call's place in the queue, if it has one. */
+/* Releases the call's queue charge, if any. */
 void api_queue_release(struct api_call *call);
 
-/* api_wait_begin, then node_submit. request->done also runs for a refusal. */
+/* api_wait_begin, then node_submit. request->done also runs if the request is rejected. */
 void api_submit(struct api_call *call, struct request *request);
 
 /* api_wait_begin, then node_read. The caller is authorised again before read->done runs. */
@@ -131,18 +131,18 @@ void api_read_after_delete(struct api_call *call, struct read *read);
 
 bool api_has_leader(const struct api *api);
 
-/* Whether the operator asks, on the control socket, while there is no leader to confirm an answer:
- * then what this member knows is better than an error. */
-bool api_answers_alone(const struct api_call *call);
+/* Whether the call came over the control socket while there is no leader to confirm a read. The
+ * operator is then better served by this member's local state than by an error. */
+bool api_may_respond_locally(const struct api_call *call);
 
-/* Whether users count, as applied here. */
+/* Returns the auth state as applied on this node. */
 const struct auth_status *api_auth(const struct api *api);
 
-/* Registers a call that may run for long. It ends with the server, or when it asked for a leader
- * and there has been none for a while. */
+/* Registers a long-lived call. It is closed at shutdown or, if it requires a leader, when there has
+ * been none for a while. */
 void api_add_stream(struct api *api, struct api_call *call);
 
-/* Fills in which member answers; revision 0 is replaced by the newest one. */
+/* Fills in this member's identity. A revision of 0 is replaced by the current revision. */
 void api_fill_header(const struct api *api, Etcdserverpb__ResponseHeader *header);
 
 #endif

@@ -24,7 +24,7 @@ static enum audit_level level_of(const struct api_method *method)
     return AUDIT_ALL;
 }
 
-/* "10.0.0.7:51234"; for a unix socket the user's number. */
+/* Formats the client's address ("10.0.0.7:51234"), or its UID for a Unix socket. */
 static const char *origin_of(const struct grpc_call *grpc, char text[ADDR_TEXT_BYTES_MAX])
 {
     struct io_remote remote;
@@ -39,7 +39,8 @@ static const char *origin_of(const struct grpc_call *grpc, char text[ADDR_TEXT_B
     return text;
 }
 
-/* What every record of this call has. `call` is NULL if it was refused before it had a request. */
+/* Returns the fields common to all records of a call. `call` is NULL if it was rejected before its
+ * first request. */
 static struct audit_call record_of(const struct api *api, const struct grpc_call *grpc,
                                    const struct api_call *call, char from[ADDR_TEXT_BYTES_MAX])
 {
@@ -51,7 +52,8 @@ static struct audit_call record_of(const struct api *api, const struct grpc_call
     };
 }
 
-/* For a call that was not authorized. A name alone proves nothing: its login may have ended. */
+/* Selects the rate limit for an unauthorised call. A user name alone proves nothing, because the
+ * login may have been revoked. */
 static enum audit_limit limit_of(const struct api_call *call)
 {
     return api_call_user(call).size > 0 && caller_is_authenticated(call) ? AUDIT_LIMIT_DENIED
@@ -90,9 +92,9 @@ void api_audit_denial(const struct api_call *call, enum audit_event event,
     audit_add(api->options.audit, &record);
 }
 
-/* Responses begin with their header (field 1), and its third field is the revision. Fields 1 and 2
- * are absent only before a member has an identity. */
-void api_audit_answer(struct api_call *call, struct slice response)
+/* A response starts with its header (field 1), whose third field is the revision. The header's
+ * fields 1 and 2 are absent only until the member has an identity. */
+void api_audit_response(struct api_call *call, struct slice response)
 {
     enum { HEADER_TAG = 1 << 3 | 2, REVISION_TAG = 3 << 3, FIELDS = 3 };
     const uint8_t *end = response.data + response.size;
@@ -122,13 +124,13 @@ bool api_audit_admits(struct api_call *call, const ProtobufCMessage *request)
 {
     const struct api *api = call->api;
     char from[ADDR_TEXT_BYTES_MAX];
-    /* Methods that are open, or check permissions themselves, get here with any caller. */
+    /* Any caller can get here through a method that is open or checks its own permissions. */
     call->audit.is_authorized = caller_is_authenticated(call);
     if (!call->audit.is_authorized || !is_audited_change(call))
         return true;
     struct audit_call record = record_of(api, call->grpc, call, from);
     record.request = request;
-    /* A lock holds its reservation for as long as it waits, so the reserve has to be shared. */
+    /* A lock holds its reservation while it waits, so the reserve is divided by budget. */
     struct budget_account *account = api_call_account(call);
     size_t bytes = call->audit.reserved_bytes;
     call->audit.is_authorized = audit_admits(api->options.audit, &record,
@@ -142,15 +144,15 @@ static bool is_login(const struct api_method *method)
     return method->request == &etcdserverpb__authenticate_request__descriptor;
 }
 
-/* The same error tells an administrator that the user named in the request does not exist. */
-static bool caller_is_no_user(const struct api_call *call)
+/* An administrator gets the same error when the user named in the request does not exist. */
+static bool caller_is_unknown_user(const struct api_call *call)
 {
     return call->audit.error == ETCD_E_USER_NOT_FOUND &&
            (!call->is_allowed || call->method->access != API_ADMIN);
 }
 
-/* Any login that does not succeed counts, however it ends. The exception is the one that clients
- * try routinely while authentication is disabled. */
+/* Every unsuccessful login counts as a denial, except those that clients routinely attempt while
+ * authentication is disabled. */
 static bool is_denied(const struct api_method *method, enum grpc_status status,
                       enum etcd_error error)
 {
@@ -176,8 +178,9 @@ static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_stat
         call->audit.may_have_written && call->api->options.audit_level >= level_of(call->method);
     bool handler_denied =
         (call->method->traits & API_CHECKS_ITSELF) && !records_write &&
-        (is_denied(call->method, status, call->audit.error) || caller_is_no_user(call));
-    /* An inner call that succeeded proves a login that a lagging member did not know at first. */
+        (is_denied(call->method, status, call->audit.error) || caller_is_unknown_user(call));
+    /* A successful inner call proves the login, even if this lagging member could not verify it at
+     * first. */
     bool is_authorized = call->audit.is_authorized || call->audit.may_have_written;
     return is_authorized && !handler_denied ? AUDIT_UNLIMITED : limit_of(call);
 }
@@ -194,12 +197,12 @@ void api_audit_applied(struct api_call *call, int64_t revision)
 void api_audit_end(struct api *api, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us)
 {
-    struct api_call *call = grpc_call_owner(grpc); /* NULL: it was refused before that */
+    struct api_call *call = grpc_call_owner(grpc); /* NULL: rejected before it was set up */
     if (call && call->audit.is_recorded)
         return;
     const struct api_method *method = &api->methods[grpc_call_method(grpc)];
     enum etcd_error error = call ? call->audit.error : ETCD_OK;
-    bool was_denied = is_denied(method, status, error) || (call && caller_is_no_user(call));
+    bool was_denied = is_denied(method, status, error) || (call && caller_is_unknown_user(call));
     char from[ADDR_TEXT_BYTES_MAX];
     if (call && call->audit.reserved_bytes > 0) {
         audit_release(api->options.audit, call->audit.reserved_bytes);

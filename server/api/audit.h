@@ -1,13 +1,13 @@
-/* audit.h: which calls the audit log has, and what it says of them (server/audit/audit.h).
+/* audit.h: decides which calls the audit log records, and what it records (server/audit/audit.h).
  *
- * The table of methods decides, so a new method is audited without further code. Calls over gRPC
- * and over the JSON gateway are alike here, and so are refused ones. A call that another call makes
- * (inner_call.h) has a line of its own if it writes, or is refused for want of permission.
+ * Auditing is driven by the method table, so a new method needs no extra code. gRPC calls, JSON
+ * gateway calls and rejected calls are all treated alike. An inner call (inner_call.h) gets its own
+ * record if it writes or is denied permission.
  *
- * A client chooses when a lock or an unread response ends, so the record of a write never waits for
- * anything but the write's own outcome.
+ * The client controls how long a lock waits or a response stays unread, so the record of a write
+ * never waits for anything but the write's own outcome.
  *
- * Thread: the loop's. */
+ * Thread: the event loop. */
 #ifndef SERVER_API_AUDIT_H
 #define SERVER_API_AUDIT_H
 
@@ -20,38 +20,39 @@
 struct api_call;
 struct api;
 
-/* Each level has the calls of those above it. Denied calls and failed logins are in all. */
+/* Each level includes those listed before it. Denied calls and failed logins are recorded at every
+ * level. */
 enum audit_level {
     AUDIT_OFF,
     AUDIT_ADMIN,  /* API_ADMIN */
-    AUDIT_WRITES, /* all that change something */
+    AUDIT_WRITES, /* all calls that change state */
     AUDIT_ALL,
 };
 
-/* A request of a stream has come. `refusal` is the result of checking its caller. */
+/* Records a request received on a stream. `refusal` is the result of its permission check. */
 void api_audit_request(const struct api_call *call, const ProtobufCMessage *request,
                        enum etcd_error refusal);
 
-/* A stream continues, but `request` was denied: at once (AUDIT_REFUSED) or later (AUDIT_REVOKED).
- */
+/* Records that `request` was denied on a stream that stays open, either immediately (AUDIT_REFUSED)
+ * or later (AUDIT_REVOKED). */
 void api_audit_denial(const struct api_call *call, enum audit_event event,
                       const ProtobufCMessage *request, enum etcd_error error);
 
-/* Takes the revision from a packed response. */
-void api_audit_answer(struct api_call *call, struct slice response);
+/* Extracts the revision from a packed response. */
+void api_audit_response(struct api_call *call, struct slice response);
 
-/* The caller has passed its check, and the request is about to be served. False: it changes
- * something, and must be refused because its record could not be written. */
+/* Call after authorising a request and before serving it. Returns false if the request changes
+ * state and must be rejected because its record could not be written. */
 bool api_audit_admits(struct api_call *call, const ProtobufCMessage *request);
 
-/* The write has taken effect, but its response is deferred. Records it now instead of at its end.
- */
+/* Records a write that has been applied but whose response is deferred, without waiting for the
+ * call to finish. */
 void api_audit_applied(struct api_call *call, int64_t revision);
 
 void api_audit_end(struct api *api, const struct grpc_call *grpc, enum grpc_status status,
                    uint64_t took_us);
 
-/* The record of a write that a call leaves behind when it ends. All zeros: there will be none. */
+/* The pending record of a write that outlives its call. All zeros: nothing to record. */
 struct api_audit_detached {
     const struct api *api;
     struct audit_call record;
@@ -62,7 +63,7 @@ struct api_audit_detached {
 };
 
 /* Like api_audit_admits, for a write that is recorded as a call of `method` by the same caller.
- * `user` and `request` must stay valid, and `d` in place, until api_audit_detached_end. */
+ * `user` and `request` must stay valid, and `d` must not move, until api_audit_detached_end. */
 bool api_audit_detach(struct api_audit_detached *d, struct api_call *call, struct slice user,
                       const char *method, const ProtobufCMessage *request);
 void api_audit_detached_end(struct api_audit_detached *d, enum etcd_error error, int64_t revision);

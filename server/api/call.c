@@ -31,7 +31,8 @@ static void on_gone(void *owner, struct grpc_call *grpc)
         call->gone(call->owner, call);
 }
 
-/* Called with the first message, or at the end of a stream that had none. NULL: refused. */
+/* Sets up a call on its first message, or when an empty stream is half-closed. Returns NULL if the
+ * call was rejected. */
 static struct api_call *call_begin(struct api *api, struct grpc_call *grpc)
 {
     struct arena *arena = grpc_call_arena(grpc);
@@ -54,7 +55,7 @@ static struct api_call *call_begin(struct api *api, struct grpc_call *grpc)
     return call;
 }
 
-/* Requests of a stream are decoded into memory that is reused for the next one, since a stream may
+/* Stream requests are decoded into an arena that is reused for each message, since a stream may
  * live for months. */
 static struct arena *arena_of_request(struct api_call *call)
 {
@@ -99,7 +100,8 @@ static void on_half_close(void *owner, struct grpc_call *grpc)
         call->method->handle_end(call);
 }
 
-/* The client has to learn that its token has expired, even from a request that is not read. */
+/* Rejects an anonymous request without reading it. The client must still learn that its token has
+ * expired. */
 static void refuse_anonymous(void *owner, struct grpc_call *grpc)
 {
     struct api_call *call = grpc_call_owner(grpc);
@@ -181,7 +183,7 @@ size_t api_message_pack(const ProtobufCMessage *message, size_t size, uint8_t *t
     return size;
 }
 
-uint8_t *api_call_room(struct api_call *call, size_t size)
+uint8_t *api_call_reserve(struct api_call *call, size_t size)
 {
     call->response_bytes = size;
     return grpc_call_send(call->grpc, size);
@@ -190,11 +192,11 @@ uint8_t *api_call_room(struct api_call *call, size_t size)
 bool api_call_send(struct api_call *call, const ProtobufCMessage *response)
 {
     size_t size = api_message_size(response);
-    uint8_t *to = api_call_room(call, size);
+    uint8_t *to = api_call_reserve(call, size);
     if (!to)
         return false;
     api_message_pack(response, size, to);
-    api_audit_answer(call, slice_of(to, size));
+    api_audit_response(call, slice_of(to, size));
     return true;
 }
 
@@ -205,10 +207,10 @@ void api_call_reply(struct api_call *call, const ProtobufCMessage *response)
 
 void api_call_reply_packed(struct api_call *call, struct slice response)
 {
-    uint8_t *to = api_call_room(call, response.size);
+    uint8_t *to = api_call_reserve(call, response.size);
     if (to) {
         memcpy(to, response.data, response.size);
-        api_audit_answer(call, response);
+        api_audit_response(call, response);
     }
     api_call_finish(call, to ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE);
 }
@@ -216,7 +218,7 @@ void api_call_reply_packed(struct api_call *call, struct slice response)
 bool api_call_send_block(struct api_call *call, uint8_t *block, size_t size)
 {
     call->response_bytes = size;
-    api_audit_answer(call, slice_of(block + GRPC_BLOCK_BYTES_BEFORE, size));
+    api_audit_response(call, slice_of(block + GRPC_BLOCK_BYTES_BEFORE, size));
     return grpc_call_send_block(call->grpc, block, size);
 }
 
@@ -228,7 +230,8 @@ void api_call_reply_block(struct api_call *call, uint8_t *block, size_t size)
 
 void api_call_finish(struct api_call *call, enum etcd_error error)
 {
-    /* Handlers blame a failed allocation on the request, but it may succeed later. */
+    /* Handlers report any failed allocation as an oversized request, but one that hit the budget
+     * may succeed on retry. */
     if (error == ETCD_E_REQUEST_TOO_LARGE && grpc_call_is_over_budget(call->grpc))
         error = ETCD_E_TOO_MANY_REQUESTS;
     call_release(call);

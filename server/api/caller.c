@@ -17,9 +17,10 @@ static enum etcd_error error_of(struct api *api, enum kv_err err)
     return error;
 }
 
-/* ---- who ---- */
+/* ---- authentication ---- */
 
-/* The operator, on the control socket. Such requests count like the member's own proposals. */
+/* Whether the call came over the control socket. Such requests are treated like the member's own
+ * proposals. */
 static bool is_operator(const struct api_call *call)
 {
     return grpc_call_is_control(call->grpc);
@@ -39,7 +40,7 @@ static struct slice token_of(const struct api_call *call)
     return without_scheme(grpc_call_metadata(call->grpc)->authorization);
 }
 
-/* The verdict stays with the call, so a client cannot make it expire by sending other tokens. */
+/* Caches the verdict in the call, so that a client cannot evict it by sending other tokens. */
 static void token_screen(struct api *api, struct grpc_metadata *metadata)
 {
     struct slice token = without_scheme(metadata->authorization);
@@ -63,8 +64,8 @@ enum login_state {
     LOGIN_UNKNOWN, /* the store cannot be read */
 };
 
-/* A certificate has the password revision UINT64_MAX. Except with LOGIN_UNKNOWN, *ret_user is as
- * from users_find. */
+/* Pass UINT64_MAX as the password revision of a certificate. Unless the result is LOGIN_UNKNOWN,
+ * *ret_user is set as by users_find. */
 static enum login_state login_state_of(struct api *api, struct slice name,
                                        uint64_t password_revision, const struct user **ret_user)
 {
@@ -110,7 +111,7 @@ enum budget_tier caller_tier(void *owner, struct grpc_metadata *metadata, const 
 {
     struct api *api = owner;
     if (!can_identify(api)) {
-        /* Verify now, on the connection's time: the waiting calls will all resume in one turn. */
+        /* Verify now, charged to the connection: the waiting calls will all resume in one turn. */
         token_screen(api, metadata);
         return cert_name ? BUDGET_USER : BUDGET_ANONYMOUS;
     }
@@ -130,29 +131,29 @@ enum budget_tier caller_tier(void *owner, struct grpc_metadata *metadata, const 
     return user->is_root && (session || api->options.client_cert_auth) ? BUDGET_ROOT : BUDGET_USER;
 }
 
-/* A token counts more than a certificate, as in etcd. */
+/* A token takes precedence over a certificate, as in etcd. */
 static enum etcd_error identify(struct api_call *call, const struct auth_status *auth,
-                                struct access_who *ret_who)
+                                struct access_identity *ret_who)
 {
     if (token_of(call).size > 0) {
         const struct session *session = session_of(call->api, auth, grpc_call_metadata(call->grpc));
         if (!session)
             return ETCD_E_INVALID_AUTH_TOKEN;
-        *ret_who = (struct access_who){ .user = session->user,
-                                        .auth_revision = session->auth_revision,
-                                        .password_revision = session->password_revision };
+        *ret_who = (struct access_identity){ .user = session->user,
+                                             .auth_revision = session->auth_revision,
+                                             .password_revision = session->password_revision };
         return ETCD_OK;
     }
     const char *name = call->api->options.client_cert_auth ? grpc_call_cert_name(call->grpc) : NULL;
-    *ret_who = (struct access_who){ .user = name ? slice_of_text(name) : slice_of(NULL, 0),
-                                    .auth_revision = auth->revision,
-                                    .password_revision = UINT64_MAX };
+    *ret_who = (struct access_identity){ .user = name ? slice_of_text(name) : slice_of(NULL, 0),
+                                         .auth_revision = auth->revision,
+                                         .password_revision = UINT64_MAX };
     return ETCD_OK;
 }
 
-/* The login stays with the call, for the log and for its entry. The messages of a stream nearly
+/* Saves the login in the call, for logging and for its log entry. The messages of a stream nearly
  * always come from the same user. */
-static bool login_keep(struct api_call *call, const struct access_who *who)
+static bool login_keep(struct api_call *call, const struct access_identity *who)
 {
     if (!slice_equal(call->user, who->user) && !arena_copy(call->arena, who->user, &call->user))
         return false;
@@ -160,14 +161,14 @@ static bool login_keep(struct api_call *call, const struct access_who *who)
     return true;
 }
 
-/* ---- what the caller may do ---- */
+/* ---- authorisation ---- */
 
 static bool is_exempt(const struct api_call *call)
 {
     return is_operator(call) || (call->method->traits & API_HEALTH_CHECK);
 }
 
-bool caller_is_shut_out(const struct api_call *call)
+bool caller_is_refused(const struct api_call *call)
 {
     return !is_exempt(call) && node_auth_refusal(call->api->options.node) != ETCD_OK;
 }
@@ -177,9 +178,9 @@ static enum etcd_error authorise(struct api_call *call, enum access_need need,
 {
     struct users *users = users_of(call);
     const struct auth_status *auth = users_auth(users);
-    struct access_who who;
+    struct access_identity who;
     call->auth_epoch = is_operator(call) ? 0 : auth_epoch(auth);
-    if (caller_is_shut_out(call))
+    if (caller_is_refused(call))
         return node_auth_refusal(call->api->options.node);
     if (is_exempt(call) || !auth->is_enabled || need == ACCESS_NONE)
         return ETCD_OK;
@@ -218,7 +219,7 @@ bool caller_token_is_ahead(const struct api_call *call)
 void caller_note(struct api_call *call)
 {
     const struct auth_status *auth = users_auth(users_of(call));
-    struct access_who who;
+    struct access_identity who;
     if (auth->is_enabled && !is_operator(call) && identify(call, auth, &who) == ETCD_OK)
         IGNORE(!login_keep(call, &who), "the call then counts as anonymous");
 }
@@ -239,7 +240,7 @@ enum etcd_error caller_check_again(struct api_call *call)
 {
     ASSERT(call->checked_need != ACCESS_KEYS || call->checked_request);
     bool is_current = call->auth_epoch == auth_epoch(users_auth(users_of(call)));
-    if (is_current && call->is_allowed && !caller_is_shut_out(call))
+    if (is_current && call->is_allowed && !caller_is_refused(call))
         return ETCD_OK;
     return caller_check(call, call->checked_need, call->checked_request);
 }
@@ -259,25 +260,25 @@ void caller_attribute(const struct api_call *call, struct request *request)
         call->user.size > 0 ? access_password_epoch(call->password_revision) : 0;
 }
 
-/* Without a view to read users with (KV_E_BUSY) the answer is no: a client can begin again. */
+/* Returns false if no view is available to read the user (KV_E_BUSY); the client can retry. */
 bool caller_still_reads(const struct api_call *call, const struct key_range *range, uint64_t *epoch)
 {
     struct users *users = users_of(call);
     const struct auth_status *auth = users_auth(users);
     const struct user *user;
-    if (caller_is_shut_out(call))
+    if (caller_is_refused(call))
         return false;
     if (*epoch == auth_epoch(auth) || is_operator(call) || !auth->is_enabled)
         return true;
     if (users_find(users, NULL, call->user, &user) != KV_OK ||
         access_login_has_ended(call->password_revision, user) ||
-        !(user->is_root || permits_allow(user->permits, PERMIT_READ, range)))
+        !(user->is_root || permissions_allow(user->permissions, PERMISSION_READ, range)))
         return false;
     *epoch = auth_epoch(auth);
     return true;
 }
 
-/* ---- whether the login lasts ---- */
+/* ---- login validity ---- */
 
 bool caller_is_authenticated(const struct api_call *call)
 {
@@ -288,7 +289,8 @@ bool caller_is_authenticated(const struct api_call *call)
         return false;
     if (!api_auth(call->api)->is_enabled)
         return true;
-    /* The token of an open method is not checked, and a certificate does not stand in for it. */
+    /* An open method does not check its token, and a certificate cannot substitute for the
+     * token. */
     bool has_token = token_of(call).size > 0;
     struct slice name = has_token ? call->user : api_call_user(call);
     uint64_t password_revision = has_token ? call->password_revision : UINT64_MAX;
@@ -317,12 +319,12 @@ enum etcd_error caller_keys_take(struct api_call *call, struct caller_keys *ret_
     if (err != KV_OK)
         return error_of(call->api, err);
     ret_keys->has_all = user->is_root;
-    ret_keys->permits = permits_ref(user->permits);
+    ret_keys->permissions = permissions_ref(user->permissions);
     return ETCD_OK;
 }
 
 void caller_keys_drop(struct caller_keys *keys)
 {
-    permits_unref(keys->permits);
+    permissions_unref(keys->permissions);
     *keys = (struct caller_keys){ 0 };
 }

@@ -1,88 +1,86 @@
-/* caller.h: who makes a call, and whether the caller may.
+/* caller.h: authenticates and authorises the caller.
  *
- * While authentication is enabled, each request is checked before its handler runs, by what its row
- * in methods.c says. Handlers of methods with API_CHECKS_ITSELF call caller_check. While the
- * process serves no clients, every check fails with node_auth_refusal, except for health checks and
- * on the control socket.
+ * While authentication is enabled, each request is checked against its row in methods.c before its
+ * handler runs. Handlers of API_CHECKS_ITSELF methods call caller_check instead. While the process
+ * is not serving clients, every check fails with node_auth_refusal, except for health checks and
+ * calls on the control socket.
  *
- * Users and roles may change while a request waits, so it is authorised again where it continues:
+ * Users and roles may change while a request waits, so it is authorised again when it resumes:
  *   - after a ReadIndex, by api_read;
- *   - in a log entry, when that is applied (server/keyspace/access.h);
+ *   - as a log entry, during apply (server/keyspace/access.h);
  *   - on the leader, or in a standby's promotion, from caller_identity (node_authorise_admin);
  *   - after any other wait, by caller_check_again.
  *
- * Thread:   the loop's; struct caller_keys may be read on any thread.
- * Errors:   for the client. */
+ * Thread:   the event loop; struct caller_keys may be read on any thread.
+ * Errors:   returned to the client. */
 #ifndef SERVER_API_CALLER_H
 #define SERVER_API_CALLER_H
 
 #include "server/api/call.h"
 #include "server/node/node.h"
 
-/* Whose budget pays for a call with these credentials (grpc_options.identify). *ret_name is valid
- * until the next function of this header is called. */
+/* Selects the budget that is charged for a call with these credentials (grpc_options.identify).
+ * *ret_name is valid until the next call of a function in this header. */
 enum budget_tier caller_tier(void *owner, struct grpc_metadata *metadata, const char *cert_name,
                              struct slice *ret_name);
 
-/* The highest tier that a login of this user is still entitled to. */
+/* Returns the highest tier that a login of this user is still entitled to. */
 enum budget_tier caller_login_tier(struct api *api, struct slice name, uint64_t password_revision);
 
-/* Changes whenever these two functions may answer differently. */
+/* Returns a number that changes whenever the two functions above may give different results. */
 uint64_t caller_tier_epoch(const struct api *api);
 
 /* Whether node_auth_refusal applies to this call. */
-bool caller_is_shut_out(const struct api_call *call);
+bool caller_is_refused(const struct api_call *call);
 
-/* Checks a request as the row of its method says. */
+/* Checks a request against its row in the method table. */
 enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessage *request);
 
-/* Sets call->user, if the caller can be identified, for a method whose inner calls do the checks.
- */
+/* Sets call->user if the caller can be identified. For methods whose inner calls do the checks. */
 void caller_note(struct api_call *call);
 
-/* For a method that anybody may call: a token that comes with the call has to be good all the same,
- * so that clients find out here that theirs is not. */
+/* Validates the token, if any, on a call to an open method, so that clients find out there when it
+ * has expired. */
 enum etcd_error caller_check_token(struct api_call *call);
 
-/* Whether the token names a signing key or an auth revision that this member has not applied yet.
- */
+/* Whether the token names a signing key or auth revision that this member has not applied yet. */
 bool caller_token_is_ahead(const struct api_call *call);
 
-/* Finds out who calls, and checks what is asked for. `request` matters only for ACCESS_KEYS. */
+/* Identifies the caller and checks `need`. `request` is used only for ACCESS_KEYS. */
 enum etcd_error caller_check(struct api_call *call, enum access_need need,
                              const ProtobufCMessage *request);
 
-/* Repeats the call's last check, right before a request that has waited reads or acts. Costs next
- * to nothing if users and roles have not changed. Not for a check of keys in a client stream. */
+/* Repeats the call's last check just before a request that has waited is executed. Nearly free if
+ * users and roles have not changed. Cannot repeat a key check on a client stream. */
 enum etcd_error caller_check_again(struct api_call *call);
 
-/* The caller as of the last check. Valid as long as the call. */
+/* Returns the caller as of the last check. Valid for the life of the call. */
 struct node_caller caller_identity(const struct api_call *call);
 
-/* Records in a proposal for whom it is made, as of the last check, so that apply can repeat the
- * check. The request must not outlive the call. */
+/* Records the caller, as of the last check, in a proposal, so that apply can repeat the check. The
+ * request must not outlive the call. */
 void caller_attribute(const struct api_call *call, struct request *request);
 
-/* Whether a stream that was allowed to read the range still is. Costs next to nothing if users and
- * roles have not changed since *epoch, which this updates. */
+/* Whether a stream may still read the range. Nearly free if users and roles have not changed since
+ * *epoch, which is updated. */
 bool caller_still_reads(const struct api_call *call, const struct key_range *range,
                         uint64_t *epoch);
 
-/* Whether the call's login is valid now: the user exists, and the password has not changed since
- * the token was issued. Also true on the control socket and while authentication is disabled. False
- * if the store cannot be read. */
+/* Whether the call's login is still valid: the user exists, and the password has not changed since
+ * the token was issued. Returns true on the control socket and while authentication is disabled,
+ * and false if the store cannot be read. */
 bool caller_is_authenticated(const struct api_call *call);
 
-/* Whether authentication is enabled, and the user of the call's last check was deleted or got a new
- * password since the login. False without a user, and if the store cannot be read. */
+/* Whether authentication is enabled and the last checked user has been deleted or given a new
+ * password since logging in. Returns false if there is no user or the store cannot be read. */
 bool caller_is_logged_out(const struct api_call *call);
 
-/* The keys that a caller may use, for a job. */
+/* The caller's key permissions, for use by a job. */
 struct caller_keys {
     bool has_all;
-    struct permits *permits; /* may be NULL with has_all */
+    struct permissions *permissions; /* may be NULL with has_all */
 };
 enum etcd_error caller_keys_take(struct api_call *call, struct caller_keys *ret_keys);
-void caller_keys_drop(struct caller_keys *keys); /* a zeroed struct is fine */
+void caller_keys_drop(struct caller_keys *keys); /* accepts a zeroed struct */
 
 #endif

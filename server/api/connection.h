@@ -1,8 +1,8 @@
 /* connection.h: the scheduling state that the API keeps for each client connection.
  *
- * Owner:  the connection, which allocates it zeroed (conn_usage.data). A list is valid only while
- *         its count is above zero.
- * Thread: the loop's. */
+ * Owner:    the connection, which allocates it zeroed (conn_usage.data). A list is valid only while
+ *           its count is above zero.
+ * Thread:   the event loop. */
 #ifndef SERVER_API_CONNECTION_H
 #define SERVER_API_CONNECTION_H
 
@@ -13,7 +13,7 @@ struct conn_reads {
     uint32_t waiting_count;
     struct list waiting;
     struct list skipped_link;
-    uint64_t round; /* in which the steps were taken */
+    uint64_t round; /* the round that `steps` refers to */
     uint64_t steps;
 };
 

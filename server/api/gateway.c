@@ -11,10 +11,10 @@
 #include "rpc/http/json_write.h"
 
 enum {
-    ERROR_TEXT_BYTES_MAX = 1024, /* of a status text; a longer one is cut */
+    ERROR_TEXT_BYTES_MAX = 1024, /* longer status texts are truncated */
     ERROR_BYTES_MAX = 6 * ERROR_TEXT_BYTES_MAX + 64,
 };
-_Static_assert(ERROR_BYTES_MAX + 16 <= HTTP1_FILL_BYTES, "a stream's error is one fill");
+_Static_assert(ERROR_BYTES_MAX + 16 <= HTTP1_FILL_BYTES, "a stream's error must fit in one fill");
 
 static const char json_type[] = "application/json";
 static const char metadata[] = "Grpc-Metadata-Content-Type: application/grpc\r\n";
@@ -24,19 +24,19 @@ struct gateway_call {
     const struct api_method *method;
     struct grpc_local call;
     bool is_anonymous;
-    /* JSON that is not converted to a message yet. */
+    /* JSON that has not been converted to a message yet. */
     struct buffer text;
     size_t text_reserved_bytes; /* with grpc_local_reserve */
     struct json_scan scan;      /* of a stream's incomplete value */
-    bool is_deaf;               /* ignore what the client still sends */
-    /* The answer's message that is being written. */
-    struct json_write answer;
+    bool ignores_input;         /* discard further input */
+    /* The response message being written. */
+    struct json_write response_writer;
     bool is_writing;
 };
 
 /* ---- errors ---- */
 
-/* As grpc-gateway maps them. */
+/* Maps a gRPC status to an HTTP status, as grpc-gateway does. */
 static uint16_t http_status(enum grpc_status status)
 {
     switch (status) {
@@ -83,18 +83,18 @@ static void error_write(struct buffer *out, enum grpc_status status, struct slic
     buffer_add_byte(out, '}');
 }
 
-/* An answer that has already begun is left as it is. */
+/* Sends an error, unless the response has already started. */
 static void refuse(struct http1 *h, enum grpc_status status, struct slice text)
 {
-    /* Some clients treat a 401 without this header as a broken answer. */
-    static const char log_in[] = "Www-Authenticate: etcdserver: invalid auth token\r\n";
+    /* Some clients treat a 401 without this header as malformed. */
+    static const char challenge[] = "Www-Authenticate: etcdserver: invalid auth token\r\n";
     uint8_t storage[ERROR_BYTES_MAX];
     struct buffer body = buffer_fixed(storage, sizeof storage);
     if (h->status != 0)
         return;
     error_write(&body, status, text);
     http1_respond_text(h, http_status(status), json_type,
-                       status == GRPC_UNAUTHENTICATED ? log_in : NULL, buffer_slice(&body));
+                       status == GRPC_UNAUTHENTICATED ? challenge : NULL, buffer_slice(&body));
 }
 
 /* ---- requests ---- */
@@ -107,7 +107,7 @@ static void text_clear(struct http1 *h)
     g->text_reserved_bytes = 0;
 }
 
-/* A browser can give a WebSocket no header but its protocol: "Bearer, TOKEN". */
+/* The only header that a browser can set on a WebSocket is the protocol: "Bearer, TOKEN". */
 static struct slice token_of(const struct http1 *h)
 {
     static const char scheme[] = "Bearer,";
@@ -137,8 +137,8 @@ static bool timeout_check(struct http1 *h)
     return false;
 }
 
-/* The headers that grpc-gateway passes on, and those that begin with its prefix. */
-static bool headers_pass(struct http1 *h, struct grpc_local *call)
+/* Forwards the headers that grpc-gateway forwards, including those with its metadata prefix. */
+static bool headers_forward(struct http1 *h, struct grpc_local *call)
 {
     static const struct {
         const char *from;
@@ -163,7 +163,7 @@ static bool call_begin(struct http1 *h)
         return false;
     if (!grpc_local_open(&g->call, g->gateway->grpc, h->conn,
                          slice_of_text(g->method->grpc_path)) ||
-        !headers_pass(h, &g->call)) {
+        !headers_forward(h, &g->call)) {
         refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of_text("out of memory"));
         return false;
     }
@@ -171,7 +171,7 @@ static bool call_begin(struct http1 *h)
     return true;
 }
 
-/* False: refused. */
+/* Appends to the request body. Returns false if the request was rejected. */
 static bool text_add(struct http1 *h, struct slice bytes)
 {
     struct gateway_call *g = h->request;
@@ -180,10 +180,10 @@ static bool text_add(struct http1 *h, struct slice bytes)
     uint32_t message_max = g->gateway->message_bytes_max;
     if (size > g->text.size_max) {
         char text[ERROR_TEXT_BYTES_MAX];
-        int made =
+        int text_bytes =
             snprintf(text, sizeof text, "grpc: received message larger than max (%zu vs. %u)", size,
                      message_max);
-        refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of(text, (size_t)made));
+        refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of(text, (size_t)text_bytes));
         return false;
     }
     if (g->is_anonymous && size > GRPC_ANONYMOUS_MESSAGE_BYTES_MAX) {
@@ -203,9 +203,10 @@ static bool text_add(struct http1 *h, struct slice bytes)
     return true;
 }
 
-/* The text as a message, which the caller frees. False: error says why. */
-static bool message_make(struct gateway_call *g, uint8_t **ret_wire, size_t *ret_size,
-                         char error[JSON_ERROR_BYTES])
+/* Converts the JSON to a packed message, which the caller frees. On failure, returns false and sets
+ * `error`. */
+static bool message_from_json(struct gateway_call *g, uint8_t **ret_wire, size_t *ret_size,
+                              char error[JSON_ERROR_BYTES])
 {
     size_t capacity = JSON_WIRE_BYTES_MAX(g->text.size);
     *ret_wire = malloc(capacity);
@@ -217,8 +218,8 @@ static bool message_make(struct gateway_call *g, uint8_t **ret_wire, size_t *ret
     return json_read(g->method->request, text, *ret_wire, capacity, ret_size, error);
 }
 
-/* A WebSocket may send more than the one message that is the request. */
-static bool is_answered(const struct http1 *h)
+/* A WebSocket client may send further messages after a unary request. */
+static bool has_started(const struct http1 *h)
 {
     const struct gateway_call *g = h->request;
     return h->status != 0 || g->call.stream;
@@ -226,8 +227,8 @@ static bool is_answered(const struct http1 *h)
 
 static void unary_on_body(struct http1 *h, struct slice bytes)
 {
-    if (!is_answered(h))
-        IGNORE(text_add(h, bytes), "the client was told");
+    if (!has_started(h))
+        IGNORE(text_add(h, bytes), "the client has been sent the error");
 }
 
 static void unary_on_end(struct http1 *h)
@@ -236,9 +237,9 @@ static void unary_on_end(struct http1 *h)
     uint8_t *wire;
     size_t size;
     char error[JSON_ERROR_BYTES];
-    if (is_answered(h))
+    if (has_started(h))
         return;
-    if (!message_make(g, &wire, &size, error)) {
+    if (!message_from_json(g, &wire, &size, error)) {
         refuse(h, GRPC_INVALID_ARGUMENT, slice_of_text(error));
     } else if (call_begin(h)) {
         text_clear(h);
@@ -248,12 +249,12 @@ static void unary_on_end(struct http1 *h)
     free(wire);
 }
 
-/* Ends the client's side of the stream. Input that cannot be read also ends it, as in etcd. */
+/* Half-closes the stream. Malformed input does this too, as in etcd. */
 static void request_stop(struct gateway_call *g)
 {
-    if (!g->is_deaf)
+    if (!g->ignores_input)
         grpc_local_half_close(&g->call);
-    g->is_deaf = true;
+    g->ignores_input = true;
 }
 
 static void stream_on_value(struct http1 *h)
@@ -262,7 +263,7 @@ static void stream_on_value(struct http1 *h)
     uint8_t *wire;
     size_t size;
     char error[JSON_ERROR_BYTES];
-    if (message_make(g, &wire, &size, error))
+    if (message_from_json(g, &wire, &size, error))
         grpc_local_send(&g->call, slice_of(wire, size));
     else
         request_stop(g);
@@ -274,7 +275,7 @@ static void stream_on_value(struct http1 *h)
 static void stream_on_body(struct http1 *h, struct slice bytes)
 {
     struct gateway_call *g = h->request;
-    while (bytes.size > 0 && !g->is_deaf) {
+    while (bytes.size > 0 && !g->ignores_input) {
         struct slice rest = bytes;
         enum json_scan_result result = json_scan(&g->scan, &rest);
         if (result == JSON_SCAN_BAD || !text_add(h, slice_of(bytes.data, bytes.size - rest.size)))
@@ -290,9 +291,9 @@ static void stream_on_end(struct http1 *h)
     request_stop(h->request);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-/* The first answer, or an error in its place, determines the HTTP status. */
+/* The first response, or the error that replaces it, determines the HTTP status. */
 static void on_look(struct http1 *h)
 {
     struct gateway_call *g = h->request;
@@ -301,7 +302,7 @@ static void on_look(struct http1 *h)
     if (!g->call.stream)
         return;
     if (grpc_local_next(&g->call, &message)) {
-        json_write_begin(&g->answer, g->method->response, message);
+        json_write_begin(&g->response_writer, g->method->response, message);
         g->is_writing = true;
         http1_respond_streamed(h, 200, json_type, metadata);
     } else if (grpc_local_has_ended(&g->call, &status, &message)) {
@@ -317,12 +318,12 @@ static void on_look(struct http1 *h)
 static void unary_fill(struct http1 *h, struct buffer *out)
 {
     struct gateway_call *g = h->request;
-    json_write(&g->answer, out);
-    if (json_write_is_done(&g->answer))
+    json_write(&g->response_writer, out);
+    if (json_write_is_done(&g->response_writer))
         http1_finish(h);
 }
 
-/* An error after the first answer is a line of its own. */
+/* An error after the first response is written as a separate line. */
 static void stream_end(struct http1 *h, struct buffer *out)
 {
     struct gateway_call *g = h->request;
@@ -338,8 +339,7 @@ static void stream_end(struct http1 *h, struct buffer *out)
     buffer_add_text(out, "}\n");
 }
 
-/* Writes one answer at a time, so that each is a chunk of its own: python3-etcd3gw treats a chunk
- * as an answer. */
+/* Writes one response per HTTP chunk, because python3-etcd3gw parses each chunk as a response. */
 static void stream_fill(struct http1 *h, struct buffer *out)
 {
     struct gateway_call *g = h->request;
@@ -349,13 +349,13 @@ static void stream_fill(struct http1 *h, struct buffer *out)
             stream_end(h, out);
             return;
         }
-        json_write_begin(&g->answer, g->method->response, message);
+        json_write_begin(&g->response_writer, g->method->response, message);
         g->is_writing = true;
     }
-    if (!g->answer.has_begun)
+    if (!g->response_writer.has_begun)
         buffer_add_text(out, "{\"result\":");
-    json_write(&g->answer, out);
-    if (json_write_is_done(&g->answer)) {
+    json_write(&g->response_writer, out);
+    if (json_write_is_done(&g->response_writer)) {
         buffer_add_text(out, "}\n");
         g->is_writing = false;
     }
@@ -369,7 +369,7 @@ static void on_closed(struct http1 *h)
     free(g);
 }
 
-/* Chosen by whether the client streams, and whether the server does. */
+/* Handlers for unary, server-streaming and bidirectional methods. */
 static const struct http1_handler unary = { .body = unary_on_body,
                                             .request_end = unary_on_end,
                                             .message_end = unary_on_end,
@@ -391,7 +391,7 @@ static const struct http1_handler streams_both = { .body = stream_on_body,
 
 /* ---- methods ---- */
 
-/* The path after "/v3", or after "/v3beta", which etcd still accepts. */
+/* Returns the path after "/v3", or after "/v3beta", which etcd still accepts. */
 static struct slice path_of(const struct http1 *h)
 {
     struct slice path = http1_path(h);
@@ -449,5 +449,5 @@ void gateway_on_request(struct gateway *gateway, struct http1 *h)
     g->text = buffer_growable((size_t)gateway->message_bytes_max * GATEWAY_TEXT_FACTOR);
     json_scan_begin(&g->scan);
     http1_handle(h, handler_of(method), g);
-    g->is_deaf = (method->traits & API_CLIENT_STREAMS) && !call_begin(h);
+    g->ignores_input = (method->traits & API_CLIENT_STREAMS) && !call_begin(h);
 }

@@ -1,17 +1,16 @@
-/* gateway.h: the client API as JSON over HTTP/1.1: POST /v3/kv/range and so on, like etcd's
- * gateway.
+/* gateway.h: the client API as JSON over HTTP/1.1 (POST /v3/kv/range etc.), like etcd's gateway.
  *
- * A request becomes a gRPC call within this process (grpc_local.h), so the same checks,
- * permissions, limits and errors apply. A streaming method takes one JSON value after another. It
- * answers with one {"result":...} per line, for as long as the stream lasts. Each method may also
- * be called over a WebSocket: a message of the client's is a request, and each answer is a message.
+ * Each request becomes an in-process gRPC call (grpc_local.h), so the same checks, permissions,
+ * limits and errors apply. A streaming method accepts a sequence of JSON values and responds with
+ * one {"result":...} per line until the stream closes. Any method can also be called over a
+ * WebSocket, with one message per request or response.
  *
- * Owner:    each request owns its memory, until its answer is sent or its client is gone.
- * Thread:   the loop's.
- * Bounds:   a request's text is limited to GATEWAY_TEXT_FACTOR times the largest message, and all
- *           texts together like requests over gRPC. An answer is written as the client takes it,
- *           whatever its size.
- * Errors:   {"code":...,"message":...} with the HTTP status that grpc-gateway has for the code. */
+ * Owner:    each request owns its memory until its response is sent or its client disconnects.
+ * Thread:   the event loop.
+ * Bounds:   a request body is limited to GATEWAY_TEXT_FACTOR times the maximum message size, and
+ *           bodies are charged to the same budget as gRPC requests. A response of any size is
+ *           written as fast as the client reads it.
+ * Errors:   {"code":...,"message":...}, with the HTTP status that grpc-gateway maps the code to. */
 #ifndef SERVER_API_GATEWAY_H
 #define SERVER_API_GATEWAY_H
 
@@ -28,7 +27,7 @@ struct gateway {
     size_t method_count;
 };
 
-/* Takes over a request whose path begins with "/v3/" or "/v3beta/". `g` is borrowed. */
+/* Handles a request whose path starts with "/v3/" or "/v3beta/". `g` is borrowed. */
 void gateway_on_request(struct gateway *g, struct http1 *h);
 
 #endif

@@ -71,7 +71,7 @@ static void job_run(struct io_job *io_job)
     job->type->run(job);
     job->has_waited = is_cold && io->ops->page_waits(io) != waits;
     if (!job->type->keeps_data)
-        arena_done(&job->arena); /* here, since returning many pages takes time (I10) */
+        arena_done(&job->arena); /* off the loop, since freeing many pages is slow (I10) */
 }
 
 static void permit_release(struct api_job *job)
@@ -182,7 +182,7 @@ void api_jobs_abort_views(struct api *api)
         if (!job->call || !job->view || job->type->is_short)
             continue;
         count++;
-        /* A client would retry a write that appears to have been refused. */
+        /* The client would retry a write that appears to have been rejected. */
         if (job->long_read && job->long_read->is_applied)
             api_call_abort_unknown(job->call, applied);
         else
@@ -190,6 +190,6 @@ void api_jobs_abort_views(struct api *api)
     }
     api->low_disk_aborts += count;
     if (count > 0)
-        LOG_WARNF("the disk is nearly full: aborted long reads that kept space from being reused",
+        LOG_WARNF("disk is nearly full: aborted long reads that prevented space from being reused",
                   log_number("count", count));
 }

@@ -27,8 +27,8 @@ bool api_reply_large(struct api_call *call, const ProtobufCMessage *response,
                                               .run = pack_run,
                                               .done = pack_done };
     struct api *api = call->api;
-    bool has_room = api->packing_bytes + arena->total_bytes <= api->options.response_bytes_max;
-    struct pack_job *job = has_room ? api_job_new(&type, call, NULL, sizeof *job) : NULL;
+    bool fits = api->packing_bytes + arena->total_bytes <= api->options.response_bytes_max;
+    struct pack_job *job = fits ? api_job_new(&type, call, NULL, sizeof *job) : NULL;
     if (!job)
         return false;
     job->base.arena = *arena;

@@ -18,7 +18,8 @@ static bool permit_take(struct long_read *read)
            budget_take(api_call_account(call), BUDGET_LONG_READS, 1);
 }
 
-/* Passes the read's permit to a job, or releases it. False: no job was started. */
+/* Passes the read's permit to a job. If no job is started, releases the permit and returns
+ * false. */
 static bool start(struct long_read *read, bool must_authorise)
 {
     struct budget_account *account = api_call_account(read->call); /* it outlives the call */
@@ -38,7 +39,7 @@ static bool start(struct long_read *read, bool must_authorise)
 void long_read_begin(struct long_read *read)
 {
     struct api *api = read->call->api;
-    /* A permit that has become free in this turn belongs to the reads that wait. */
+    /* A permit that was freed in this turn goes to the waiting reads first. */
     if (!(api->has_job_ended && api->read_wait_count > 0) && permit_take(read)) {
         start(read, !read->is_applied);
         return;
@@ -94,8 +95,8 @@ void long_reads_end_revoked(struct api *api)
         if (read)
             abort_if_revoked(read);
     }
-    /* Checking the keys of thousands of waiting reads at once would stall the loop, and each is
-     * checked when it begins. Aborting one call may end others in the list. */
+    /* Checking the keys of thousands of waiting reads in one turn would stall the loop, and each is
+     * checked when it starts anyway. Aborting one call may end others in the list. */
     struct list left;
     struct list *link;
     list_init(&left);
@@ -107,9 +108,9 @@ void long_reads_end_revoked(struct api *api)
     }
 }
 
-/* ---- taking turns ---- */
+/* ---- round-robin scheduling ---- */
 
-/* Moves the reads of the account's principal to the end, and those of the account itself last. */
+/* Moves the principal's reads to the back of the queue, with those of the served account last. */
 static void waits_rotate(struct api *api, const struct budget_account *served)
 {
     struct list of_principal, of_account;
@@ -128,7 +129,7 @@ static void waits_rotate(struct api *api, const struct budget_account *served)
     list_splice_back(&api->read_waits, &of_account);
 }
 
-/* A read that is refused when it begins frees its permit again, and does not use up a turn. */
+/* A read that is rejected as it starts releases its permit and does not rotate the queue. */
 static void waits_advance(struct api *api)
 {
     struct list *at = api->read_waits.next;

@@ -2,13 +2,13 @@
 
 #include "server/api/long_read.h"
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct lookup_call {
     struct api_call *call;
     struct read read;
     struct long_read long_read;
-    lookup_fn *answer;
-    struct slice question;
+    lookup_fn *build;
+    struct slice query;
 };
 
 /* ---- in the job ---- */
@@ -36,7 +36,7 @@ bool lookup_grow(struct lookup_job *job, void **items, size_t item_bytes, size_t
 static void job_run(struct api_job *base)
 {
     struct lookup_job *job = (struct lookup_job *)base;
-    job->err = job->answer(job);
+    job->err = job->build(job);
     auth_reader_done(&job->auth_reader);
 }
 
@@ -58,13 +58,13 @@ static void job_done(struct api_job *job)
 
 static enum etcd_error job_fill(struct lookup_job *job, const struct lookup_call *l)
 {
-    struct slice question;
+    struct slice query;
     arena_init(&job->base.arena, 2 * l->call->api->options.response_bytes_max);
-    if (!arena_copy(&job->base.arena, l->question, &question) ||
+    if (!arena_copy(&job->base.arena, l->query, &query) ||
         !arena_copy(&job->base.arena, l->call->user, &job->user) || !api_job_open_view(&job->base))
         return ETCD_E_TOO_MANY_REQUESTS;
-    job->question = question.data;
-    job->answer = l->answer;
+    job->query = query.data;
+    job->build = l->build;
     return caller_keys_take(l->call, &job->base.keys);
 }
 
@@ -103,16 +103,15 @@ static void on_gone(void *owner, struct api_call *call)
     long_read_cancel(&l->long_read);
 }
 
-void api_lookup(struct api_call *call, lookup_fn *answer, const void *question,
-                size_t question_bytes)
+void api_lookup(struct api_call *call, lookup_fn *build, const void *query, size_t query_bytes)
 {
     struct lookup_call *l = arena_zalloc(call->arena, sizeof *l);
-    if (!l || !arena_copy(call->arena, slice_of(question, question_bytes), &l->question)) {
+    if (!l || !arena_copy(call->arena, slice_of(query, query_bytes), &l->query)) {
         api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
         return;
     }
     l->call = call;
-    l->answer = answer;
+    l->build = build;
     l->read.done = on_confirmed;
     l->long_read = (struct long_read){ .call = call, .prepare = job_prepare };
     api_call_on_gone(call, on_gone, l);

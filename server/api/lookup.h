@@ -1,10 +1,10 @@
-/* lookup.h: answers that jobs make from rows of the replicated state: leases, users, roles.
+/* lookup.h: builds responses from the replicated tables (leases, users, roles) in a job.
  *
- * The call waits until this member has applied all that was there when it came. Then a job reads
- * the rows. It uses only its own memory, since the call may be gone before the job ends (I10).
+ * The call first waits for a ReadIndex, as a linearizable read does, and then a job reads the rows
+ * (I10). The job uses only its own memory, since it may outlive the call.
  *
- * Thread:   the loop's; lookup_fn runs on another one.
- * Bounds:   those of a long read (long_read.h): RESOURCE_EXHAUSTED. */
+ * Thread:   the event loop; lookup_fn runs on a worker thread.
+ * Bounds:   as for a long read (long_read.h): RESOURCE_EXHAUSTED. */
 #ifndef SERVER_API_LOOKUP_H
 #define SERVER_API_LOOKUP_H
 
@@ -12,26 +12,25 @@
 #include "server/api/job.h"
 
 struct lookup_job {
-    struct api_job base; /* with a view and the caller's keys; lookup_fn may set its error */
+    struct api_job base; /* has a view and the caller's permissions; lookup_fn may set its error */
     struct auth_reader auth_reader;
-    const void *question; /* a copy */
-    struct slice user;    /* the caller */
+    const void *query; /* a copy */
+    struct slice user; /* the caller */
     /* Internal. */
-    enum keyspace_err (*answer)(struct lookup_job *job);
+    enum keyspace_err (*build)(struct lookup_job *job);
     enum keyspace_err err;
 };
 
-/* Makes the answer with lookup_pack. Errors are handled by node_read_error. */
+/* Builds the response with lookup_pack. Errors are handled by node_read_error. */
 typedef enum keyspace_err lookup_fn(struct lookup_job *job);
 
-/* Takes the call over. The question is copied as it is, so it contains no pointers. */
-void api_lookup(struct api_call *call, lookup_fn *answer, const void *question,
-                size_t question_bytes);
+/* Takes ownership of the call. `query` is copied bytewise, so it must not contain pointers. */
+void api_lookup(struct api_call *call, lookup_fn *build, const void *query, size_t query_bytes);
 
 void lookup_pack(struct lookup_job *job, const ProtobufCMessage *response);
 
-/* Grows an array in the job's arena so that one more item fits behind `count`. False: it is full
- * and the response too large, or the call is gone. */
+/* Grows an array of `count` items in the job's arena to fit one more. Returns false if the arena is
+ * full, which means that the response is too large, or if the job is cancelled. */
 bool lookup_grow(struct lookup_job *job, void **items, size_t item_bytes, size_t count);
 
 #endif

@@ -9,39 +9,39 @@
 
 enum { API_METHODS_MAX = 96 };
 
-/* What a caller must be allowed to do once users are enabled. */
+/* The permission that a caller needs while authentication is enabled. */
 enum api_access {
-    API_OPEN,        /* anybody, even without a user name */
-    API_USER,        /* any user */
+    API_OPEN,        /* none; anonymous callers are allowed */
+    API_USER,        /* any authenticated user */
     API_READS_KEYS,  /* may read the ranges in the request */
-    API_WRITES_KEYS, /* may write the ranges in the request; a transaction may read others */
-    API_ADMIN,       /* has the role root */
+    API_WRITES_KEYS, /* may write the ranges in the request; a transaction may also read */
+    API_ADMIN,       /* has the root role */
 };
 
 enum api_trait {
-    API_TAKES_SPACE = 1,    /* refused while the space quota is used up */
+    API_TAKES_SPACE = 1,    /* rejected while the space quota is exceeded */
     API_CLIENT_STREAMS = 2, /* the handler runs for each message that the client sends */
     API_SERVER_STREAMS = 4, /* any number of responses */
-    API_ROUTINE = 8,        /* API_USER, but nothing that anybody looks into later: only the audit
-                             * log's level "all" has it */
-    /* The handler, or the calls that it makes, check permissions. Not together with
-     * API_TAKES_SPACE, since anybody could then raise the alarm of a full store. */
+    /* API_USER, but of little interest to auditors: recorded only at audit level "all" */
+    API_ROUTINE = 8,
+    /* The handler or its inner calls check permissions. Must not be combined with API_TAKES_SPACE,
+     * or an anonymous client could raise the NOSPACE alarm. */
     API_CHECKS_ITSELF = 16,
     API_HEALTH_CHECK = 32, /* served even before the auth state is known */
 };
 
 struct api_method {
     const char *grpc_path; /* "/etcdserverpb.KV/Put" */
-    const char *json_path; /* "/v3/kv/put"; NULL: only gRPC */
+    const char *json_path; /* "/v3/kv/put"; NULL: gRPC only */
     const ProtobufCMessageDescriptor *request;
     const ProtobufCMessageDescriptor *response;
     enum api_access access;
     unsigned traits; /* bits of enum api_trait */
     /* `request` lives as long as the call; with API_CLIENT_STREAMS, as long as the handler runs. */
     void (*handle)(struct api_call *call, const ProtobufCMessage *request);
-    /* With API_CLIENT_STREAMS: the client will send no more. NULL: the stream goes on. */
+    /* With API_CLIENT_STREAMS, called when the client half-closes. NULL: the stream stays open. */
     void (*handle_end)(struct api_call *call);
-    const char *json_path_old; /* a second path, which etcd had first; usually NULL */
+    const char *json_path_old; /* a legacy path that etcd also accepts; usually NULL */
 };
 
 static inline bool api_method_is_stream(const struct api_method *method)

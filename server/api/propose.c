@@ -5,11 +5,11 @@
 #include "server/api/caller.h"
 #include "server/api/slow.h"
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct proposal {
     struct request request;
     struct api_call *call;
-    void (*answer)(struct api_call *call, const struct command_reply *reply);
+    void (*respond)(struct api_call *call, const struct command_reply *reply);
 };
 
 static void on_gone(void *owner, struct api_call *call)
@@ -26,11 +26,11 @@ static void on_done(struct request *request)
     if (request->reply.error != ETCD_OK)
         api_call_finish(p->call, request->reply.error);
     else
-        p->answer(p->call, &request->reply);
+        p->respond(p->call, &request->reply);
 }
 
 void api_propose(struct api_call *call, const Holdfastpb__Command *command,
-                 void (*answer)(struct api_call *call, const struct command_reply *reply))
+                 void (*respond)(struct api_call *call, const struct command_reply *reply))
 {
     struct proposal *p = arena_zalloc(call->arena, sizeof *p);
     if (!p || !pb_arena_pack(call->arena, &command->base, &p->request.command)) {
@@ -38,7 +38,7 @@ void api_propose(struct api_call *call, const Holdfastpb__Command *command,
         return;
     }
     p->call = call;
-    p->answer = answer;
+    p->respond = respond;
     caller_attribute(call, &p->request);
     p->request.cost = keyspace_command_cost(command);
     p->request.reply.arena = call->arena;

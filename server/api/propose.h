@@ -6,9 +6,9 @@
 #include "server/api/api.h"
 #include "server/machine/machine.h"
 
-/* Proposes the command, which is packed at once, and answers when it has been applied on this node.
- * If the command fails, its error ends the call; otherwise `answer` ends it. */
+/* Packs and proposes the command, and responds once it has been applied on this node. If the
+ * command fails, the call is finished with its error; otherwise `respond` must finish it. */
 void api_propose(struct api_call *call, const Holdfastpb__Command *command,
-                 void (*answer)(struct api_call *call, const struct command_reply *reply));
+                 void (*respond)(struct api_call *call, const struct command_reply *reply));
 
 #endif

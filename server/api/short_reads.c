@@ -28,31 +28,32 @@ static bool may_run(const struct short_reads *set, const struct short_read *read
     return steps_of(set, read->conn) < SHORT_READS_CONN_STEPS && !read->is_blocked(read);
 }
 
-static bool round_has_room(const struct short_reads *set)
+static bool round_has_capacity(const struct short_reads *set)
 {
     bool lacks_job = set->cold->is_cold && set->cold_running >= COLD_JOBS_MAX;
     return set->steps < SHORT_READS_ROUND_STEPS && !lacks_job;
 }
 
-/* Without this all reads of a turn would wait for the disk, one after the other. */
-static void look_for_cold(struct short_reads *set, uint64_t steps)
+/* Detects a cold store within a turn. Otherwise all of the turn's reads would wait for the disk,
+ * one after another. */
+static void poll_cold(struct short_reads *set, uint64_t steps)
 {
-    set->steps_since_look += steps;
-    if (set->steps_since_look < SHORT_READS_LOOK_STEPS)
+    set->steps_since_poll += steps;
+    if (set->steps_since_poll < SHORT_READS_POLL_STEPS)
         return;
-    set->steps_since_look = 0;
+    set->steps_since_poll = 0;
     cold_on_turn(set->cold, set->io->ops->page_waits(set->io));
 }
 
-/* Charges the steps that the read reports, or the microseconds that it took if those are more, so
- * that miscounted work cannot repeat within a round. Returns the charge, but at least one. */
+/* Charges the steps that the read reports or the microseconds that it took, whichever is greater,
+ * so that undercounted work cannot repeat within a round. Returns the charge, at least 1. */
 static uint64_t run(struct short_reads *set, struct short_read *read)
 {
     struct conn_usage *conn = read->conn;
     uint64_t began_us = set->io->ops->now_us(set->io);
     uint64_t steps = read->run(read);
     uint64_t elapsed_us = set->io->ops->now_us(set->io) - began_us;
-    look_for_cold(set, steps);
+    poll_cold(set, steps);
     if (steps < elapsed_us)
         steps = elapsed_us;
     if (steps <= SHORT_READ_FREE_STEPS)
@@ -67,9 +68,9 @@ static uint64_t run(struct short_reads *set, struct short_read *read)
 bool short_reads_add(struct short_reads *set, struct short_read *read)
 {
     struct conn_usage *conn = read->conn;
-    /* A job that has become free in this turn belongs to those who wait. */
+    /* A job slot that was freed in this turn goes to the waiting reads first. */
     bool is_next = set->cold->is_cold ? set->conn_count == 0 : reads_of(conn)->waiting_count == 0;
-    if (is_next && round_has_room(set) && may_run(set, read)) {
+    if (is_next && round_has_capacity(set) && may_run(set, read)) {
         run(set, read);
         return true;
     }
@@ -114,7 +115,7 @@ static void run_pass(struct short_reads *set, struct conn_usage *conn)
         short_reads_cancel(set, read);
         steps += run(set, read);
     } while (steps < SHORT_READS_PASS_STEPS && !set->cold->is_cold &&
-             reads_of(conn)->waiting_count > 0 && round_has_room(set) &&
+             reads_of(conn)->waiting_count > 0 && round_has_capacity(set) &&
              may_run(set, first_of(conn)));
 }
 
@@ -122,7 +123,7 @@ static struct conn_usage *next_conn(struct short_reads *set)
 {
     struct budget_account *a =
         budget_next(set->budget, BUDGET_POOL_AUTHENTICATED, BUDGET_QUEUE_READS);
-    if (!a) /* they were allowed to read only after their connections had been classified */
+    if (!a) /* their connections were classified before they were allowed to read */
         a = budget_next(set->budget, BUDGET_POOL_ANONYMOUS, BUDGET_QUEUE_READS);
     return a ? LIST_ENTRY(a, struct conn_usage, account) : NULL;
 }
@@ -133,7 +134,7 @@ static void run_waiting(struct short_reads *set)
     struct list *node;
     struct conn_usage *conn;
     list_init(&skipped);
-    while (round_has_room(set) && (conn = next_conn(set))) {
+    while (round_has_capacity(set) && (conn = next_conn(set))) {
         if (!may_run(set, first_of(conn))) {
             list_push_back(&skipped, &reads_of(conn)->skipped_link);
             continue;
@@ -152,11 +153,11 @@ void short_reads_turn_end(struct short_reads *set)
 {
     set->round++;
     set->steps = 0;
-    set->steps_since_look = 0;
+    set->steps_since_poll = 0;
     if (set->conn_count == 0)
         return;
     run_waiting(set);
-    /* Reads that wait for a job or for their client get a turn from that event. */
+    /* Reads that wait for a job or for their client are woken by that event. */
     if (set->steps > 0 && set->conn_count > 0)
         io_wake_at(set->io, io_now_ms(set->io));
 }

@@ -28,7 +28,7 @@ void slow_queue_end(struct api_call *call)
     call->queue_began_ms = 0;
 }
 
-/* The beginning of the request's key; empty when it has none. */
+/* Returns a prefix of the request's key, or an empty slice if it has no key. */
 static struct slice key_of(const ProtobufCMessage *request)
 {
     const ProtobufCFieldDescriptor *field =
@@ -40,37 +40,36 @@ static struct slice key_of(const ProtobufCMessage *request)
     return slice_of(key.data, key.len < KEY_SHOWN_BYTES ? key.len : KEY_SHOWN_BYTES);
 }
 
-/* The place of a call that is past its time, or else of the fastest one. */
-static struct slow_call *place_of(struct api *api, uint64_t now_ms)
+/* Returns an unused or expired slot, or else the slot of the fastest call. */
+static struct slow_call *slot_to_replace(struct api *api, uint64_t now_ms)
 {
     struct slow_call *least = &api->slowest[0];
     for (size_t i = 0; i < SLOW_CALLS_MAX; i++) {
-        struct slow_call *one = &api->slowest[i];
-        if (!one->method || now_ms - one->at_ms > SLOW_CALL_KEPT_MS)
-            return one;
-        if (one->took_us < least->took_us)
-            least = one;
+        struct slow_call *candidate = &api->slowest[i];
+        if (!candidate->method || now_ms - candidate->at_ms > SLOW_CALL_KEPT_MS)
+            return candidate;
+        if (candidate->took_us < least->took_us)
+            least = candidate;
     }
     return least;
 }
 
 static void keep(struct api *api, const struct slow_call *call)
 {
-    struct slow_call *place = place_of(api, call->at_ms);
-    bool is_free = !place->method || call->at_ms - place->at_ms > SLOW_CALL_KEPT_MS;
-    if (is_free || place->took_us < call->took_us)
-        *place = *call;
+    struct slow_call *slot = slot_to_replace(api, call->at_ms);
+    bool is_free = !slot->method || call->at_ms - slot->at_ms > SLOW_CALL_KEPT_MS;
+    if (is_free || slot->took_us < call->took_us)
+        *slot = *call;
 }
 
 static void log_call(struct api *api, const struct api_call *call, const struct slow_call *slow)
 {
     const char *method = call->method->grpc_path;
     uint64_t began_us = api->options.io->ops->now_us(api->options.io) - slow->took_us;
-    if (!log_limit_passes(&api->slow_lines, slice_of_text(method), slow->at_ms))
+    if (!log_limit_passes(&api->slow_log_limit, slice_of_text(method), slow->at_ms))
         return;
-    LOG_WARNF("a request took long", log_text("method", method),
-              log_bytes("user", api_call_user(call)), log_bytes("key", key_of(call->request)),
-              log_number("took_ms", slow->took_us / 1000),
+    LOG_WARNF("slow request", log_text("method", method), log_bytes("user", api_call_user(call)),
+              log_bytes("key", key_of(call->request)), log_number("took_ms", slow->took_us / 1000),
               log_number("waited_for_members_ms", slow->waited_ms),
               log_number("own_disk_ms", node_slowest_write_us(api->options.node, began_us) / 1000),
               log_number("waited_for_thread_ms", call->queued_ms), log_number("keys", call->keys),

@@ -27,7 +27,7 @@ static void alarm_raise(struct api_call *call)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
     command.alarm = &change;
-    call->auth_epoch = 0; /* it is this member's alarm, not the caller's */
+    call->auth_epoch = 0; /* proposed by this member, not by the caller */
     api_propose(call, &command, on_raised);
 }
 

@@ -5,19 +5,19 @@
 
 /* ---- what a request needs ---- */
 
-static bool allows(const struct user *user, enum permit_kind kind, ProtobufCBinaryData key,
+static bool allows(const struct user *user, enum permission_kind kind, ProtobufCBinaryData key,
                    ProtobufCBinaryData range_end)
 {
     struct key_range range = key_range_of(key, range_end);
-    return permits_allow(user->permits, kind, &range);
+    return permissions_allow(user->permissions, kind, &range);
 }
 
-/* A previous value is read, too. */
+/* Returning the previous value also needs read permission. */
 static bool allows_change(const struct user *user, ProtobufCBinaryData key,
                           ProtobufCBinaryData range_end, bool reads)
 {
-    return allows(user, PERMIT_WRITE, key, range_end) &&
-           (!reads || allows(user, PERMIT_READ, key, range_end));
+    return allows(user, PERMISSION_WRITE, key, range_end) &&
+           (!reads || allows(user, PERMISSION_READ, key, range_end));
 }
 
 static bool allows_put(const struct user *user, const Etcdserverpb__PutRequest *r)
@@ -40,7 +40,7 @@ static bool allows_ops(const struct user *user, Etcdserverpb__RequestOp *const *
         switch (op->request_case) {
         case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
             is_allowed =
-                allows(user, PERMIT_READ, op->request_range->key, op->request_range->range_end);
+                allows(user, PERMISSION_READ, op->request_range->key, op->request_range->range_end);
             break;
         case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
             is_allowed = allows_put(user, op->request_put);
@@ -59,21 +59,21 @@ static bool allows_ops(const struct user *user, Etcdserverpb__RequestOp *const *
     return is_allowed;
 }
 
-/* Everything in both branches, at any depth (CVE-2026-33343). */
+/* Checks every operation in both branches, at any depth (CVE-2026-33343). */
 static bool allows_txn(const struct user *user, const Etcdserverpb__TxnRequest *r)
 {
     for (size_t i = 0; i < r->n_compare; i++) {
-        if (!allows(user, PERMIT_READ, r->compare[i]->key, r->compare[i]->range_end))
+        if (!allows(user, PERMISSION_READ, r->compare[i]->key, r->compare[i]->range_end))
             return false;
     }
     return allows_ops(user, r->success, r->n_success) && allows_ops(user, r->failure, r->n_failure);
 }
 
-/* The same keys as the watch will follow (GHSA-xg4h-6gfc-h4m8). */
+/* Checks exactly the range that the watch will cover (GHSA-xg4h-6gfc-h4m8). */
 static bool allows_watch(const struct user *user, const Etcdserverpb__WatchCreateRequest *r)
 {
     struct key_range range = key_range_of_watch(r->key, r->range_end);
-    return permits_allow(user->permits, PERMIT_READ, &range);
+    return permissions_allow(user->permissions, PERMISSION_READ, &range);
 }
 
 static bool allows_request(const struct user *user, const ProtobufCMessage *request)
@@ -81,7 +81,7 @@ static bool allows_request(const struct user *user, const ProtobufCMessage *requ
     const ProtobufCMessageDescriptor *type = request->descriptor;
     if (type == &etcdserverpb__range_request__descriptor) {
         const Etcdserverpb__RangeRequest *r = (const Etcdserverpb__RangeRequest *)request;
-        return allows(user, PERMIT_READ, r->key, r->range_end);
+        return allows(user, PERMISSION_READ, r->key, r->range_end);
     }
     if (type == &etcdserverpb__put_request__descriptor)
         return allows_put(user, (const Etcdserverpb__PutRequest *)request);
@@ -91,14 +91,14 @@ static bool allows_request(const struct user *user, const ProtobufCMessage *requ
         return allows_txn(user, (const Etcdserverpb__TxnRequest *)request);
     if (type == &etcdserverpb__watch_create_request__descriptor)
         return allows_watch(user, (const Etcdserverpb__WatchCreateRequest *)request);
-    return false; /* nobody knows what it would do */
+    return false; /* deny unknown request types */
 }
 
 /* ---- the check ---- */
 
-/* The codes are those that etcd gives in each case (etcd: server/auth/store.go). */
-static enum etcd_error judge(const struct user *user, enum access_need need,
-                             const ProtobufCMessage *request)
+/* Returns the same error codes as etcd (etcd: server/auth/store.go). */
+static enum etcd_error check_user(const struct user *user, enum access_need need,
+                                  const ProtobufCMessage *request)
 {
     if (!user->exists)
         return need == ACCESS_KEYS ? ETCD_E_PERMISSION_DENIED : ETCD_E_USER_NOT_FOUND;
@@ -123,9 +123,9 @@ bool access_login_is_foreign(uint64_t password_revision, const struct user *user
            password_revision / AUTH_RANGE_ENDED != auth->revision / AUTH_RANGE_ENDED;
 }
 
-enum kv_err access_check(struct users *users, struct kv_view *view, const struct access_who *who,
-                         enum access_need need, const ProtobufCMessage *request,
-                         enum etcd_error *ret_error)
+enum kv_err access_check(struct users *users, struct kv_view *view,
+                         const struct access_identity *who, enum access_need need,
+                         const ProtobufCMessage *request, enum etcd_error *ret_error)
 {
     const struct auth_status *auth = users_auth(users);
     const struct user *user;
@@ -145,6 +145,6 @@ enum kv_err access_check(struct users *users, struct kv_view *view, const struct
         *ret_error = access_login_has_ended(who->password_revision, user) ||
                              access_login_is_foreign(who->password_revision, user, auth)
                          ? ETCD_E_INVALID_AUTH_TOKEN
-                         : judge(user, need, request);
+                         : check_user(user, need, request);
     return err;
 }

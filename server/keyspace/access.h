@@ -1,11 +1,11 @@
-/* access.h: whether a user may make a request.
+/* access.h: checks whether a user may make a request.
  *
- * The member that a client asks checks first. An entry of the log says for whom it is, and at which
- * epoch (auth.h) it was checked. If users or roles have changed since, apply checks it again: so a
- * permission that was taken away is gone for writes that are on their way, too.
+ * The member that receives a request checks it first. The log entry records the user and the auth
+ * epoch (auth.h) of that check. If users or roles have changed since, apply repeats the check, so
+ * revoking a permission also affects writes in flight.
  *
- * Thread:   the loop's.
- * Errors:   kv_err of users.h; *ret_error is for the client. */
+ * Thread:   the event loop.
+ * Errors:   kv_err as in users.h; *ret_error is returned to the client. */
 #ifndef SERVER_KEYSPACE_ACCESS_H
 #define SERVER_KEYSPACE_ACCESS_H
 
@@ -15,21 +15,21 @@
 
 enum access_need {
     ACCESS_NONE,
-    ACCESS_USER,  /* any user */
+    ACCESS_USER,  /* any authenticated user */
     ACCESS_KEYS,  /* may read and write the keys that the request names */
-    ACCESS_ADMIN, /* has the role root */
+    ACCESS_ADMIN, /* has the root role */
 };
 
-/* Somebody who asks. */
-struct access_who {
-    struct slice user;      /* empty: nobody logged in */
+/* The identity that a request is checked against. */
+struct access_identity {
+    struct slice user;      /* empty: anonymous */
     uint64_t auth_revision; /* at which the user was identified */
-    /* When the password was set that was used to log in; UINT64_MAX: no log-in. */
+    /* When the password used for the login was set; UINT64_MAX: no password login. */
     uint64_t password_revision;
 };
 
-/* Log entries carry the password revision plus one, so that 0 stands for "no token". Revision 0 is
- * taken: users imported from etcd have it. */
+/* Log entries carry the password revision plus one, so that 0 can mean "no token". Revision 0
+ * itself is in use, by users imported from etcd. */
 static inline uint64_t access_password_epoch(uint64_t password_revision)
 {
     return password_revision == UINT64_MAX ? 0 : password_revision + 1;
@@ -40,18 +40,18 @@ static inline uint64_t access_password_revision(uint64_t password_epoch)
     return password_epoch == 0 ? UINT64_MAX : password_epoch - 1;
 }
 
-/* Log-ins end when the user is deleted, or gets another password. */
+/* A login ends when its user is deleted or given a new password. */
 bool access_login_has_ended(uint64_t password_revision, const struct user *user);
 
-/* Whether a token's revision is not known to be of this history: it is ahead, or in the range of
- * another history (auth.h). The revision of the user's current password is always known. A login
- * that has passed this check once stays bound to its user, so open streams need not repeat it. */
+/* Whether a token's revision may belong to another history: it is ahead of ours, or in another
+ * history's range (auth.h). The revision of the user's current password is always accepted. A login
+ * that has passed this check stays bound to its user, so open streams need not repeat it. */
 bool access_login_is_foreign(uint64_t password_revision, const struct user *user,
                              const struct auth_status *auth);
 
-/* request: a message of etcd's KV service, or a WatchCreateRequest; others name no keys. */
-enum kv_err access_check(struct users *users, struct kv_view *view, const struct access_who *who,
-                         enum access_need need, const ProtobufCMessage *request,
-                         enum etcd_error *ret_error) MUST_USE;
+/* For ACCESS_KEYS, `request` must be a request of etcd's KV service or a WatchCreateRequest. */
+enum kv_err access_check(struct users *users, struct kv_view *view,
+                         const struct access_identity *who, enum access_need need,
+                         const ProtobufCMessage *request, enum etcd_error *ret_error) MUST_USE;
 
 #endif

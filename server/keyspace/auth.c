@@ -6,19 +6,18 @@
 #include "server/keyspace/internal.h"
 #include "server/keyspace/users.h"
 
-/* Rows of KEYSPACE_TABLE_AUTH: one byte, and a number of 8 bytes (BE). */
+/* KEYSPACE_TABLE_AUTH has two rows: this one (1 byte) and AUTH_REVISION_KEY. */
 #define ENABLED_KEY "authEnabled"
 
 /* A row of KEYSPACE_TABLE_TOKEN_KEYS: key id (8, BE); row made_ms (8) | secret. */
 enum { TOKEN_KEY_BYTES = 8, AT_SECRET = 8, TOKEN_ROW_BYTES = AT_SECRET + AUTH_SECRET_BYTES };
 
-/* Users that one slice of the deletion of a role looks at; this takes well under a millisecond
- * (I10). */
+/* Users scanned per slice of a role deletion; well under a millisecond (I10). */
 enum { DELETE_SLICE_STEPS = 500 };
 
 /* ---- reading rows ---- */
 
-/* Reads the message in a row; NULL: there is none. */
+/* Decodes the message in a row. Sets *ret_message to NULL if there is no such row. */
 static enum keyspace_err row_read(struct kv_view *view, enum keyspace_table table,
                                   struct slice name, const ProtobufCMessageDescriptor *descriptor,
                                   struct auth_reader *reader, ProtobufCMessage **ret_message)
@@ -82,7 +81,7 @@ bool auth_row_to_etcd(struct slice key, struct slice row, struct arena *arena,
     return true;
 }
 
-/* ---- a start ---- */
+/* ---- loading at startup ---- */
 
 bool keyspace_auth_load(void *owner, struct slice key, struct slice row)
 {
@@ -96,7 +95,7 @@ bool keyspace_auth_load(void *owner, struct slice key, struct slice row)
     return true;
 }
 
-static void token_key_learn(struct keyspace *ks, const struct auth_token_key *key)
+static void token_key_add(struct keyspace *ks, const struct auth_token_key *key)
 {
     ks->auth.token_keys[1] = ks->auth.token_keys[0];
     ks->auth.token_keys[0] = *key;
@@ -111,18 +110,18 @@ bool keyspace_token_key_load(void *owner, struct slice key, struct slice row)
     token_key.id = get_be64(key.data);
     token_key.made_ms = get_le64(row.data);
     memcpy(token_key.secret, row.data + AT_SECRET, AUTH_SECRET_BYTES);
-    token_key_learn(ks, &token_key);
+    token_key_add(ks, &token_key);
     return true;
 }
 
 /* ---- writing rows ---- */
 
-/* One change of users and roles, or a slice of it. */
+/* One change to users or roles, or a slice of it. */
 struct auth_run {
     struct keyspace_write *w;
     struct auth_reader reader;
     enum etcd_error error;
-    bool is_changed; /* so the revision rises */
+    bool is_changed; /* the auth revision must be incremented */
 };
 
 static enum keyspace_err status_put(struct auth_run *run, const char *key, struct slice row)
@@ -157,7 +156,7 @@ enum keyspace_err keyspace_auth_range_begin(struct keyspace_write *w, uint64_t r
     return revision_put(w, range * AUTH_RANGE_SIZE);
 }
 
-/* Refuses what is too large. */
+/* Writes the message as a row, or rejects the change if it exceeds bytes_max. */
 static enum keyspace_err message_put(struct auth_run *run, enum keyspace_table table,
                                      ProtobufCBinaryData name, const ProtobufCMessage *message,
                                      size_t bytes_max)
@@ -210,9 +209,9 @@ static ProtobufCBinaryData pb_of_text(char *text)
     return (ProtobufCBinaryData){ .len = strlen(text), .data = (uint8_t *)text };
 }
 
-/* ---- whether they count ---- */
+/* ---- enabling and disabling authentication ---- */
 
-/* As in etcd, the revision does not rise. */
+/* As in etcd, this does not increment the auth revision. */
 static enum keyspace_err enable(struct auth_run *run, const Holdfastpb__AuthChange *change)
 {
     Authpb__User *root;
@@ -243,11 +242,11 @@ static enum keyspace_err disable(struct auth_run *run, const Holdfastpb__AuthCha
 static enum keyspace_err user_add(struct auth_run *run, const Holdfastpb__AuthChange *change)
 {
     const Etcdserverpb__AuthUserAddRequest *r = change->user_add;
-    Authpb__User *known;
-    enum keyspace_err err = user_get(run, r->name, &known);
+    Authpb__User *existing;
+    enum keyspace_err err = user_get(run, r->name, &existing);
     if (err != KEYSPACE_OK)
         return err;
-    if (known)
+    if (existing)
         return refuse(run, ETCD_E_USER_EXISTS);
     Authpb__UserAddOptions none = AUTHPB__USER_ADD_OPTIONS__INIT;
     Authpb__User user = AUTHPB__USER__INIT;
@@ -285,8 +284,8 @@ static enum keyspace_err user_change_password(struct auth_run *run,
         return err;
     if (!user)
         return refuse(run, ETCD_E_USER_NOT_FOUND);
-    bool has_none = user->options && user->options->no_password;
-    user->password = has_none ? (ProtobufCBinaryData){ 0 } : pb_of_text(r->hashedpassword);
+    bool has_no_password = user->options && user->options->no_password;
+    user->password = has_no_password ? (ProtobufCBinaryData){ 0 } : pb_of_text(r->hashedpassword);
     user->password_revision = run->w->ks->auth.revision + 1;
     return user_put(run, user);
 }
@@ -308,7 +307,7 @@ static bool role_add_to(Authpb__User *user, char *role, struct arena *arena)
     return true;
 }
 
-static void role_take_from(Authpb__User *user, const char *role)
+static void role_revoke_from(Authpb__User *user, const char *role)
 {
     size_t left = 0;
     for (size_t i = 0; i < user->n_roles; i++) {
@@ -353,7 +352,7 @@ static enum keyspace_err user_revoke_role(struct auth_run *run,
         return refuse(run, ETCD_E_USER_NOT_FOUND);
     if (!auth_has_role(user, r->role))
         return refuse(run, ETCD_E_ROLE_NOT_GRANTED);
-    role_take_from(user, r->role);
+    role_revoke_from(user, r->role);
     return user_put(run, user);
 }
 
@@ -361,19 +360,20 @@ static enum keyspace_err user_revoke_role(struct auth_run *run,
 
 static enum keyspace_err role_add(struct auth_run *run, const Holdfastpb__AuthChange *change)
 {
-    Authpb__Role *known;
-    enum keyspace_err err = role_get(run, change->role_add->name, &known);
+    Authpb__Role *existing;
+    enum keyspace_err err = role_get(run, change->role_add->name, &existing);
     if (err != KEYSPACE_OK)
         return err;
-    if (known)
+    if (existing)
         return refuse(run, ETCD_E_ROLE_EXISTS);
     Authpb__Role role = AUTHPB__ROLE__INIT;
     role.name = pb_of_text(change->role_add->name);
     return role_put(run, &role);
 }
 
-/* Looks at the next users. KEYSPACE_MORE: some are left, from ks->role_delete.resume on. */
-static enum keyspace_err role_take_from_all(struct auth_run *run, const char *name)
+/* Revokes the role from the next slice of users. KEYSPACE_MORE: continue at
+ * ks->role_delete.resume. */
+static enum keyspace_err role_revoke_from_all(struct auth_run *run, const char *name)
 {
     struct keyspace *ks = run->w->ks;
     struct keyspace_rows walk;
@@ -391,10 +391,10 @@ static enum keyspace_err role_take_from_all(struct auth_run *run, const char *na
         if (err != KEYSPACE_OK || !found)
             break;
         if (!memmem(row.data, row.size, name, strlen(name)))
-            continue; /* saves unpacking most of them */
+            continue; /* avoids unpacking most users */
         err = keyspace_err_of_kv(auth_user_read(ks->view, key, &run->reader, &user));
         if (err == KEYSPACE_OK && user && auth_has_role(user, name)) {
-            role_take_from(user, name);
+            role_revoke_from(user, name);
             err = user_put(run, user);
         }
         auth_reader_done(&run->reader);
@@ -421,7 +421,7 @@ static enum keyspace_err role_delete(struct auth_run *run, const Holdfastpb__Aut
         ks->role_delete.is_running = true;
     }
     if (err == KEYSPACE_OK)
-        err = role_take_from_all(run, name);
+        err = role_revoke_from_all(run, name);
     if (err == KEYSPACE_MORE)
         return err;
     ks->role_delete = (struct keyspace_role_delete){ 0 };
@@ -467,9 +467,9 @@ static enum keyspace_err role_grant_permission(struct auth_run *run,
     if (!role)
         return refuse(run, ETCD_E_ROLE_NOT_FOUND);
     for (size_t i = 0; i < role->n_keypermission; i++) {
-        Authpb__Permission *known = role->keypermission[i];
-        if (permission_is(known, r->perm->key, r->perm->range_end)) {
-            known->permtype = r->perm->permtype;
+        Authpb__Permission *existing = role->keypermission[i];
+        if (permission_is(existing, r->perm->key, r->perm->range_end)) {
+            existing->permtype = r->perm->permtype;
             return role_put(run, role);
         }
     }
@@ -544,9 +544,9 @@ enum keyspace_err keyspace_apply_token_key(struct keyspace_write *w,
     uint8_t row[TOKEN_ROW_BYTES];
     (void)reply;
     if (r->id != w->ks->auth.token_keys[0].id + 1 || r->secret.len != AUTH_SECRET_BYTES)
-        return KEYSPACE_OK; /* another member was faster */
+        return KEYSPACE_OK; /* another member's key was applied first */
     memcpy(key.secret, r->secret.data, AUTH_SECRET_BYTES);
-    token_key_learn(w->ks, &key);
+    token_key_add(w->ks, &key);
     put_be64(row_key, key.id);
     put_le64(row, key.made_ms);
     memcpy(row + AT_SECRET, key.secret, AUTH_SECRET_BYTES);

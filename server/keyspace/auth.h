@@ -1,12 +1,12 @@
-/* auth.h: users, roles, and whether they count, as part of the replicated state.
+/* auth.h: the replicated auth state: users, roles and whether authentication is enabled.
  *
- * The rows are those of etcd's database, with the same keys and messages (user.proto), so that
- * snapshots in either direction take them as they are. Only token keys are our own: members sign
- * simple tokens with them (server/auth/token.h).
+ * The rows have the same keys and messages (user.proto) as in etcd's database, so snapshots need no
+ * conversion in either direction. The only addition is the token keys, with which members sign
+ * simple tokens (server/auth/token.h).
  *
- * Thread:   the loop's; rows may be read wherever the view may be read.
- * Bounds:   AUTH_NAME_BYTES_MAX, AUTH_ROLE_BYTES_MAX and AUTH_USER_BYTES_MAX: a change that would
- *           exceed them is refused with ETCD_E_AUTH_TOO_LARGE. */
+ * Thread:   the event loop; rows may be read on any thread that may read the view.
+ * Bounds:   a change that would exceed AUTH_NAME_BYTES_MAX, AUTH_ROLE_BYTES_MAX or
+ *           AUTH_USER_BYTES_MAX fails with ETCD_E_AUTH_TOO_LARGE. */
 #ifndef SERVER_KEYSPACE_AUTH_H
 #define SERVER_KEYSPACE_AUTH_H
 
@@ -14,14 +14,14 @@
 #include "storage/snapshot/etcd_table.h"
 #include "user.pb-c.h"
 
-#define AUTH_ROOT "root" /* the user and the role that may do everything */
+#define AUTH_ROOT "root" /* name of the superuser and its role */
 
 #define AUTH_REVISION_KEY "authRevision" /* a row of KEYSPACE_TABLE_AUTH: 8 bytes (BE) */
 
 enum {
     AUTH_NAME_BYTES_MAX = 256,
-    /* The permissions of a role, and the roles of a user. Parsing so much takes about half a
-     * millisecond (I10). */
+    /* Encoded size of a role with its permissions, and of a user with its roles. Parsing this much
+     * takes about half a millisecond (I10). */
     AUTH_ROLE_BYTES_MAX = 256 << 10,
     AUTH_USER_BYTES_MAX = 64 << 10,
     AUTH_SECRET_BYTES = 32,
@@ -36,44 +36,45 @@ struct auth_token_key {
 
 struct auth_status {
     bool is_enabled;
-    uint64_t revision; /* grows with each change of users and roles; from 1 on, as in etcd */
-    struct auth_token_key token_keys[AUTH_TOKEN_KEYS]; /* the newest first */
+    uint64_t revision; /* starts at 1, as in etcd; rises with each user or role change */
+    struct auth_token_key token_keys[AUTH_TOKEN_KEYS]; /* newest first */
 };
 
-/* A number that differs whenever another answer to a check of permissions is possible, and grows.
- * It is in the envelope of each entry that a client causes, and is never 0 there. (The revision is
- * not enough: as in etcd, enabling authentication does not change it.) */
+/* Returns a number that increases whenever a permission check could give a different result. It is
+ * stored, never as 0, in the envelope of each entry proposed for a client. The revision alone is
+ * not enough: as in etcd, enabling authentication does not change it. */
 static inline uint64_t auth_epoch(const struct auth_status *status)
 {
     return 2 * status->revision + status->is_enabled;
 }
 
-/* In place of an epoch, all of which are higher: the write is its user's in every respect, but
- * apply does not check permissions. Only for undoing a write that was authorised. */
+/* A pseudo-epoch, lower than any real one: the write is attributed to its user, but apply skips the
+ * permission check. Used only to undo a write that was authorised. */
 enum { AUTH_EPOCH_EXEMPT = 1 };
 
-/* Tokens name an auth revision, so histories that have diverged must never use the same one. Each
- * history therefore counts in a range of its own, which its first leader picks at random, above the
- * previous one. A restore cannot pick it, because every member must compute the same state. It sets
- * AUTH_RANGE_ENDED instead, and a leader that finds this bit picks a range before it accepts any
- * write. A history that uses up its range sets the bit by counting.
+/* Tokens carry an auth revision, so diverged histories must never use the same one. Each history
+ * therefore counts in its own range, which its first leader picks at random above the previous one.
+ * A restore cannot pick the range, because every member must compute the same state. It sets
+ * AUTH_RANGE_ENDED instead, and a leader that finds this bit picks a range before accepting any
+ * write. A history that exhausts its range carries into the same bit.
  *
- * The steps keep revisions below 2^53, which JWT libraries read exactly, for 500 histories. */
+ * The step limit keeps revisions below 2^53, which JWT libraries read exactly, for 500
+ * histories. */
 enum { AUTH_RANGE_ENDED = 1 << 20, AUTH_RANGE_SIZE = 1 << 21, AUTH_RANGE_STEPS_MAX = 1 << 23 };
 
-/* Owns decoded rows; starts zeroed. It is not a caller's arena and has no cap, so a row that could
- * be written can always be read, whatever the request looks like. The size of a row bounds it. */
+/* Owns decoded rows; zero-initialise it. It is separate from the caller's arena and has no cap, so
+ * that a row that was written can always be read, whatever the request. The row size bounds it. */
 struct auth_reader {
     struct arena arena;
 };
 
-/* Return NULL in *ret for a name that does not exist. The result lives until auth_reader_done.
- * KV_E_NOMEM: the heap is exhausted. */
+/* Set *ret to NULL if the name does not exist. The result lives until auth_reader_done. KV_E_NOMEM
+ * means that the heap is exhausted. */
 enum kv_err auth_user_read(struct kv_view *view, struct slice name, struct auth_reader *reader,
                            Authpb__User **ret_user) MUST_USE;
 enum kv_err auth_role_read(struct kv_view *view, struct slice name, struct auth_reader *reader,
                            Authpb__Role **ret_role) MUST_USE;
-void auth_reader_done(struct auth_reader *reader); /* it can be used again */
+void auth_reader_done(struct auth_reader *reader); /* the reader can be reused */
 
 bool auth_has_role(const Authpb__User *user, const char *role);
 

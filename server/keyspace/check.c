@@ -50,7 +50,7 @@ enum etcd_error check_delete_range(const Etcdserverpb__DeleteRangeRequest *r)
     return r->key.len == 0 ? ETCD_E_EMPTY_KEY : ETCD_OK;
 }
 
-/* ---- the shape of a transaction ---- */
+/* ---- transaction structure ---- */
 
 static enum etcd_error check_txn_shape(const Etcdserverpb__TxnRequest *r, size_t ops_max);
 
@@ -95,31 +95,31 @@ static enum etcd_error check_txn_shape(const Etcdserverpb__TxnRequest *r, size_t
         if (r->compare[i]->key.len == 0)
             return ETCD_E_EMPTY_KEY;
     }
-    /* A nested transaction may use only the operations that its parent left, which also bounds the
-     * depth. */
+    /* A nested transaction gets only what is left of its parent's operation limit, which also
+     * bounds the depth. */
     enum etcd_error error = check_ops(r->success, r->n_success, ops_max - ops);
     if (error != ETCD_OK)
         return error;
     return check_ops(r->failure, r->n_failure, ops_max - ops);
 }
 
-/* ---- no key twice ---- */
+/* ---- duplicate keys ---- */
 
-/* A transaction is a tree. A choice has two branches, of which one runs; a branch is a sequence,
- * all of which runs. Two changes exclude each other when the lowest part that contains both is a
- * choice. The sweep below counts the changes at its current key in each part, so it need not
- * compare pairs. */
-struct part {
-    uint32_t parent; /* PART_NONE: the root */
+/* A node of the transaction tree: either a choice between two branches, of which one runs, or a
+ * sequence, all of which runs. Two changes are mutually exclusive if their lowest common ancestor
+ * is a choice. The sweep below counts the changes to its current key under each node, which avoids
+ * comparing all pairs. */
+struct node {
+    uint32_t parent; /* NODE_NONE: the root */
     bool is_choice;
-    uint32_t puts;    /* below this part, of the sweep's current key */
-    uint32_t deletes; /* below this part, whose range contains the sweep's key */
+    uint32_t puts;    /* in this subtree, of the sweep's current key */
+    uint32_t deletes; /* in this subtree, covering the sweep's current key */
 };
 
-enum { PART_NONE = UINT32_MAX };
+enum { NODE_NONE = UINT32_MAX };
 
-/* Sorted as they take effect at the same key: a range does not include its end, a single key is
- * included. */
+/* Listed in the order in which they take effect at the same key. A range excludes its end, whereas
+ * a single key is included. */
 enum edge_kind { EDGE_RANGE_ENDS_BEFORE, EDGE_RANGE_BEGINS, EDGE_PUT, EDGE_RANGE_ENDS_AFTER };
 
 struct edge {
@@ -130,18 +130,18 @@ struct edge {
 
 struct changes {
     struct arena *arena;
-    struct part *parts;
-    uint32_t part_count;
-    uint32_t part_capacity;
+    struct node *nodes;
+    uint32_t node_count;
+    uint32_t node_capacity;
     struct edge *edges;
     uint32_t edge_count;
     uint32_t edge_capacity;
 };
 
-/* Makes room for one more item. Returns the list, moved to a larger array if necessary; NULL when
- * the arena is full. */
-static void *grown(struct arena *arena, void *items, uint32_t count, uint32_t *capacity,
-                   size_t item_bytes)
+/* Grows the array, if necessary, to fit one more item. Returns the array, or NULL if the arena is
+ * full. */
+static void *array_grow(struct arena *arena, void *items, uint32_t count, uint32_t *capacity,
+                        size_t item_bytes)
 {
     if (count < *capacity)
         return items;
@@ -155,25 +155,27 @@ static void *grown(struct arena *arena, void *items, uint32_t count, uint32_t *c
     return larger;
 }
 
-/* The sweep walks up the tree for every change, so the tree is kept flat: a part within one of the
- * same kind is merged into it, and the callers add none that would have only one child. */
-static bool part_add(struct changes *c, uint32_t parent, bool is_choice, uint32_t *ret_part)
+/* The sweep walks up the tree for every change, so keep the tree shallow: a node is merged into a
+ * parent of the same kind, and callers add no node that would have only one child. */
+static bool node_add(struct changes *c, uint32_t parent, bool is_choice, uint32_t *ret_node)
 {
-    *ret_part = parent;
-    if (parent != PART_NONE && c->parts[parent].is_choice == is_choice)
+    *ret_node = parent;
+    if (parent != NODE_NONE && c->nodes[parent].is_choice == is_choice)
         return true;
-    struct part *parts = grown(c->arena, c->parts, c->part_count, &c->part_capacity, sizeof *parts);
-    if (!parts)
+    struct node *nodes =
+        array_grow(c->arena, c->nodes, c->node_count, &c->node_capacity, sizeof *nodes);
+    if (!nodes)
         return false;
-    c->parts = parts;
-    *ret_part = c->part_count++;
-    c->parts[*ret_part] = (struct part){ .parent = parent, .is_choice = is_choice };
+    c->nodes = nodes;
+    *ret_node = c->node_count++;
+    c->nodes[*ret_node] = (struct node){ .parent = parent, .is_choice = is_choice };
     return true;
 }
 
 static bool edge_add(struct changes *c, struct slice key, uint32_t branch, enum edge_kind kind)
 {
-    struct edge *edges = grown(c->arena, c->edges, c->edge_count, &c->edge_capacity, sizeof *edges);
+    struct edge *edges =
+        array_grow(c->arena, c->edges, c->edge_count, &c->edge_capacity, sizeof *edges);
     if (!edges)
         return false;
     c->edges = edges;
@@ -202,12 +204,12 @@ static bool collect_delete(struct changes *c, const Etcdserverpb__DeleteRangeReq
 
 static bool collect_txn(struct changes *c, const Etcdserverpb__TxnRequest *r, uint32_t parent);
 
-/* False when the arena is full. */
+/* Returns false if the arena is full. */
 static bool collect_branch(struct changes *c, Etcdserverpb__RequestOp **ops, size_t count,
                            uint32_t choice)
 {
     uint32_t branch = choice;
-    bool added = count < 2 || part_add(c, choice, false, &branch);
+    bool added = count < 2 || node_add(c, choice, false, &branch);
     for (size_t i = 0; i < count && added; i++) {
         const Etcdserverpb__RequestOp *op = ops[i];
         if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
@@ -224,7 +226,7 @@ static bool collect_txn(struct changes *c, const Etcdserverpb__TxnRequest *r, ui
 {
     uint32_t choice = parent;
     bool has_both = r->n_success > 0 && r->n_failure > 0;
-    return (!has_both || part_add(c, parent, true, &choice)) &&
+    return (!has_both || node_add(c, parent, true, &choice)) &&
            collect_branch(c, r->success, r->n_success, choice) &&
            collect_branch(c, r->failure, r->n_failure, choice);
 }
@@ -237,32 +239,32 @@ static int edge_compare(const void *a, const void *b)
     return order != 0 ? order : (int)x->kind - (int)y->kind;
 }
 
-/* Adds to the counters of all parts that contain the branch. Adding UINT32_MAX subtracts one (sums
+/* Adds to the counters of the branch and all its ancestors. Adding UINT32_MAX subtracts one (sums
  * are modulo 2^32). */
 static void count_up(struct changes *c, uint32_t branch, uint32_t puts, uint32_t deletes)
 {
-    for (uint32_t at = branch; at != PART_NONE; at = c->parts[at].parent) {
-        c->parts[at].puts += puts;
-        c->parts[at].deletes += deletes;
+    for (uint32_t at = branch; at != NODE_NONE; at = c->nodes[at].parent) {
+        c->nodes[at].puts += puts;
+        c->nodes[at].deletes += deletes;
     }
 }
 
-/* Whether another change of the sweep's key can run together with this put, which is not counted
- * yet. That is so when a sequence above the put counts more changes than the child that contains
+/* Whether this put, which is not counted yet, can run together with another change to the same key.
+ * That is the case if some sequence above the put counts more changes than its child on the path to
  * the put. */
 static bool put_collides(const struct changes *c, uint32_t branch)
 {
     uint32_t in_child = 0;
-    for (uint32_t at = branch; at != PART_NONE; at = c->parts[at].parent) {
-        const struct part *part = &c->parts[at];
-        if (!part->is_choice && part->puts + part->deletes > in_child)
+    for (uint32_t at = branch; at != NODE_NONE; at = c->nodes[at].parent) {
+        const struct node *node = &c->nodes[at];
+        if (!node->is_choice && node->puts + node->deletes > in_child)
             return true;
-        in_child = part->puts + part->deletes;
+        in_child = node->puts + node->deletes;
     }
     return false;
 }
 
-static void puts_forget(struct changes *c, uint32_t first, uint32_t end)
+static void puts_uncount(struct changes *c, uint32_t first, uint32_t end)
 {
     for (uint32_t i = first; i < end; i++) {
         if (c->edges[i].kind == EDGE_PUT)
@@ -271,7 +273,7 @@ static void puts_forget(struct changes *c, uint32_t first, uint32_t end)
 }
 
 /* Sweeps over the keys in order. Two deletes never write the same key, since the second finds it
- * gone. So only a put can collide, with another put or with a delete. */
+ * already deleted. So only a put can collide, with another put or with a delete. */
 static bool changes_collide(struct changes *c)
 {
     if (c->edge_count > 1)
@@ -280,7 +282,7 @@ static bool changes_collide(struct changes *c)
     for (uint32_t i = 0; i < c->edge_count; i++) {
         const struct edge *e = &c->edges[i];
         if (!slice_equal(e->key, c->edges[first_of_key].key)) {
-            puts_forget(c, first_of_key, i);
+            puts_uncount(c, first_of_key, i);
             first_of_key = i;
         }
         switch (e->kind) {
@@ -306,7 +308,7 @@ static bool changes_collide(struct changes *c)
 static bool collect_walk(struct changes *c, ProtobufCBinaryData key, ProtobufCBinaryData range_end)
 {
     struct key_range range = key_range_of(key, range_end);
-    return range.is_point || collect_range(c, &range, PART_NONE);
+    return range.is_point || collect_range(c, &range, NODE_NONE);
 }
 
 static bool collect_walks(struct changes *c, const Etcdserverpb__TxnRequest *r);
@@ -325,7 +327,7 @@ static bool collect_branch_walks(struct changes *c, Etcdserverpb__RequestOp **op
     return added;
 }
 
-/* Collects the ranges that apply may have to walk to their ends. False when the arena is full. */
+/* Collects the ranges that apply may have to scan in full. Returns false if the arena is full. */
 static bool collect_walks(struct changes *c, const Etcdserverpb__TxnRequest *r)
 {
     for (size_t i = 0; i < r->n_compare; i++) {
@@ -354,7 +356,7 @@ enum etcd_error check_txn(const Etcdserverpb__TxnRequest *r, uint32_t txn_ops_ma
     if (error != ETCD_OK)
         return error;
     struct changes changes = { .arena = arena };
-    if (!collect_txn(&changes, r, PART_NONE))
+    if (!collect_txn(&changes, r, NODE_NONE))
         return ETCD_E_REQUEST_TOO_LARGE;
     if (changes_collide(&changes))
         return ETCD_E_DUPLICATE_KEY;
@@ -400,7 +402,7 @@ static enum etcd_error check_permission(const Authpb__Permission *permission)
 
 enum etcd_error check_auth(const Holdfastpb__AuthChange *change)
 {
-    if (!pb_can_be_repacked(&change->base)) /* for the log, and parts of it for rows */
+    if (!pb_can_be_repacked(&change->base)) /* it is repacked for the log and for rows */
         return ETCD_E_BAD_MESSAGE;
     switch (change->change_case) {
     case HOLDFASTPB__AUTH_CHANGE__CHANGE_USER_ADD:
@@ -428,7 +430,7 @@ enum etcd_error check_auth(const Holdfastpb__AuthChange *change)
     return ETCD_E_BAD_MESSAGE;
 }
 
-/* ---- what another member hands over ---- */
+/* ---- forwarded commands ---- */
 
 enum etcd_error check_command(const Holdfastpb__Command *command, struct arena *arena)
 {
@@ -463,7 +465,7 @@ enum etcd_error check_command(const Holdfastpb__Command *command, struct arena *
     return ETCD_E_BAD_MESSAGE;
 }
 
-/* ---- what kind of transaction ---- */
+/* ---- classifying transactions ---- */
 
 typedef bool range_predicate(const Etcdserverpb__RangeRequest *r);
 

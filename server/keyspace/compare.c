@@ -24,8 +24,7 @@ static int number_order(int64_t a, int64_t b)
     return a < b ? -1 : a > b;
 }
 
-/* The operand counts only when it belongs to the compare's target. Otherwise it is zero or empty,
- * as with etcd's getters. */
+/* Returns the operand if it matches the compare's target, and otherwise 0, as etcd's getters do. */
 static int64_t compare_operand(const Etcdserverpb__Compare *c)
 {
     switch (c->target_union_case) {

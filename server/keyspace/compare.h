@@ -1,6 +1,6 @@
-/* compare.h: one compare of a transaction, against the newest state of a key.
+/* compare.h: evaluates one compare of a transaction against the current state of a key.
  *
- * Pure functions. Any thread. */
+ * Pure functions; any thread. */
 #ifndef SERVER_KEYSPACE_COMPARE_H
 #define SERVER_KEYSPACE_COMPARE_H
 
@@ -12,8 +12,8 @@ bool compare_is_on_value(const Etcdserverpb__Compare *c);
 
 bool compare_holds(const Etcdserverpb__Compare *c, const struct kv_record *record);
 
-/* An absent key has version, revisions and lease 0. It has no value, so a compare of its value is
- * false. */
+/* Evaluates the compare for an absent key, whose version, revisions and lease are 0. It has no
+ * value, so a value compare is false. */
 bool compare_absent(const Etcdserverpb__Compare *c);
 
 #endif

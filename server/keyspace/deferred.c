@@ -34,7 +34,7 @@ Etcdserverpb__RangeResponse *deferred_range(struct arena *arena, int64_t revisio
     return response;
 }
 
-/* Visits the operations from the last to the first, so that each knows whether changes follow. */
+/* Operations are visited in reverse order, so that it is known whether changes follow each one. */
 struct completion {
     struct range_context context;
     struct deferred_ops left; /* the operations that have not been visited yet */
@@ -43,7 +43,7 @@ struct completion {
     enum kv_err kv_err;
 };
 
-/* Call once for each operation. False: it was not deferred. */
+/* Pops the last operation; call once for each. Returns false if it was not deferred. */
 static bool take_last(struct completion *c, uint32_t *ret_changes)
 {
     struct deferred_ops *left = &c->left;
@@ -54,7 +54,7 @@ static bool take_last(struct completion *c, uint32_t *ret_changes)
     return true;
 }
 
-/* NULL: c->outcome says why. */
+/* Returns NULL on failure, with the reason in c->outcome. */
 static Etcdserverpb__RangeResponse *read_at(struct completion *c,
                                             const Etcdserverpb__RangeRequest *r,
                                             struct kv_revision at)
@@ -94,7 +94,7 @@ static void complete_put(struct completion *c, const Etcdserverpb__PutRequest *r
         response->prev_kv = before->kvs[0];
 }
 
-/* An earlier delete of the transaction may have taken some of the keys. */
+/* An earlier delete in the transaction may already have removed some of the keys. */
 static void complete_delete(struct completion *c, const Etcdserverpb__DeleteRangeRequest *r,
                             Etcdserverpb__DeleteRangeResponse *response)
 {
@@ -119,16 +119,16 @@ static void complete_txn(struct completion *c, const Etcdserverpb__TxnRequest *r
 {
     Etcdserverpb__RequestOp **ops = response->succeeded ? r->success : r->failure;
     for (size_t i = response->n_responses; i > 0 && c->outcome == RANGE_DONE; i--) {
-        const Etcdserverpb__RequestOp *asked = ops[i - 1];
+        const Etcdserverpb__RequestOp *request_op = ops[i - 1];
         Etcdserverpb__ResponseOp *op = response->responses[i - 1];
-        if (asked->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
-            complete_range(c, asked->request_range, op);
-        else if (asked->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
-            complete_put(c, asked->request_put, op->response_put);
-        else if (asked->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
-            complete_delete(c, asked->request_delete_range, op->response_delete_range);
-        else if (asked->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
-            complete_txn(c, asked->request_txn, op->response_txn);
+        if (request_op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
+            complete_range(c, request_op->request_range, op);
+        else if (request_op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
+            complete_put(c, request_op->request_put, op->response_put);
+        else if (request_op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
+            complete_delete(c, request_op->request_delete_range, op->response_delete_range);
+        else if (request_op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
+            complete_txn(c, request_op->request_txn, op->response_txn);
     }
 }
 

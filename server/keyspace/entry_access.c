@@ -1,14 +1,14 @@
-/* Whether the user for whom an entry was proposed may do what it says.
+/* Apply-time permission checks for the user on whose behalf an entry was proposed.
  *
- * The member that the user asked has checked that already. What apply adds: it checks again if
- * users, passwords or roles have changed since, and it looks at the keys of leases, which only here
- * are those that the entry will meet. */
+ * The member that received the request has already checked it. Apply repeats that check if users,
+ * passwords or roles have changed since. It also checks the keys attached to the entry's leases,
+ * because only now is it known which keys those are. */
 #include <stdlib.h>
 
 #include "server/keyspace/internal.h"
 #include "server/keyspace/lease_access.h"
 
-/* One slice looks at so many leases, and takes so many steps for all their keys (I10). */
+/* Leases checked per slice, and the steps allowed for all of their keys (I10). */
 enum { SLICE_LEASES = 16, SLICE_STEPS = 500 };
 
 struct lease_check {
@@ -18,12 +18,12 @@ struct lease_check {
     enum etcd_error error;
 };
 
-/* KEYSPACE_MORE: keys are left, from ks->access.resume on. */
+/* KEYSPACE_MORE: continue at ks->access.resume. */
 static enum keyspace_err keys_check(struct lease_check *check, int64_t lease)
 {
     struct keyspace *ks = check->w->ks;
-    struct lease_access access = { .kind = PERMIT_WRITE,
-                                   .permits = check->user->permits,
+    struct lease_access access = { .kind = PERMISSION_WRITE,
+                                   .permissions = check->user->permissions,
                                    .applying = ks,
                                    .next = ks->access.resume };
     bool is_allowed;
@@ -43,10 +43,10 @@ static enum keyspace_err lease_check(struct lease_check *check, int64_t lease)
     uint64_t epoch = auth_epoch(&ks->auth);
     enum keyspace_err err = KEYSPACE_OK;
     if (!lease_writers_has(ks->lease_writers, lease, w->user, epoch)) {
-        uint64_t look = lease_writers_begin(ks->lease_writers, lease, w->user, epoch);
+        uint64_t scan_id = lease_writers_begin(ks->lease_writers, lease, w->user, epoch);
         err = keys_check(check, lease);
         if (err == KEYSPACE_OK && check->error == ETCD_OK)
-            lease_writers_end(ks->lease_writers, lease, look);
+            lease_writers_end(ks->lease_writers, lease, scan_id);
     }
     return err;
 }
@@ -54,7 +54,7 @@ static enum keyspace_err lease_check(struct lease_check *check, int64_t lease)
 /* ---- the leases that an entry names ---- */
 
 struct lease_list {
-    int64_t *ids; /* NULL: they are only counted */
+    int64_t *ids; /* NULL: only count them */
     size_t count;
 };
 
@@ -102,8 +102,8 @@ static int id_compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Sorted, so that the keys of a lease are looked at once, however often the entry names it and
- * whatever the cache of lease_writers.h forgets. False: no memory. */
+/* Lists the entry's leases in sorted order, so that each is scanned only once, however often the
+ * entry names it and whatever the lease_writers.h cache evicts. Returns false if out of memory. */
 static bool leases_list(struct keyspace_write *w, const Holdfastpb__Command *command)
 {
     struct lease_list list = { 0 };
@@ -156,9 +156,9 @@ enum keyspace_err keyspace_check_access(struct keyspace_write *w,
     if (!ks->auth.is_enabled || is_exempt || ks->access.is_done)
         return KEYSPACE_OK;
     enum keyspace_err err = KEYSPACE_OK;
-    /* An earlier slice that has listed the leases has passed this check. */
+    /* If the leases are listed, an earlier slice has already passed this check. */
     if (w->auth_epoch != auth_epoch(&ks->auth) && !ks->access.leases) {
-        const struct access_who who = {
+        const struct access_identity who = {
             .user = w->user,
             .auth_revision = ks->auth.revision,
             .password_revision = access_password_revision(w->password_epoch),

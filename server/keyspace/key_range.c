@@ -36,7 +36,7 @@ bool key_range_has(const struct key_range *r, struct slice key)
     return r->is_open || slice_compare(key, r->end) < 0;
 }
 
-bool key_ranges_meet(const struct key_range *a, const struct key_range *b)
+bool key_ranges_overlap(const struct key_range *a, const struct key_range *b)
 {
     if (a->is_point)
         return key_range_has(b, a->start);

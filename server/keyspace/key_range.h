@@ -1,8 +1,9 @@
 /* key_range.h: etcd's notation for a set of keys: key and range_end.
  *
- * An empty range_end means the key alone; "\0" means every key from `key` on; anything else means
+ * An empty range_end means the single key, "\0" means all keys >= `key`, and anything else means
  * [key, range_end).
- * Thread:   any; values. */
+ *
+ * Thread:   any; no state. */
 #ifndef SERVER_KEYSPACE_KEY_RANGE_H
 #define SERVER_KEYSPACE_KEY_RANGE_H
 
@@ -25,14 +26,14 @@ static inline struct slice slice_of_pb(ProtobufCBinaryData bytes)
 struct key_range key_range_point(struct slice key);
 struct key_range key_range_of(ProtobufCBinaryData key, ProtobufCBinaryData range_end);
 
-/* A watch without a key begins with the first key. */
+/* A watch with an empty key starts at the lowest possible key. */
 struct key_range key_range_of_watch(ProtobufCBinaryData key, ProtobufCBinaryData range_end);
 
 bool key_range_is_empty(const struct key_range *r);
 
 bool key_range_has(const struct key_range *r, struct slice key);
 
-/* Whether both have keys in common, or could have some. */
-bool key_ranges_meet(const struct key_range *a, const struct key_range *b);
+/* Whether the ranges overlap, regardless of which keys exist. */
+bool key_ranges_overlap(const struct key_range *a, const struct key_range *b);
 
 #endif

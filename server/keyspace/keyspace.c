@@ -6,7 +6,7 @@
 #include "base/checksum.h"
 #include "server/keyspace/internal.h"
 
-/* This limit never decides a result: an entry that needs more memory stops the node. */
+/* This limit never affects a result: an entry that needs more memory stops the node. */
 #define SCRATCH_BYTES_MAX ((size_t)8 << 30)
 enum { RANGE_BYTES_MAX = 4 << 20 }; /* a larger result is deferred (deferred.h) */
 
@@ -38,8 +38,8 @@ enum keyspace_err keyspace_open(struct keyspace **ret_ks, struct kv *kv,
     arena_init(&ks->resume, SCRATCH_BYTES_MAX);
     arena_init(&ks->txn_arena, SCRATCH_BYTES_MAX);
     arena_init(&ks->range_arena, RANGE_BYTES_MAX);
-    arena_init(&ks->long_delete.kept, SCRATCH_BYTES_MAX);
-    arena_init(&ks->long_delete.resume, SCRATCH_BYTES_MAX);
+    arena_init(&ks->background_delete.kept, SCRATCH_BYTES_MAX);
+    arena_init(&ks->background_delete.resume, SCRATCH_BYTES_MAX);
     ks->slices = (struct keyspace_slices)KEYSPACE_SLICES_DEFAULT;
     ks->users = users_open(kv, &ks->auth);
     struct hash_seed seed = kv_hash_seed_new(kv);
@@ -63,8 +63,8 @@ static void contents_free(struct keyspace *ks)
     arena_done(&ks->resume);
     arena_done(&ks->txn_arena);
     arena_done(&ks->range_arena);
-    arena_done(&ks->long_delete.kept);
-    arena_done(&ks->long_delete.resume);
+    arena_done(&ks->background_delete.kept);
+    arena_done(&ks->background_delete.resume);
 }
 
 void keyspace_close(struct keyspace *ks)
@@ -86,7 +86,7 @@ void keyspace_replace(struct keyspace *ks, struct keyspace *from)
 void keyspace_set_slices(struct keyspace *ks, const struct keyspace_slices *slices)
 {
     ASSERT(slices->delete_keys > 0);
-    ASSERT(slices->long_keys_min > 0); /* a long delete deletes something */
+    ASSERT(slices->background_keys_min > 0); /* a background delete always has keys left */
     ks->slices = *slices;
 }
 
@@ -99,7 +99,7 @@ const struct keyspace_state *keyspace_state(const struct keyspace *ks)
 
 const struct keyspace_state *keyspace_history(const struct keyspace *ks)
 {
-    return ks->long_delete.is_detached ? &ks->long_delete.before : &ks->state;
+    return ks->background_delete.is_active ? &ks->background_delete.before : &ks->state;
 }
 
 enum keyspace_read_status keyspace_read_begin(const struct keyspace *ks,
@@ -192,15 +192,15 @@ bool keyspace_may_spill(const struct keyspace *ks)
 void keyspace_commit_spilled(struct keyspace *ks)
 {
     keyspace_commit(ks);
-    users_forget_all(ks->users); /* they may have been read as they were before the entry */
+    users_forget_all(ks->users); /* the cache may hold rows from before the entry */
 }
 
 /* ---- revision bumps ---- */
 
-/* Watches break when revisions fall below those that clients have seen. */
+/* Raises the revision, because watches break if it falls below one that clients have seen. */
 static enum keyspace_err revision_raise(struct keyspace_state *state, uint64_t bump)
 {
-    const int64_t revision_max = INT64_MAX / 2; /* the cluster needs room for more */
+    const int64_t revision_max = INT64_MAX / 2; /* leave headroom for future writes */
     if (state->revision > revision_max || bump > (uint64_t)(revision_max - state->revision))
         return KEYSPACE_E_CORRUPT;
     if (bump > 0) {

@@ -4,7 +4,7 @@
  *
  * Owner:    the state machine.
  * Lifetime: that of the machine. Installing a snapshot replaces the contents but not the address.
- * Thread:   the loop's. A view may be handed to a job (storage/kv/kv.h).
+ * Thread:   the event loop. A view may be passed to a job (storage/kv/kv.h).
  * Errors:   keyspace_err. */
 #ifndef SERVER_KEYSPACE_KEYSPACE_H
 #define SERVER_KEYSPACE_KEYSPACE_H
@@ -19,23 +19,23 @@ enum keyspace_err {
     KEYSPACE_E_NOMEM,
     KEYSPACE_E_STORE,
     KEYSPACE_E_CORRUPT,
-    KEYSPACE_E_UNKNOWN, /* a command of a newer version */
+    KEYSPACE_E_UNKNOWN, /* a command from a newer version */
 };
 
-/* Keys that one transaction may delete. They stay in memory until its end, about as many as a
- * memtable holds. */
+/* Keys that one transaction may delete, about as many as a memtable holds. The tombstones stay in
+ * memory until the transaction ends. */
 enum { KEYSPACE_TXN_DELETES_MAX = 250000 };
 
-/* Keys that the compares of one transaction may look at. All writes behind it wait meanwhile. */
+/* Keys that one transaction's compares may visit. All later writes wait in the meantime. */
 enum { KEYSPACE_TXN_COMPARES_MAX = 100000 };
 
 /* Bytes of stored values that one transaction may compare, and that its puts with ignore_value may
- * copy. The copies stay in memory until its end. A single value may be larger. */
+ * copy. The copies stay in memory until it ends. A single value may exceed either limit. */
 enum { KEYSPACE_TXN_COMPARED_BYTES_MAX = 256 << 20, KEYSPACE_TXN_COPIED_BYTES_MAX = 32 << 20 };
 
 /* Bytes of keys in the ranges that one transaction compares or deletes. Visiting a key takes time
- * in proportion to its length, and tombstones stay in memory until the transaction ends. Long keys
- * that were deleted since the last compaction count, too. */
+ * proportional to its length, and tombstones stay in memory until the transaction ends. Long keys
+ * deleted since the last compaction also count. */
 enum { KEYSPACE_TXN_KEY_BYTES_MAX = 64 << 20 };
 
 /* The longest key that can be attached to a lease: the attachment is a row that holds the key. */
@@ -57,7 +57,7 @@ static inline enum keyspace_err keyspace_err_of_kv(enum kv_err err)
     return KEYSPACE_E_STORE;
 }
 
-/* For the result of reading rows. KEYSPACE_MORE is not an error. */
+/* Converts the result of reading rows. KEYSPACE_MORE is not an error. */
 enum kv_err kv_err_of_keyspace(enum keyspace_err err);
 
 struct keyspace_state {
@@ -66,7 +66,7 @@ struct keyspace_state {
     uint64_t hash;            /* rolling hash of all changes; a standby cluster has the same one */
 };
 
-/* The compact revision as clients see it: etcd starts at -1 (etcd: mvcc/kvstore.go,
+/* Returns the compact revision as reported to clients: etcd starts at -1 (etcd: mvcc/kvstore.go,
  * compactMainRev). */
 static inline int64_t keyspace_compact_revision_shown(int64_t compact_revision)
 {
@@ -75,11 +75,12 @@ static inline int64_t keyspace_compact_revision_shown(int64_t compact_revision)
 
 struct keyspace;
 
-/* The state after the last applied entry. Clients are told this revision. */
+/* Returns the state after the last applied entry. Its revision is the one reported to clients. */
 const struct keyspace_state *keyspace_state(const struct keyspace *ks);
 
-/* The newest state up to which the history has no gap, for those that consume it in order: watches,
- * snapshots and compaction. It lags keyspace_state during a long delete (long_delete.h). */
+/* Returns the newest state up to which the history has no gaps, for in-order consumers: watches,
+ * snapshots and compaction. It lags keyspace_state during a background delete
+ * (background_delete.h). */
 const struct keyspace_state *keyspace_history(const struct keyspace *ks);
 
 /* ---- reads ---- */
@@ -93,13 +94,13 @@ struct keyspace_read {
 
 enum keyspace_read_status {
     KEYSPACE_READ_OK,
-    KEYSPACE_READ_WAIT, /* a long delete is changing the result; begin again after it */
-    KEYSPACE_READ_BUSY, /* no view is available; `err` says why */
+    KEYSPACE_READ_WAIT, /* a background delete affects the result; retry after it */
+    KEYSPACE_READ_BUSY, /* no view is available; see `err` */
 };
 
-/* Opens a view of the newest state. `request` is a Range, Txn, Hash or HashKV request. It is NULL
- * for a read that never waits: one of tables, or of revisions that are known to be complete.
- * The view is open only with KEYSPACE_READ_OK. */
+/* Opens a view of the current state, if the result is KEYSPACE_READ_OK. `request` is a Range, Txn,
+ * Hash or HashKV request. Pass NULL for a read that never has to wait, i.e. one of tables or of
+ * revisions known to be complete. */
 enum keyspace_read_status keyspace_read_begin(const struct keyspace *ks,
                                               const ProtobufCMessage *request,
                                               struct keyspace_read *ret_read) MUST_USE;
@@ -115,20 +116,21 @@ enum range_outcome keyspace_read_txn(struct range_context *context,
                                      Etcdserverpb__TxnResponse **ret_response,
                                      enum etcd_error *ret_error, enum kv_err *ret_kv_err) MUST_USE;
 
-/* The caches of users.h and lease_writers.h. Both are valid until a snapshot is installed. */
+/* Return the caches of users.h and lease_writers.h, which are valid until a snapshot is
+ * installed. */
 struct users;
 struct users *keyspace_users(const struct keyspace *ks);
 struct lease_writers;
 struct lease_writers *keyspace_lease_writers(const struct keyspace *ks);
 
-/* ---- local state, in which members may differ ---- */
+/* ---- local state, which may differ between members ---- */
 
-/* What this process has applied since its start, without requests that were refused. */
+/* Operations applied since this process started, excluding rejected requests. */
 struct keyspace_counts {
-    uint64_t puts; /* also those in transactions; so are the deletes */
+    uint64_t puts; /* puts and deletes include those in transactions */
     uint64_t put_bytes;
-    uint64_t copied_bytes; /* the part of them that was not in the log: ignore_value */
-    uint64_t deletes;      /* requests, whatever number of keys each has found */
+    uint64_t copied_bytes; /* the part of put_bytes that was not in the log (ignore_value) */
+    uint64_t deletes;      /* requests, not keys */
     uint64_t txns;
     uint64_t leases_granted;
     uint64_t leases_ended;
@@ -136,28 +138,29 @@ struct keyspace_counts {
 
 const struct keyspace_counts *keyspace_counts(const struct keyspace *ks);
 
-/* Whether the newest change of a key came from another cluster (`holdfastctl migrate`). After a
- * start it is false until the next change. */
+/* Whether the latest key change was replayed from another cluster (`holdfastctl migrate`). After a
+ * restart it is false until the next change. */
 bool keyspace_is_copy(const struct keyspace *ks);
 
-/* How a delete is divided into slices. This never decides a result. */
+/* How a delete is divided into slices. This never affects a result. */
 struct keyspace_slices {
-    uint32_t delete_keys;   /* keys that one slice visits */
-    uint64_t long_keys_min; /* a delete is long if so many keys are left after its first slice, or
-                             * if it takes many slices */
-    uint32_t apart_ms;      /* pause between the slices of a long delete, for tests */
+    uint32_t delete_keys; /* keys that one slice visits */
+    /* A delete moves to the background if this many keys remain after its first slice, or if it
+     * takes many slices. */
+    uint64_t background_keys_min;
+    uint32_t pause_ms; /* pause between background slices, for tests */
 };
 
 /* A slice takes well under a millisecond (I10). A delete of fewer keys than the minimum delays the
  * following entries for less time than a flush takes. */
-#define KEYSPACE_SLICES_DEFAULT                    \
-    {                                              \
-        .delete_keys = 500, .long_keys_min = 50000 \
+#define KEYSPACE_SLICES_DEFAULT                          \
+    {                                                    \
+        .delete_keys = 500, .background_keys_min = 50000 \
     }
 void keyspace_set_slices(struct keyspace *ks, const struct keyspace_slices *slices);
 
-/* Announces the payloads that are applied next, at most KV_PREFETCH_MAX. Loads what their puts will
- * read into the processor's cache. Changes nothing. */
+/* Prefetches into the CPU cache what the puts among the next payloads will read. `count` is at most
+ * KV_PREFETCH_MAX. Has no other effect. */
 void keyspace_prefetch(const struct keyspace *ks, const struct slice *payloads, size_t count);
 
 #endif

@@ -22,7 +22,7 @@ enum keyspace_err keyspace_write_record(struct keyspace_write *w, struct kv_reco
     record->mod = (struct kv_revision){ .main = w->revision, .sub = w->sub };
     record->value_bytes = (uint32_t)record->value.size;
     enum kv_err err =
-        w->is_detached ? kv_insert_lower(w->ks->kv, record) : kv_insert(w->ks->kv, record);
+        w->is_background ? kv_insert_lower(w->ks->kv, record) : kv_insert(w->ks->kv, record);
     if (err != KV_OK)
         return keyspace_err_of_kv(err);
     w->sub++;
@@ -59,9 +59,9 @@ enum keyspace_err keyspace_check_put(struct keyspace_write *w, const Etcdserverp
     return err;
 }
 
-/* Copies a record into a reply. The bytes must be copied because the view may end before the reply
- * is sent, and because a value of several chunks was assembled in the scratch arena. */
-static Mvccpb__KeyValue *key_value_kept(struct arena *arena, const struct kv_record *record)
+/* Copies a record into a reply. The view may be closed before the reply is sent, and a multi-chunk
+ * value lives in the scratch arena, so neither can be referenced. */
+static Mvccpb__KeyValue *key_value_copy(struct arena *arena, const struct kv_record *record)
 {
     struct kv_record copy = *record;
     if (!arena_copy(arena, record->key, &copy.key) ||
@@ -81,7 +81,7 @@ static Etcdserverpb__PutResponse *put_response(const struct keyspace_write *w, s
     if (!response->header)
         return NULL;
     if (prev) {
-        response->prev_kv = key_value_kept(arena, prev);
+        response->prev_kv = key_value_copy(arena, prev);
         if (!response->prev_kv)
             return NULL;
     }
@@ -119,9 +119,9 @@ enum keyspace_err keyspace_put(struct keyspace_write *w, const Etcdserverpb__Put
 
 /* ---- deleting a range ---- */
 
-enum { PREV_BYTES_A_STEP = 4096 }; /* of a value that is loaded for the response */
+enum { PREV_BYTES_PER_STEP = 4096 }; /* when loading a value for the response */
 
-/* False when the reply's arena is full. */
+/* Appends the record to prev_kvs. Returns false if the reply's arena is full. */
 static bool keep_prev(struct keyspace_delete *slice, struct arena *arena,
                       const struct kv_record *record)
 {
@@ -136,11 +136,11 @@ static bool keep_prev(struct keyspace_delete *slice, struct arena *arena,
         slice->prev_kvs = grown;
         slice->prev_capacity = capacity;
     }
-    slice->prev_kvs[count] = key_value_kept(arena, record);
+    slice->prev_kvs[count] = key_value_copy(arena, record);
     return slice->prev_kvs[count] != NULL;
 }
 
-/* keep: the arena for prev_kvs; NULL when nobody asked for them. */
+/* `keep` is the arena for prev_kvs, or NULL if they were not requested. */
 static enum keyspace_err delete_one(struct keyspace_write *w, struct kv_cursor *cursor,
                                     struct kv_record *found, struct keyspace_delete *slice,
                                     struct arena *keep)
@@ -148,14 +148,14 @@ static enum keyspace_err delete_one(struct keyspace_write *w, struct kv_cursor *
     if (keep && deferred_is_needed(keep, found->key.size + found->value_bytes))
         slice->prev_is_lost = true;
     if (keep && !slice->prev_is_lost) {
-        bool is_there;
+        bool exists;
         struct arena *scratch = &w->ks->scratch;
         enum kv_err err = cursor ? kv_cursor_value(cursor, scratch, found)
                                  : kv_view_get(w->ks->view, found->key, w->revision, true, scratch,
-                                               found, &is_there);
+                                               found, &exists);
         if (err != KV_OK)
             return keyspace_err_of_kv(err);
-        slice->steps += found->value_bytes / PREV_BYTES_A_STEP;
+        slice->steps += found->value_bytes / PREV_BYTES_PER_STEP;
         slice->prev_is_lost = !keep_prev(slice, keep, found);
     }
     struct kv_record tombstone = { .key = found->key, .tombstone = true };
@@ -182,8 +182,7 @@ static enum keyspace_err delete_walk(struct keyspace_write *w, struct kv_cursor 
                                      uint64_t keys_max, struct keyspace_delete *slice,
                                      struct arena *keep)
 {
-    /* Finding the place again is not charged, or a long key ahead would leave each slice no steps.
-     */
+    /* Do not charge the seek on resuming, or a long key could use up every slice's steps. */
     if (slice->is_running)
         kv_cursor_take_steps(cursor);
     for (uint64_t first = slice->steps;; slice->steps++) {
@@ -197,12 +196,13 @@ static enum keyspace_err delete_walk(struct keyspace_write *w, struct kv_cursor 
         if (!found)
             return KEYSPACE_OK;
         if (is_slice_over)
-            return keyspace_resume_at(w->is_detached ? &w->ks->long_delete.resume : &w->ks->resume,
+            return keyspace_resume_at(w->is_background ? &w->ks->background_delete.resume
+                                                       : &w->ks->resume,
                                       record.key, &slice->resume);
         if (record.tombstone)
             continue;
-        /* The tombstone sorts before the cursor's position and is written before the cursor moves
-         * on, so the walk continues after it. */
+        /* The tombstone sorts before the cursor's position and is written before the cursor
+         * advances, so the scan does not see it. */
         enum keyspace_err deleted = delete_one(w, cursor, &record, slice, keep);
         if (deleted != KEYSPACE_OK)
             return deleted;
@@ -213,7 +213,7 @@ static enum keyspace_err delete_keys(struct keyspace_write *w, const struct key_
                                      uint64_t keys_max, struct keyspace_delete *slice,
                                      struct arena *keep)
 {
-    if (slice->is_over)
+    if (slice->is_exhausted)
         return KEYSPACE_OK;
     /* The revision includes this entry's own changes. */
     struct kv_range range = range_of_keys(keys, keyspace_write_revision(w));
@@ -260,8 +260,8 @@ enum keyspace_err keyspace_delete_range(struct keyspace_write *w,
         err = delete_keys(w, &keys, keys_max, slice, keep);
     if (err == KEYSPACE_MORE) {
         slice->is_running = true;
-        /* A client that waited for this slice may be gone before the next one. No client starts to
-         * wait between slices. */
+        /* The waiting client may disconnect before the next slice, but no client can start waiting
+         * between slices. */
         slice->prev_is_lost |= !keep;
     }
     w->ks->counts.deletes += err == KEYSPACE_OK;
@@ -317,12 +317,12 @@ enum keyspace_err keyspace_apply_delete_range(struct keyspace_write *w,
         keyspace_delete_range(w, r, ks->slices.delete_keys, &ks->slice, reply ? reply->arena : NULL,
                               reply ? &reply->delete_range : NULL);
     if (err == KEYSPACE_MORE)
-        return w->is_counted ? long_delete_find(w, r) : err;
+        return w->is_counted ? background_delete_consider(w, r) : err;
     if (err == KEYSPACE_OK && w->is_counted)
         count_hash(ks, ks->slice.deleted);
     if (reply)
         keyspace_delete_reply(&ks->slice, reply);
-    ks->long_delete.is_found = false; /* it was not detached */
+    ks->background_delete.is_eligible = false; /* it completed in the foreground */
     ks->slice = (struct keyspace_delete){ 0 };
     return err;
 }
@@ -362,8 +362,8 @@ enum keyspace_err keyspace_apply_replay(struct keyspace_write *w,
     return KEYSPACE_OK;
 }
 
-/* As in etcd, a compaction at revision 0 succeeds once although it removes nothing. The compact
- * revision is 0 before and after, so a row remembers it. */
+/* As in etcd, a compaction at revision 0 succeeds once, although it removes nothing. The compact
+ * revision stays 0, so a row records that it happened. */
 static enum keyspace_err compacted_at_0(struct keyspace_write *w)
 {
     w->ks->is_compacted_at_0 = true;
@@ -417,10 +417,9 @@ enum keyspace_err keyspace_apply_compaction(struct keyspace_write *w,
     return KEYSPACE_OK;
 }
 
-/* ---- what is applied next ---- */
+/* ---- prefetching ---- */
 
-/* Returns the length-delimited field of this number, which must be the first field of the
- * message. */
+/* Extracts a length-delimited field, provided that it is the first in the message. */
 static bool first_field(struct slice message, uint32_t number, struct slice *ret_field)
 {
     enum { WIRE_BYTES = 2 };

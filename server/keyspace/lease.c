@@ -57,7 +57,7 @@ static enum keyspace_err key_attach(struct keyspace_write *w, int64_t lease, str
     struct attached_key attached;
     struct slice row_key = attached_key_make(&attached, lease, key);
     return keyspace_row_put(w, KEYSPACE_TABLE_LEASE_KEYS, row_key,
-                            attached.is_cut ? key : slice_of(NULL, 0));
+                            attached.is_truncated ? key : slice_of(NULL, 0));
 }
 
 static enum keyspace_err key_detach(struct keyspace_write *w, int64_t lease, struct slice key)
@@ -107,7 +107,7 @@ enum keyspace_err keyspace_lease_keys_next(struct keyspace_rows *walk,
     enum keyspace_err err = keyspace_rows_next(walk, &key, &row, ret_found);
     if (err != KEYSPACE_MORE && (err != KEYSPACE_OK || !*ret_found))
         return err;
-    ret_key->place = slice_of(key.data + LEASE_KEY_BYTES, key.size - LEASE_KEY_BYTES);
+    ret_key->position = slice_of(key.data + LEASE_KEY_BYTES, key.size - LEASE_KEY_BYTES);
     int64_t lease;
     if (err == KEYSPACE_OK && !attached_key_read(key, row, &lease, &ret_key->key))
         return KEYSPACE_E_CORRUPT;
@@ -126,10 +126,10 @@ enum keyspace_err keyspace_apply_lease_grant(struct keyspace_write *w,
                                     .granted_index = w->pos.index };
     if (w->user.size > 0)
         lease.owner = checksum(w->user, 0);
-    struct keyspace_lease known;
+    struct keyspace_lease existing;
     bool found;
     enum etcd_error error = ETCD_OK;
-    enum keyspace_err err = keyspace_lease_find(ks->view, lease.id, &known, &found);
+    enum keyspace_err err = keyspace_lease_find(ks->view, lease.id, &existing, &found);
     if (err != KEYSPACE_OK)
         return err;
     if (w->has_no_space)
@@ -161,7 +161,7 @@ static enum keyspace_err attached_delete(struct keyspace_write *w, int64_t lease
     return err == KEYSPACE_OK ? key_detach(w, lease, key) : err;
 }
 
-/* KEYSPACE_MORE: keys are left, from slice->resume on. */
+/* KEYSPACE_MORE: continue at slice->resume. */
 static enum keyspace_err attached_delete_all(struct keyspace_write *w, int64_t lease,
                                              uint64_t *steps_left, struct keyspace_revoke *slice)
 {
@@ -173,19 +173,19 @@ static enum keyspace_err attached_delete_all(struct keyspace_write *w, int64_t l
     while (err == KEYSPACE_OK) {
         err = keyspace_lease_keys_next(&walk, &attached, &found);
         if (err == KEYSPACE_MORE)
-            err = keyspace_resume_at(&w->ks->resume, attached.place, &slice->resume);
+            err = keyspace_resume_at(&w->ks->resume, attached.position, &slice->resume);
         if (err != KEYSPACE_OK || !found)
             break;
-        if (!long_delete_has_deleted(w->ks, attached.key))
+        if (!background_delete_covers(w->ks, attached.key))
             err = attached_delete(w, lease, attached.key);
     }
     keyspace_rows_close(&walk);
     return err;
 }
 
-/* Finds the lease that the clock has seen: not one that was granted later with the same id. */
-static enum keyspace_err seen_find(struct keyspace_write *w, int64_t id, uint64_t seen_index,
-                                   struct keyspace_lease *ret_lease, bool *ret_found)
+/* Finds the lease that the leader's timer saw, ignoring one granted later with the same ID. */
+static enum keyspace_err lease_find_seen(struct keyspace_write *w, int64_t id, uint64_t seen_index,
+                                         struct keyspace_lease *ret_lease, bool *ret_found)
 {
     enum keyspace_err err = keyspace_lease_find(w->ks->view, id, ret_lease, ret_found);
     if (err == KEYSPACE_OK && *ret_found && seen_index != 0)
@@ -193,15 +193,15 @@ static enum keyspace_err seen_find(struct keyspace_write *w, int64_t id, uint64_
     return err;
 }
 
-static enum keyspace_err lease_end(struct keyspace_write *w, const Holdfastpb__LeaseRevoke *r,
-                                   uint64_t *steps_left, struct keyspace_revoke *slice,
-                                   bool *ret_found)
+static enum keyspace_err lease_remove(struct keyspace_write *w, const Holdfastpb__LeaseRevoke *r,
+                                      uint64_t *steps_left, struct keyspace_revoke *slice,
+                                      bool *ret_found)
 {
     struct keyspace *ks = w->ks;
     int64_t id = r->ids[slice->lease];
     struct keyspace_lease lease;
     uint8_t key[LEASE_KEY_BYTES];
-    enum keyspace_err err = seen_find(w, id, r->seen_index, &lease, ret_found);
+    enum keyspace_err err = lease_find_seen(w, id, r->seen_index, &lease, ret_found);
     if (err != KEYSPACE_OK || !*ret_found)
         return err;
     err = attached_delete_all(w, id, steps_left, slice);
@@ -228,7 +228,7 @@ enum keyspace_err keyspace_apply_lease_revoke(struct keyspace_write *w,
     for (; slice->lease < r->n_ids; slice->lease++) {
         bool found;
         enum keyspace_err err =
-            steps_left > 0 ? lease_end(w, r, &steps_left, slice, &found) : KEYSPACE_MORE;
+            steps_left > 0 ? lease_remove(w, r, &steps_left, slice, &found) : KEYSPACE_MORE;
         slice->deleted = w->sub;
         slice->is_running = err == KEYSPACE_MORE;
         if (err != KEYSPACE_OK)
@@ -252,7 +252,7 @@ enum keyspace_err keyspace_apply_lease_checkpoint(struct keyspace_write *w,
     for (size_t i = 0; i < r->n_ids && i < r->n_remaining_s; i++) {
         struct keyspace_lease lease;
         bool found;
-        enum keyspace_err err = seen_find(w, r->ids[i], r->seen_index, &lease, &found);
+        enum keyspace_err err = lease_find_seen(w, r->ids[i], r->seen_index, &lease, &found);
         if (err == KEYSPACE_OK && found) {
             lease.remaining_s = r->remaining_s[i];
             err = lease_put(w, &lease);

@@ -1,11 +1,11 @@
-/* lease.h: leases in the state machine: which were granted, and which keys are attached to them.
+/* lease.h: the replicated lease state: granted leases and the keys attached to them.
  *
- * No time passes here (I5). The leader keeps the clock (server/lease/expiry.h). It proposes
- * the end of a lease, and from time to time the remaining time of a lease.
+ * The state machine has no notion of time (I5). The leader runs the timers (server/lease/expiry.h),
+ * and proposes revocations and periodic checkpoints of the remaining TTL.
  *
- * Both tables (table.h) are large: rows are read when they are needed.
- * Thread:   the loop's; keyspace_lease_find and the walk over keys run wherever the view may be
- *           read. */
+ * Both tables (table.h) are large, so rows are read on demand.
+ *
+ * Thread:   the event loop; lookups and scans may run on any thread that may read the view. */
 #ifndef SERVER_KEYSPACE_LEASE_H
 #define SERVER_KEYSPACE_LEASE_H
 
@@ -18,12 +18,11 @@ struct keyspace_lease {
     int64_t id;
     int64_t ttl_s;
     int64_t remaining_s;    /* as of the last checkpoint; 0: the full TTL */
-    uint64_t granted_index; /* in the log; 0: imported */
-    uint64_t owner;         /* hash of the user who granted it, for fair queuing only; 0: unknown */
+    uint64_t granted_index; /* log index of the grant; 0: imported */
+    uint64_t owner;         /* hash of the granting user, for fair queuing only; 0: unknown */
 };
 
-/* Called for changes as they are applied, including changes from before a restart that are applied
- * again. */
+/* Called as changes are applied, including those replayed after a restart. */
 struct keyspace_lease_events {
     void *owner;
     void (*granted)(void *owner, const struct keyspace_lease *lease);
@@ -37,18 +36,18 @@ void keyspace_on_leases(struct keyspace *ks, const struct keyspace_lease_events 
 enum keyspace_err keyspace_lease_find(struct kv_view *view, int64_t id,
                                       struct keyspace_lease *ret_lease, bool *ret_found) MUST_USE;
 
-/* Walks over all leases, ordered by id (as unsigned numbers). It never pauses: use it in a job. */
+/* Scans all leases in order of their unsigned IDs. The scan never pauses, so run it in a job. */
 enum keyspace_err keyspace_leases_open(struct keyspace_rows *walk, struct kv_view *view) MUST_USE;
 enum keyspace_err keyspace_leases_next(struct keyspace_rows *walk, struct keyspace_lease *ret_lease,
                                        bool *ret_found) MUST_USE;
 
-/* Walks over the keys that are attached to the lease, starting at the place `from` of one, or at
- * the first one if that is empty. The keys come in order, except that very long keys with the same
- * beginning come in some fixed order. KEYSPACE_MORE: the steps are used up (keyspace_rows), and
- * only `place` is set. */
+/* Scans the keys attached to a lease, starting at `from`, which is a key's `position` or empty for
+ * the first key. Keys are returned in order, except that very long keys with a common prefix come
+ * in an arbitrary but fixed order. On KEYSPACE_MORE the steps are exhausted (keyspace_rows), and
+ * only `position` is set. */
 struct keyspace_lease_key {
-    struct slice key;   /* valid until the next call */
-    struct slice place; /* lives as long as the view */
+    struct slice key;      /* valid until the next call */
+    struct slice position; /* lives as long as the view */
 };
 enum keyspace_err keyspace_lease_keys_open(struct keyspace_rows *walk, struct kv_view *view,
                                            int64_t lease, struct slice from, uint64_t *steps_left)

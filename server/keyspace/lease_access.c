@@ -1,12 +1,12 @@
 #include "server/keyspace/lease_access.h"
 
+#include "server/keyspace/background_delete.h"
 #include "server/keyspace/lease_rows.h"
-#include "server/keyspace/long_delete.h"
 
 enum { SEEK_STEPS = 8 };
 
-/* The order of the rows can be relied on only for bounds that are short enough. */
-static bool can_skip(const struct permit_span *span)
+/* Rows are ordered only by a key prefix, so seeking is safe only for bounds that fit in it. */
+static bool can_skip(const struct permission_span *span)
 {
     return span->start.size <= ATTACHED_KEY_HEAD_BYTES && span->end.size <= ATTACHED_KEY_HEAD_BYTES;
 }
@@ -28,15 +28,16 @@ enum keyspace_err lease_access_check(struct lease_access *a, struct kv_view *vie
         bool found;
         err = keyspace_lease_keys_next(&walk, &attached, &found);
         if (err == KEYSPACE_MORE)
-            a->next = attached.place;
+            a->next = attached.position;
         if (err != KEYSPACE_OK || !found)
             break;
-        bool is_given_up =
-            a->is_given_up && atomic_load_explicit(a->is_given_up, memory_order_relaxed);
-        const struct permit_span *span = permits_find(a->permits, a->kind, attached.key);
+        bool is_cancelled =
+            a->is_cancelled && atomic_load_explicit(a->is_cancelled, memory_order_relaxed);
+        const struct permission_span *span =
+            permissions_find(a->permissions, a->kind, attached.key);
         *ret_is_allowed =
-            !is_given_up &&
-            (span || (a->applying && long_delete_has_deleted(a->applying, attached.key)));
+            !is_cancelled &&
+            (span || (a->applying && background_delete_covers(a->applying, attached.key)));
         if (!span || !can_skip(span))
             continue;
         if (span->is_open)

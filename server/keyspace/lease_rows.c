@@ -9,15 +9,16 @@
 #include "server/keyspace/auth.h"
 
 /* A lease: key id (8, BE); row ttl (8) | remaining (8) | granted index (8) | owner (8). The last
- * two are left out from the end while they are 0. */
+ * two fields are omitted if they are trailing zeros. */
 enum { AT_TTL = 0, AT_REMAINING = 8, AT_GRANTED = 16, AT_OWNER = 24 };
 
-/* An attached key: key id (8, BE) | the client's key; the row is empty. When the client's key is
- * too long for a row's key, the row's key has its first bytes and its SHA-256 instead, and the row
- * holds the whole key. The hash must resist collisions: clients choose the keys, and of two keys
- * that shared a row, one would outlive the lease. */
+/* An attached key: key id (8, BE) | the client's key; the row is empty. If the client's key is too
+ * long for a row key, its prefix and its SHA-256 are used instead, and the row holds the whole key.
+ * The hash must be collision-resistant: clients choose the keys, and if two shared a row, one would
+ * outlive the lease. */
 enum { KEY_BYTES_MAX = KEYSPACE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES };
-_Static_assert(ATTACHED_KEY_HEAD_BYTES + SHA256_DIGEST_LENGTH == KEY_BYTES_MAX, "a cut key fits");
+_Static_assert(ATTACHED_KEY_HEAD_BYTES + SHA256_DIGEST_LENGTH == KEY_BYTES_MAX,
+               "a truncated key fills the row key");
 
 struct slice lease_row_encode(const struct keyspace_lease *lease, uint8_t key[LEASE_KEY_BYTES],
                               uint8_t row[LEASE_ROW_BYTES_MAX])
@@ -50,12 +51,12 @@ bool lease_row_decode(struct slice key, struct slice row, struct keyspace_lease 
 struct slice attached_key_make(struct attached_key *to, int64_t lease, struct slice key)
 {
     put_be64(to->bytes, (uint64_t)lease);
-    to->is_cut = key.size >= KEY_BYTES_MAX;
-    size_t head_bytes = to->is_cut ? ATTACHED_KEY_HEAD_BYTES : key.size;
+    to->is_truncated = key.size >= KEY_BYTES_MAX;
+    size_t head_bytes = to->is_truncated ? ATTACHED_KEY_HEAD_BYTES : key.size;
     if (head_bytes > 0)
         memcpy(to->bytes + LEASE_KEY_BYTES, key.data, head_bytes);
     to->size = LEASE_KEY_BYTES + head_bytes;
-    if (to->is_cut) {
+    if (to->is_truncated) {
         ASSERT(SHA256(key.data, key.size, to->bytes + to->size));
         to->size += SHA256_DIGEST_LENGTH;
     }
@@ -74,7 +75,7 @@ bool attached_key_read(struct slice row_key, struct slice row, int64_t *ret_leas
     return true;
 }
 
-/* ---- etcd's ---- */
+/* ---- etcd's format ---- */
 
 static bool lease_to_etcd(struct slice key, struct slice row, struct arena *arena,
                           struct slice *ret_key, struct slice *ret_value)

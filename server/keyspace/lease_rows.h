@@ -1,7 +1,7 @@
-/* lease_rows.h: the row format of leases and their attached keys, here and in etcd's database.
+/* lease_rows.h: the row formats of leases and their attached keys, both ours and etcd's.
  *
  * Thread:   any; no state.
- * Errors:   false for a malformed row. */
+ * Errors:   decoders return false for a malformed row. */
 #ifndef SERVER_KEYSPACE_LEASE_ROWS_H
 #define SERVER_KEYSPACE_LEASE_ROWS_H
 
@@ -23,7 +23,7 @@ enum { ATTACHED_KEY_HEAD_BYTES = KEYSPACE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES - 
 struct attached_key {
     uint8_t bytes[KEYSPACE_ROW_KEY_BYTES_MAX];
     size_t size;
-    bool is_cut; /* the row holds the whole key; otherwise the row is empty */
+    bool is_truncated; /* the row holds the whole key; otherwise the row is empty */
 };
 
 struct slice attached_key_make(struct attached_key *to, int64_t lease, struct slice key);

@@ -7,14 +7,14 @@ enum { SLOTS = 1 << 16 };
 struct writer {
     int64_t lease; /* 0: an empty slot */
     uint64_t epoch;
-    uint64_t sums[2]; /* of the user's name: two, so that no other name is taken for it */
-    uint64_t look;    /* the latest that has begun for them */
-    bool is_sure;
+    uint64_t sums[2]; /* two hashes of the user name, to rule out collisions */
+    uint64_t scan_id; /* of the latest scan for this entry */
+    bool is_verified;
 };
 
 struct lease_writers {
     struct hash_seed seeds[2];
-    uint64_t looks; /* begun so far */
+    uint64_t scan_count; /* scans started so far */
     struct writer slots[SLOTS];
 };
 
@@ -56,30 +56,30 @@ void lease_writers_free(struct lease_writers *w)
 bool lease_writers_has(const struct lease_writers *w, int64_t lease, struct slice user,
                        uint64_t epoch)
 {
-    const struct writer asked = writer_make(w, lease, user, epoch);
-    const struct writer *known = &w->slots[slot_of(w, lease)];
-    return known->is_sure && is_same(known, &asked);
+    const struct writer wanted = writer_make(w, lease, user, epoch);
+    const struct writer *cached = &w->slots[slot_of(w, lease)];
+    return cached->is_verified && is_same(cached, &wanted);
 }
 
 uint64_t lease_writers_begin(struct lease_writers *w, int64_t lease, struct slice user,
                              uint64_t epoch)
 {
-    struct writer *known = &w->slots[slot_of(w, lease)];
-    *known = writer_make(w, lease, user, epoch);
-    known->look = ++w->looks;
-    return known->look;
+    struct writer *cached = &w->slots[slot_of(w, lease)];
+    *cached = writer_make(w, lease, user, epoch);
+    cached->scan_id = ++w->scan_count;
+    return cached->scan_id;
 }
 
-void lease_writers_end(struct lease_writers *w, int64_t lease, uint64_t look)
+void lease_writers_end(struct lease_writers *w, int64_t lease, uint64_t scan_id)
 {
-    struct writer *known = &w->slots[slot_of(w, lease)];
-    known->is_sure |= known->look == look;
+    struct writer *cached = &w->slots[slot_of(w, lease)];
+    cached->is_verified |= cached->scan_id == scan_id;
 }
 
 void lease_writers_on_attach(struct lease_writers *w, int64_t lease, struct slice user)
 {
-    struct writer *known = &w->slots[slot_of(w, lease)];
-    const struct writer who = writer_make(w, lease, user, known->epoch);
-    if (known->lease == lease && !is_same(known, &who))
-        *known = (struct writer){ 0 };
+    struct writer *cached = &w->slots[slot_of(w, lease)];
+    const struct writer attacher = writer_make(w, lease, user, cached->epoch);
+    if (cached->lease == lease && !is_same(cached, &attacher))
+        *cached = (struct writer){ 0 };
 }

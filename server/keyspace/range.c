@@ -5,9 +5,9 @@
 #include "base/assert.h"
 #include "server/keyspace/key_range.h"
 
-/* Steps of a count, 0.1 us each; a count usually takes a hundred. 16 of them count as one read
- * step. */
-enum { COUNT_STEPS_MAX = 2048, COUNT_STEPS_A_STEP = 16 };
+/* A count step takes 0.1 us, and a typical count needs about a hundred. 16 of them are charged as
+ * one read step. */
+enum { COUNT_STEPS_MAX = 2048, COUNT_STEPS_PER_STEP = 16 };
 
 /* Loading, decrypting, copying or comparing this much of a value takes about one step. */
 enum { VALUE_BYTES_PER_STEP = 4096 };
@@ -82,8 +82,8 @@ Etcdserverpb__RangeResponse *range_copy(struct arena *arena,
     return copy->header ? copy : NULL;
 }
 
-/* The result of one walk. */
-struct gathering {
+/* The result of one scan. */
+struct scan_result {
     const Etcdserverpb__RangeRequest *request;
     Mvccpb__KeyValue **kvs;
     size_t count;
@@ -91,7 +91,7 @@ struct gathering {
     size_t wanted; /* stop after this many; the rest is only counted */
     bool has_more; /* there is a record after the last wanted one */
     int64_t total;
-    struct kv_batch *batch; /* during a walk: records after kvs, values not loaded yet */
+    struct kv_batch *batch; /* during a scan: records after kvs whose values are not loaded */
 };
 
 static bool request_has_filters(const Etcdserverpb__RangeRequest *r)
@@ -100,7 +100,7 @@ static bool request_has_filters(const Etcdserverpb__RangeRequest *r)
            r->max_create_revision != 0;
 }
 
-/* A walk returns keys in ascending order (etcd: IsDefaultOrdering). */
+/* Whether the requested order is that of a scan: ascending by key (etcd: IsDefaultOrdering). */
 static bool request_is_in_walk_order(const Etcdserverpb__RangeRequest *r)
 {
     if (r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE)
@@ -109,9 +109,8 @@ static bool request_is_in_walk_order(const Etcdserverpb__RangeRequest *r)
            r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
 }
 
-/* Whether the limit already applies during the walk. It does when the request has no sort order,
- * whatever the sort target: then only the first keys, one more than the limit, are sorted (etcd:
- * rangeLimit). */
+/* Whether the limit can be applied during the scan. That includes any request with no sort order,
+ * whatever its sort target: only the first limit + 1 keys are then sorted (etcd: rangeLimit). */
 static bool request_limits_walk(const Etcdserverpb__RangeRequest *r)
 {
     return !request_has_filters(r) &&
@@ -119,7 +118,7 @@ static bool request_limits_walk(const Etcdserverpb__RangeRequest *r)
             request_is_in_walk_order(r));
 }
 
-static bool request_takes(const Etcdserverpb__RangeRequest *r, const struct kv_record *record)
+static bool request_matches(const Etcdserverpb__RangeRequest *r, const struct kv_record *record)
 {
     if (r->max_mod_revision != 0 && record->mod.main > r->max_mod_revision)
         return false;
@@ -135,7 +134,7 @@ static bool request_needs_values(const Etcdserverpb__RangeRequest *r)
     return !r->keys_only || r->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE;
 }
 
-static bool gathering_add(struct gathering *g, struct arena *arena, Mvccpb__KeyValue *kv)
+static bool result_add(struct scan_result *g, struct arena *arena, Mvccpb__KeyValue *kv)
 {
     if (g->count == g->capacity) {
         size_t capacity = g->capacity ? g->capacity * 2 : 16;
@@ -191,8 +190,8 @@ static int compare_sorted(const void *a, const void *b, void *owner)
     return sorting->descends ? -order : order;
 }
 
-/* A merge sort compares each value about log2(count) times, to its end if the values are equal. */
-static uint64_t sort_steps(const struct gathering *g)
+/* A merge sort compares each value about log2(count) times, in full if the values are equal. */
+static uint64_t sort_steps(const struct scan_result *g)
 {
     if (g->request->sort_target != ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE)
         return 0;
@@ -205,8 +204,8 @@ static uint64_t sort_steps(const struct gathering *g)
     return steps;
 }
 
-/* A sort cannot pause, so it is charged in advance. False: too few steps are left. */
-static bool gathering_sort(struct range_context *c, struct gathering *g)
+/* A sort cannot pause, so it is charged in advance. Returns false if too few steps are left. */
+static bool result_sort(struct range_context *c, struct scan_result *g)
 {
     uint64_t steps = sort_steps(g);
     if (steps > c->steps_max)
@@ -221,7 +220,7 @@ static bool gathering_sort(struct range_context *c, struct gathering *g)
     return true;
 }
 
-/* ---- gathering ---- */
+/* ---- scanning ---- */
 
 static enum range_outcome fail(enum kv_err err, enum kv_err *ret_kv_err)
 {
@@ -233,7 +232,7 @@ static enum range_outcome fail(enum kv_err err, enum kv_err *ret_kv_err)
 
 bool range_step_take(struct range_context *c)
 {
-    if (c->is_given_up && atomic_load_explicit(c->is_given_up, memory_order_relaxed))
+    if (c->is_cancelled && atomic_load_explicit(c->is_cancelled, memory_order_relaxed))
         return false;
     if (c->steps_max == UINT64_MAX)
         return true;
@@ -252,13 +251,14 @@ void range_steps_use(struct range_context *c, uint64_t steps)
     c->steps_over += steps - covered;
 }
 
-static bool record_add(struct range_context *c, struct gathering *g, const struct kv_record *record)
+static bool record_add(struct range_context *c, struct scan_result *g,
+                       const struct kv_record *record)
 {
     Mvccpb__KeyValue *kv = range_key_value(c->arena, record);
-    return kv && gathering_add(g, c->arena, kv);
+    return kv && result_add(g, c->arena, kv);
 }
 
-static enum range_outcome gather_point(struct range_context *c, struct gathering *g,
+static enum range_outcome gather_point(struct range_context *c, struct scan_result *g,
                                        int64_t revision, enum kv_err *ret_kv_err)
 {
     if (!range_step_take(c))
@@ -277,7 +277,7 @@ static enum range_outcome gather_point(struct range_context *c, struct gathering
     if (want_value)
         range_steps_use(c, record.value_bytes / VALUE_BYTES_PER_STEP);
     g->total = 1;
-    if (r->count_only || !request_takes(r, &record))
+    if (r->count_only || !request_matches(r, &record))
         return RANGE_DONE;
     /* Without its value, a record may point to the key in the request. The reply outlives the
      * request: the memory that a transaction was unpacked into is reused before the reply is
@@ -287,7 +287,7 @@ static enum range_outcome gather_point(struct range_context *c, struct gathering
     return record_add(c, g, &record) ? RANGE_DONE : RANGE_TOO_LARGE;
 }
 
-static enum range_outcome batch_take(struct range_context *c, struct gathering *g,
+static enum range_outcome batch_take(struct range_context *c, struct scan_result *g,
                                      enum kv_err *ret_kv_err)
 {
     struct kv_batch *batch = g->batch;
@@ -302,7 +302,7 @@ static enum range_outcome batch_take(struct range_context *c, struct gathering *
     return RANGE_DONE;
 }
 
-static inline enum range_outcome gather_record(struct range_context *c, struct gathering *g,
+static inline enum range_outcome gather_record(struct range_context *c, struct scan_result *g,
                                                struct kv_cursor *cursor, struct kv_record *record,
                                                enum kv_err *ret_kv_err)
 {
@@ -310,7 +310,7 @@ static inline enum range_outcome gather_record(struct range_context *c, struct g
         bool added = arena_copy(c->arena, record->key, &record->key) && record_add(c, g, record);
         return added ? RANGE_DONE : RANGE_TOO_LARGE;
     }
-    /* Charged before the batch is loaded, so that the walk ends before it has too many values. */
+    /* Charge before the batch is loaded, so that the scan stops before it has too many values. */
     range_steps_use(c, record->value_bytes / VALUE_BYTES_PER_STEP);
     enum kv_err err = kv_cursor_value_defer(cursor, c->arena, g->batch);
     if (err != KV_OK)
@@ -318,7 +318,7 @@ static inline enum range_outcome gather_record(struct range_context *c, struct g
     return g->batch->count == KV_BATCH_MAX ? batch_take(c, g, ret_kv_err) : RANGE_DONE;
 }
 
-static enum range_outcome walk(struct range_context *c, struct gathering *g,
+static enum range_outcome walk(struct range_context *c, struct scan_result *g,
                                struct kv_cursor *cursor, enum kv_err *ret_kv_err)
 {
     for (;;) {
@@ -338,7 +338,7 @@ static enum range_outcome walk(struct range_context *c, struct gathering *g,
         if (g->has_more)
             return batch_take(c, g, ret_kv_err);
         g->total++;
-        if (!request_takes(g->request, &record))
+        if (!request_matches(g->request, &record))
             continue;
         enum range_outcome outcome = gather_record(c, g, cursor, &record, ret_kv_err);
         if (outcome != RANGE_DONE)
@@ -348,7 +348,7 @@ static enum range_outcome walk(struct range_context *c, struct gathering *g,
 
 /* Counts all keys of the range, including filtered ones (etcd: rangeKeys counts before it
  * filters). */
-static enum range_outcome count_range(struct range_context *c, struct gathering *g,
+static enum range_outcome count_range(struct range_context *c, struct scan_result *g,
                                       const struct kv_range *range, enum kv_err *ret_kv_err)
 {
     if (c->count_ahead) {
@@ -362,7 +362,7 @@ static enum range_outcome count_range(struct range_context *c, struct gathering 
     enum kv_err err = kv_view_count(c->view, range, &counting, &count, &known);
     if (err != KV_OK)
         return fail(err, ret_kv_err);
-    range_steps_use(c, (steps_max - counting.steps_max) / COUNT_STEPS_A_STEP);
+    range_steps_use(c, (steps_max - counting.steps_max) / COUNT_STEPS_PER_STEP);
     g->total = (int64_t)count;
     return known ? RANGE_DONE : RANGE_TOO_LONG;
 }
@@ -378,7 +378,7 @@ struct kv_range range_of_keys(const struct key_range *keys, int64_t revision)
     };
 }
 
-static enum range_outcome gather_range(struct range_context *c, struct gathering *g,
+static enum range_outcome gather_range(struct range_context *c, struct scan_result *g,
                                        int64_t revision, enum kv_err *ret_kv_err)
 {
     struct key_range keys = key_range_of(g->request->key, g->request->range_end);
@@ -401,10 +401,11 @@ static enum range_outcome gather_range(struct range_context *c, struct gathering
     return outcome == RANGE_DONE && g->has_more ? count_range(c, g, &range, ret_kv_err) : outcome;
 }
 
-/* ---- in the middle of a transaction ----
+/* ---- reads in the middle of a transaction ----
  *
- * A transaction changes a key only once. So a key is as in the transaction's revision if one of the
- * first changes was its own, and otherwise as in the revision before. */
+ * A transaction changes each key at most once. A key is therefore read at the transaction's
+ * revision if it was among the first `first_changes` changes, and otherwise at the previous
+ * revision. */
 
 static enum kv_err revision_of_key(struct range_context *c, struct slice key, int64_t *ret_revision)
 {
@@ -416,8 +417,8 @@ static enum kv_err revision_of_key(struct range_context *c, struct slice key, in
     return err;
 }
 
-/* Counts the keys that are as in the cursor's revision, and gathers the first of them. */
-static enum range_outcome walk_midway(struct range_context *c, struct gathering *g,
+/* Counts the keys that must be read at the cursor's revision, and collects the first of them. */
+static enum range_outcome walk_midway(struct range_context *c, struct scan_result *g,
                                       struct kv_cursor *cursor, int64_t revision,
                                       enum kv_err *ret_kv_err)
 {
@@ -437,7 +438,7 @@ static enum range_outcome walk_midway(struct range_context *c, struct gathering 
         if (visible != revision)
             continue;
         g->total++;
-        if (g->request->count_only || !request_takes(g->request, &record) || taken++ > g->wanted)
+        if (g->request->count_only || !request_matches(g->request, &record) || taken++ > g->wanted)
             continue;
         enum range_outcome outcome = gather_record(c, g, cursor, &record, ret_kv_err);
         if (outcome != RANGE_DONE)
@@ -446,7 +447,7 @@ static enum range_outcome walk_midway(struct range_context *c, struct gathering 
     return RANGE_TOO_LONG;
 }
 
-static enum range_outcome gather_midway(struct range_context *c, struct gathering *g,
+static enum range_outcome gather_midway(struct range_context *c, struct scan_result *g,
                                         enum kv_err *ret_kv_err)
 {
     struct key_range keys = key_range_of(g->request->key, g->request->range_end);
@@ -481,7 +482,7 @@ static enum range_outcome gather_midway(struct range_context *c, struct gatherin
 
 /* ---- the whole request ---- */
 
-/* The order of the checks is etcd's (mvcc/kvstore_txn.go). */
+/* Checks in the same order as etcd (mvcc/kvstore_txn.go). */
 static enum etcd_error revision_check(const struct range_context *c, int64_t *revision)
 {
     if (*revision > c->revision)
@@ -495,7 +496,7 @@ int64_t range_count_ahead(struct range_context *c, const Etcdserverpb__RangeRequ
 {
     struct key_range keys = key_range_of(r->key, r->range_end);
     int64_t revision = r->revision;
-    struct gathering g = { .request = r };
+    struct scan_result g = { .request = r };
     enum kv_err kv_err;
     if (r->limit <= 0 || key_range_is_empty(&keys) || revision_check(c, &revision) != ETCD_OK)
         return -1;
@@ -503,7 +504,7 @@ int64_t range_count_ahead(struct range_context *c, const Etcdserverpb__RangeRequ
     return count_range(c, &g, &range, &kv_err) == RANGE_DONE ? g.total : -1;
 }
 
-static Etcdserverpb__RangeResponse *assemble(struct range_context *c, struct gathering *g)
+static Etcdserverpb__RangeResponse *assemble(struct range_context *c, struct scan_result *g)
 {
     Etcdserverpb__RangeResponse *response = arena_alloc(c->arena, sizeof *response);
     if (!response)
@@ -536,17 +537,18 @@ enum range_outcome range_execute(struct range_context *context,
     *ret_error = revision_check(context, &revision);
     if (*ret_error != ETCD_OK)
         return RANGE_REFUSED;
-    struct gathering g = { .request = request, .wanted = SIZE_MAX };
+    struct scan_result g = { .request = request, .wanted = SIZE_MAX };
     if (request->limit > 0 && request_limits_walk(request))
         g.wanted =
-            (size_t)request->limit + !request_is_in_walk_order(request); /* sorted, then cut */
+            /* sorted, then truncated */
+            (size_t)request->limit + !request_is_in_walk_order(request);
     enum range_outcome outcome = is_midway ? gather_midway(context, &g, ret_kv_err)
                                  : request->range_end.len == 0
                                      ? gather_point(context, &g, revision, ret_kv_err)
                                      : gather_range(context, &g, revision, ret_kv_err);
     if (outcome != RANGE_DONE)
         return outcome;
-    if (!request_is_in_walk_order(request) && !gathering_sort(context, &g))
+    if (!request_is_in_walk_order(request) && !result_sort(context, &g))
         return RANGE_TOO_LONG;
     *ret_response = assemble(context, &g);
     return *ret_response ? RANGE_DONE : RANGE_TOO_LARGE;

@@ -1,13 +1,14 @@
-/* range.h: answers a Range over a view: options, sorting, paging, counting.
+/* range.h: executes a Range request over a view: options, sorting, paging, counting.
  *
- * Only reads. The loop runs small ranges, a job runs the others. Source of the semantics: etcd:
+ * Read-only. Small ranges run on the event loop and the rest in jobs. The semantics follow etcd:
  * server/etcdserver/txn/range.go.
- * Owner:    the response and its arrays are in the arena; keys and values are views that live as
- *           long as both the kv_view and the arena do.
- * Thread:   the view's.
- * Bounds:   steps_max: each visited key and each range takes one step, and long keys take more
- *           (kv_cursor_take_steps); counting the rest of a limited range may take as many again
- *           (RANGE_TOO_LONG: run it in a job). The arena bounds the answer (RANGE_TOO_LARGE). */
+ *
+ * Owner:    the response and its arrays are in the arena. Keys and values are valid only while both
+ *           the kv_view and the arena are.
+ * Thread:   the one that uses the view.
+ * Bounds:   steps_max: each range and each visited key takes one step, and long keys take more
+ *           (kv_cursor_take_steps). Counting the rest of a limited range may take as many again. On
+ *           RANGE_TOO_LONG, retry in a job. The arena bounds the response (RANGE_TOO_LARGE). */
 #ifndef SERVER_KEYSPACE_RANGE_H
 #define SERVER_KEYSPACE_RANGE_H
 
@@ -19,8 +20,8 @@
 
 enum range_outcome {
     RANGE_DONE,
-    RANGE_REFUSED,   /* *ret_error says why */
-    RANGE_TOO_LONG,  /* steps_max is used up */
+    RANGE_REFUSED,   /* see *ret_error */
+    RANGE_TOO_LONG,  /* steps_max is exhausted */
     RANGE_TOO_LARGE, /* the arena is full */
     RANGE_FAILED,    /* the store cannot be read: see *ret_kv_err; the node stops */
 };
@@ -30,47 +31,48 @@ struct range_context {
     struct arena *arena;
     int64_t revision; /* of the newest visible change */
     int64_t compact_revision;
-    uint64_t steps_max;  /* steps left; UINT64_MAX in a job */
-    uint64_t steps_over; /* work done beyond steps_max: a long key cannot be left halfway */
-    const atomic_bool *is_given_up; /* in a job: set when nobody waits for the answer; or NULL */
-    bool on_loop; /* runs on the loop's thread, where counting is faster (storage/kv/kv.h) */
-    uint32_t first_changes; /* only so many changes of `revision` are visible; 0: all */
-    const int64_t
-        *count_ahead; /* count for the one range executed, by range_count_ahead; or NULL */
+    uint64_t steps_max;              /* steps left; UINT64_MAX in a job */
+    uint64_t steps_over;             /* work done beyond steps_max: a key cannot be split */
+    const atomic_bool *is_cancelled; /* optional; set when the job is cancelled */
+    bool on_loop;           /* runs on the event loop, where counting is faster (storage/kv/kv.h) */
+    uint32_t first_changes; /* only this many changes of `revision` are visible; 0: all */
+    const int64_t *count_ahead; /* result of range_count_ahead for the range, or NULL */
 };
 
-/* Counts the whole range of a page in advance, for a job, which cannot ask the memtables as the
- * loop can. Returns -1 when the count is not needed, or would take long on the loop, too. Call it
- * on the loop while no cursor of the view is open. */
+/* Counts the whole range of a paginated request before it goes to a job, which cannot use the
+ * memtables' counts as the loop can. Returns -1 if the count is not needed or would be slow on the
+ * loop too. Call it on the loop while the view has no open cursor. */
 int64_t range_count_ahead(struct range_context *context, const Etcdserverpb__RangeRequest *request);
 
-/* What a cursor walks over, or a count counts. */
+/* Converts a key range to the form that cursors and counts take. */
 struct key_range;
 struct kv_range range_of_keys(const struct key_range *keys, int64_t revision);
 
-/* Takes one step. False: none is left, or nobody waits for the answer any more. */
+/* Consumes one step. Returns false if none is left or the read is cancelled. */
 bool range_step_take(struct range_context *context);
 
-/* Charges work that has been done already. */
+/* Charges work that has already been done. */
 void range_steps_use(struct range_context *context, uint64_t steps);
 
-/* Uses up context->steps_max. */
+/* Executes the request, deducting its steps from context->steps_max. */
 enum range_outcome range_execute(struct range_context *context,
                                  const Etcdserverpb__RangeRequest *request,
                                  Etcdserverpb__RangeResponse **ret_response,
                                  enum etcd_error *ret_error, enum kv_err *ret_kv_err) MUST_USE;
 
-/* The size of its keys and values. */
+/* Returns the total size of the keys and values. */
 size_t range_bytes(const Etcdserverpb__RangeResponse *response);
 
-/* Copies the response into the arena, so that it outlives the view. NULL: the arena is full. */
+/* Copies the response into the arena, so that it outlives the view. Returns NULL if the arena is
+ * full. */
 Etcdserverpb__RangeResponse *range_copy(struct arena *arena,
                                         const Etcdserverpb__RangeResponse *response);
 
-/* One record as clients see it, in the arena; NULL when the arena is full. */
+/* Converts a record to a KeyValue in the arena. Returns NULL if the arena is full. */
 Mvccpb__KeyValue *range_key_value(struct arena *arena, const struct kv_record *record);
 
-/* A response header with the revision; the service fills in the rest. NULL: the arena is full. */
+/* Allocates a response header with only the revision set; the service fills in the rest. Returns
+ * NULL if the arena is full. */
 Etcdserverpb__ResponseHeader *range_header(struct arena *arena, int64_t revision);
 
 #endif

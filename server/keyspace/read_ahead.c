@@ -9,7 +9,7 @@ struct read_ahead {
     struct kv_view *view;
     struct arena *scratch;
     uint64_t keys_left;
-    struct arena value; /* for one at a time */
+    struct arena value; /* holds one value at a time */
     uint64_t value_bytes;
 };
 
@@ -24,7 +24,7 @@ static void steps_use(struct read_ahead *t, uint64_t steps)
     t->keys_left -= steps < t->keys_left ? steps : t->keys_left;
 }
 
-/* Errors are not handled: apply meets them again, where they count. */
+/* Errors are ignored here; apply will hit them again and handle them. */
 static void read_ahead_key(struct read_ahead *t, ProtobufCBinaryData key, bool want_value)
 {
     struct kv_record record;
@@ -70,7 +70,7 @@ static void read_ahead_lease(struct read_ahead *t, int64_t id)
 {
     struct keyspace_lease lease;
     bool found;
-    IGNORE(keyspace_lease_find(t->view, id, &lease, &found), "see touch_key");
+    IGNORE(keyspace_lease_find(t->view, id, &lease, &found), "see read_ahead_key");
 }
 
 static void read_ahead_put(struct read_ahead *t, const Etcdserverpb__PutRequest *r)
@@ -109,7 +109,7 @@ static void read_ahead_txn(struct read_ahead *t, const Etcdserverpb__TxnRequest 
     read_ahead_ops(t, r->failure, r->n_failure);
 }
 
-/* The keys that end with the lease. */
+/* Reads the keys that revoking the lease will delete. */
 static void read_ahead_attached(struct read_ahead *t, int64_t lease)
 {
     struct keyspace_rows walk;

@@ -1,8 +1,8 @@
 /* reply.h: the result of a command, for a caller that waits on this member.
  *
- * Owner:    the caller. Apply builds a reply only if there is one.
+ * Owner:    the caller. Apply builds a response only if it is given a reply.
  * Lifetime: responses are in the arena, or point into the store until the batch ends.
- * Thread:   the loop's. */
+ * Thread:   the event loop. */
 #ifndef SERVER_KEYSPACE_REPLY_H
 #define SERVER_KEYSPACE_REPLY_H
 

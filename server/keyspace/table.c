@@ -28,7 +28,7 @@ enum keyspace_err keyspace_row_write(struct keyspace_write *w, uint32_t table, s
     row.key = row_key_make(&row_key, table, key);
     row.mod.main = (int64_t)w->pos.index;
     enum kv_err err =
-        w->is_detached ? kv_insert_row_lower(w->ks->kv, &row) : kv_insert_row(w->ks->kv, &row);
+        w->is_background ? kv_insert_row_lower(w->ks->kv, &row) : kv_insert_row(w->ks->kv, &row);
     if (!w->is_counted)
         *hash = checksum_u64(*hash, row.sum);
     return keyspace_err_of_kv(err);
@@ -92,7 +92,7 @@ void keyspace_rows_close(struct keyspace_rows *walk)
     kv_rows_close(&walk->rows);
 }
 
-/* ---- a start ---- */
+/* ---- loading at startup ---- */
 
 static enum keyspace_err table_load(struct kv_view *view, const struct keyspace_loader *loader,
                                     void *owner)

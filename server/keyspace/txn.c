@@ -1,15 +1,15 @@
 /* Transactions, in etcd's three steps (etcd: server/etcdserver/txn/txn.go). First, all compares,
- * including those of nested transactions, are evaluated against the state before the transaction.
- * Then every check that could refuse the transaction is made. Only then the operations run, which
- * can no longer fail. So a refused transaction changes nothing, and every replica refuses it.
+ * including nested ones, are evaluated against the state before the transaction. Next come all
+ * checks that could reject it. Only then do the operations run, and they can no longer fail. A
+ * rejected transaction therefore changes nothing, and every replica rejects it.
  *
- * In the log, a transaction may take several slices (I10). Each slice visits the whole request, and
- * passes over what earlier ones have done. */
+ * Applying a transaction may take several slices (I10). Each slice traverses the whole request and
+ * skips what earlier slices have done. */
 #include "base/assert.h"
 #include "server/keyspace/compare.h"
 #include "server/keyspace/internal.h"
 
-/* The branch that each transaction takes, in the order in which the transactions are visited. */
+/* The branch taken by each nested transaction, in traversal order. */
 struct txn_path {
     bool *taken;
     size_t count;
@@ -17,16 +17,16 @@ struct txn_path {
 };
 
 enum {
-    /* Keys that one slice compares, and keys that it changes; each takes well under a millisecond.
-     * As many keys are read for all ranges of a transaction in the log. */
+    /* Keys compared and keys changed per slice; either takes well under a millisecond. Also the
+     * total number of keys that apply reads for a transaction's ranges. */
     TXN_SLICE_KEYS = 500,
-    BYTES_A_KEY = 4096, /* so much of a value takes as long as a key */
-    /* Each slice visits the whole request. So a slice of a huge request takes more keys, one for so
-     * many of its bytes, or the visits would cost more than the work. */
-    REQUEST_BYTES_A_KEY = 512,
+    VALUE_BYTES_PER_KEY = 4096, /* value bytes that cost as much as one key */
+    /* Each slice traverses the whole request, so a huge request gets one key per slice for this
+     * many of its bytes. Otherwise the traversals would cost more than the work. */
+    REQUEST_BYTES_PER_KEY = 512,
 };
 
-/* Where a transaction runs: in the log (`write` is set), or read-only over a reader's view. */
+/* A transaction that is being applied (`write` is set), or running read-only over a view. */
 struct txn_run {
     struct range_context range;
     struct keyspace_write *write; /* NULL: read-only */
@@ -36,20 +36,20 @@ struct txn_run {
     bool wants_reply;
     enum etcd_error error;
     enum kv_err kv_err;
-    uint64_t deletes;  /* keys that its ranges to delete have now */
-    uint64_t compares; /* keys that its ranges to compare had so far */
+    uint64_t deletes;  /* live keys in its delete ranges */
+    uint64_t compares; /* live keys visited by range compares so far */
     uint64_t compared_bytes;
-    uint64_t key_bytes;    /* in its ranges to compare and delete */
+    uint64_t key_bytes;    /* in its compare and delete ranges */
     uint64_t copied_bytes; /* by its puts with ignore_value */
-    bool is_too_long;      /* range.steps_max is used up */
-    /* How far it is; for the next slice. */
-    size_t compare;         /* of the transaction behind the path's end */
+    bool is_too_long;      /* range.steps_max is exhausted */
+    /* Progress, for the next slice. */
+    size_t compare;         /* next compare of the first transaction not yet on the path */
     struct slice walk_from; /* the next key of the range being compared or counted */
-    bool compare_found;     /* live keys before that */
+    bool compare_found;     /* that range had live keys before walk_from */
     bool is_checked;
     size_t ops_checked;
     size_t ops_done;
-    struct keyspace_delete deletion; /* the next operation, if it has begun */
+    struct keyspace_delete deletion; /* the current operation, if it is a delete */
     uint32_t sub;
     Etcdserverpb__TxnResponse *response;
     struct deferred_ops deferred;
@@ -68,26 +68,26 @@ static Etcdserverpb__RequestOp **branch_ops(const Etcdserverpb__TxnRequest *r, b
 
 /* ---- step 1: compares ---- */
 
-/* False when the reader has no steps left, or has left. */
+/* Returns false if no steps are left or the read is cancelled. */
 static bool step_take(struct txn_run *run)
 {
     run->is_too_long = !range_step_take(&run->range);
     return !run->is_too_long;
 }
 
-/* Adds the size of a key or value to a sum. False: the sum is above its cap. */
+/* Adds the size of a key or value to a sum. Returns false if the sum exceeds its cap. */
 static bool bytes_fit(const struct txn_run *run, uint64_t *sum, uint32_t bytes, uint64_t max)
 {
     *sum += bytes;
     return *sum <= max || *sum == bytes || !run->write;
 }
 
-static bool record_holds(struct txn_run *run, const Etcdserverpb__Compare *c,
-                         const struct kv_record *record)
+static bool record_matches(struct txn_run *run, const Etcdserverpb__Compare *c,
+                           const struct kv_record *record)
 {
     if (!compare_is_on_value(c))
         return compare_holds(c, record);
-    range_steps_use(&run->range, record->value_bytes / BYTES_A_KEY);
+    range_steps_use(&run->range, record->value_bytes / VALUE_BYTES_PER_KEY);
     if (bytes_fit(run, &run->compared_bytes, record->value_bytes, KEYSPACE_TXN_COMPARED_BYTES_MAX))
         return compare_holds(c, record);
     run->error = ETCD_E_TXN_COMPARES;
@@ -103,12 +103,12 @@ static enum kv_err compare_point(struct txn_run *run, const Etcdserverpb__Compar
     enum kv_err err = kv_view_get(run->range.view, slice_of_pb(c->key), run->range.revision,
                                   compare_is_on_value(c), &value, &record, &found);
     if (err == KV_OK)
-        *ret_holds = found ? record_holds(run, c, &record) : compare_absent(c);
+        *ret_holds = found ? record_matches(run, c, &record) : compare_absent(c);
     arena_done(&value);
     return err;
 }
 
-/* Opens a cursor at the start of the range, or where the last slice has paused in it. */
+/* Opens a cursor at the start of the range, or where the previous slice paused. */
 static enum kv_err walk_open(struct txn_run *run, const struct key_range *keys,
                              struct kv_cursor **ret_cursor)
 {
@@ -118,15 +118,14 @@ static enum kv_err walk_open(struct txn_run *run, const struct key_range *keys,
         range.start = run->walk_from;
     run->walk_from = (struct slice){ 0 };
     enum kv_err err = kv_cursor_open(run->range.view, &range, run->range.arena, ret_cursor);
-    /* Finding the place again is not charged, or a long key ahead would leave each slice no steps.
-     */
+    /* Do not charge the seek on resuming, or a long key could use up every slice's steps. */
     if (err == KV_OK && resumes)
         kv_cursor_take_steps(*ret_cursor);
     return err;
 }
 
-/* *ret_found is false at the end of the range, and when the slice is over (is_too_long). The work
- * is charged after that decision, so every slice gets past at least one key, however long. */
+/* Sets *ret_found to false at the end of the range or of the slice (is_too_long). The work is
+ * charged after that decision, so every slice advances by at least one key, however long. */
 static enum kv_err walk_next(struct txn_run *run, struct kv_cursor *cursor,
                              struct kv_record *ret_record, bool *ret_found)
 {
@@ -143,7 +142,7 @@ static enum kv_err walk_next(struct txn_run *run, struct kv_cursor *cursor,
 }
 
 /* Counts only what the cursor returns on every member (I5): live keys, and the tombstones of long
- * keys that no compaction may have removed yet. */
+ * keys that are newer than the compact revision. */
 static bool key_fits(struct txn_run *run, const struct kv_record *record)
 {
     if (record->tombstone &&
@@ -152,15 +151,15 @@ static bool key_fits(struct txn_run *run, const struct kv_record *record)
     return bytes_fit(run, &run->key_bytes, (uint32_t)record->key.size, KEYSPACE_TXN_KEY_BYTES_MAX);
 }
 
-/* Counts only live keys, of which all members have the same. CHECK_TXN_OVERLAP_MAX bounds the work
- * for deleted ones. */
+/* Counts only live keys, which are the same on all members. CHECK_TXN_OVERLAP_MAX bounds the work
+ * spent on tombstones. */
 static bool compares_are_too_many(struct txn_run *run)
 {
     return run->write && ++run->compares > KEYSPACE_TXN_COMPARES_MAX;
 }
 
-/* values: reset for each record. Otherwise comparing a large range would collect all its values in
- * memory, on every member at once. */
+/* `values` is reset for each record. Otherwise comparing a large range would accumulate all of its
+ * values in memory, on every member at the same time. */
 static enum kv_err compare_walk(struct txn_run *run, const Etcdserverpb__Compare *c,
                                 struct kv_cursor *cursor, struct arena *values, bool *ret_holds)
 {
@@ -187,7 +186,7 @@ static enum kv_err compare_walk(struct txn_run *run, const Etcdserverpb__Compare
             err = kv_cursor_value(cursor, values, &record);
         if (err != KV_OK)
             return err;
-        if (!record_holds(run, c, &record)) {
+        if (!record_matches(run, c, &record)) {
             *ret_holds = false;
             return KV_OK;
         }
@@ -273,7 +272,7 @@ static enum kv_err find_path(struct txn_run *run, const Etcdserverpb__TxnRequest
     return KV_OK;
 }
 
-/* ---- step 2: what could refuse it ---- */
+/* ---- step 2: checks ---- */
 
 static enum etcd_error check_range_revision(const struct txn_run *run, int64_t revision)
 {
@@ -285,7 +284,7 @@ static enum etcd_error check_range_revision(const struct txn_run *run, int64_t r
     return revision < first ? ETCD_E_COMPACTED : ETCD_OK;
 }
 
-/* Counts the keys and their bytes, until the slice ends or they are too many. */
+/* Counts the keys and their bytes, until the slice ends or a limit is exceeded. */
 static enum kv_err deletes_walk(struct txn_run *run, struct kv_cursor *cursor)
 {
     while (run->error == ETCD_OK) {
@@ -303,7 +302,7 @@ static enum kv_err deletes_walk(struct txn_run *run, struct kv_cursor *cursor)
     return KV_OK;
 }
 
-/* A huge delete spills, but not inside a transaction, which reads its own changes. */
+/* Limits the size of a delete, which cannot spill inside a transaction (keyspace_may_spill). */
 static enum keyspace_err check_delete(struct txn_run *run,
                                       const Etcdserverpb__DeleteRangeRequest *r)
 {
@@ -367,19 +366,19 @@ static enum keyspace_err check_ops(struct txn_run *run, const Etcdserverpb__TxnR
 
 /* ---- step 3: the operations ---- */
 
-/* A reply that does not fit is dropped; the operations continue. */
-static void reply_give_up(struct txn_run *run)
+/* Drops a reply that does not fit. The operations still run. */
+static void reply_drop(struct txn_run *run)
 {
     run->wants_reply = false;
 }
 
-/* Defers the result of the running operation. `changes`: of the entry, before it. */
+/* Defers the result of the current operation. `changes` counts the entry's changes before it. */
 static void reply_defer(struct txn_run *run, uint32_t changes)
 {
     struct deferred_op op = { .op = (uint32_t)run->ops_done, .changes = changes };
     run->deferred.op_count = (uint32_t)run->ops_checked;
     if (!deferred_add(&run->deferred, run->range.arena, op))
-        reply_give_up(run);
+        reply_drop(run);
 }
 
 static void keys_take(struct txn_run *run, uint64_t keys)
@@ -396,13 +395,13 @@ static enum keyspace_err read_range(struct txn_run *run, const Etcdserverpb__Ran
     if (outcome == RANGE_FAILED)
         return keyspace_err_of_kv(run->kv_err);
     run->is_too_long = outcome == RANGE_TOO_LONG;
-    /* Step 2 accepted the range's revision, and a negative revision means the newest. */
+    /* Step 2 accepted the range's revision, and a negative revision means the current one. */
     if (outcome != RANGE_DONE)
-        reply_give_up(run);
+        reply_drop(run);
     return KEYSPACE_OK;
 }
 
-/* Reads at most steps_left keys. On RANGE_DONE the answer is in the reply's arena, or NULL. */
+/* Reads at most steps_left keys. On RANGE_DONE, *ret_response is in the reply's arena, or NULL. */
 static enum range_outcome range_try(struct txn_run *run, const Etcdserverpb__RangeRequest *r,
                                     Etcdserverpb__RangeResponse **ret_response)
 {
@@ -421,8 +420,8 @@ static enum range_outcome range_try(struct txn_run *run, const Etcdserverpb__Ran
     return outcome;
 }
 
-/* A range could read all keys, and everybody else would wait. So only a short one is read while the
- * entry is applied (deferred.h). */
+/* A range could cover every key and block all later entries, so apply reads only short ranges and
+ * defers the rest (deferred.h). */
 static enum keyspace_err read_range_in_entry(struct txn_run *run,
                                              const Etcdserverpb__RangeRequest *r,
                                              Etcdserverpb__ResponseOp *op)
@@ -436,7 +435,7 @@ static enum keyspace_err read_range_in_entry(struct txn_run *run,
     if (op->response_range)
         reply_defer(run, run->write->sub);
     else
-        reply_give_up(run);
+        reply_drop(run);
     return KEYSPACE_OK;
 }
 
@@ -467,11 +466,11 @@ static enum keyspace_err run_put(struct txn_run *run, const Etcdserverpb__PutReq
     uint64_t before = counts->copied_bytes;
     enum keyspace_err err =
         keyspace_put(run->write, r, run->range.arena, replies ? &op->response_put : NULL);
-    keys_take(run, 1 + (counts->copied_bytes - before) / BYTES_A_KEY);
+    keys_take(run, 1 + (counts->copied_bytes - before) / VALUE_BYTES_PER_KEY);
     if (replies && op->response_put && op->response_put->prev_kv)
-        keys_take(run, op->response_put->prev_kv->value.len / BYTES_A_KEY);
+        keys_take(run, op->response_put->prev_kv->value.len / VALUE_BYTES_PER_KEY);
     if (replies && err == KEYSPACE_OK && !op->response_put)
-        reply_give_up(run);
+        reply_drop(run);
     else if (is_deferred && err == KEYSPACE_OK)
         reply_defer(run, run->write->sub - 1);
     return err;
@@ -491,7 +490,7 @@ static enum keyspace_err run_delete(struct txn_run *run, const Etcdserverpb__Del
         return err;
     keys_take(run, 1 + run->deletion.steps - before);
     if (replies && err == KEYSPACE_OK && !op->response_delete_range)
-        reply_give_up(run);
+        reply_drop(run);
     else if (run->deletion.is_deferred)
         reply_defer(run, run->write->sub - (uint32_t)run->deletion.deleted);
     run->deletion = (struct keyspace_delete){ 0 };
@@ -557,7 +556,7 @@ static enum keyspace_err run_next(struct txn_run *run, const Etcdserverpb__Reque
     return err;
 }
 
-/* *response is NULL, or what earlier slices have made of it. */
+/* *response is NULL, or the partial response built by earlier slices. */
 static enum keyspace_err run_txn(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
                                  Etcdserverpb__TxnResponse **response)
 {
@@ -567,7 +566,7 @@ static enum keyspace_err run_txn(struct txn_run *run, const Etcdserverpb__TxnReq
     if (run->wants_reply && !*response) {
         *response = txn_response(run->range.arena, taken, count);
         if (!*response)
-            reply_give_up(run);
+            reply_drop(run);
     }
     for (size_t i = 0; i < count; i++) {
         Etcdserverpb__ResponseOp unwanted = ETCDSERVERPB__RESPONSE_OP__INIT;
@@ -579,7 +578,7 @@ static enum keyspace_err run_txn(struct txn_run *run, const Etcdserverpb__TxnReq
     return KEYSPACE_OK;
 }
 
-/* The response is in the arena. */
+/* Runs one slice, building the response in `arena`. */
 static enum keyspace_err run_slice(struct txn_run *run, const Etcdserverpb__TxnRequest *r,
                                    struct arena *arena)
 {
@@ -602,7 +601,7 @@ static enum keyspace_err run_slice(struct txn_run *run, const Etcdserverpb__TxnR
     return run_txn(run, r, &run->response);
 }
 
-/* Returns the transaction that the last slice has left, or begins one. */
+/* Returns the transaction left by the previous slice, or starts a new one. */
 static struct txn_run *run_of(struct keyspace_write *w, bool wants_reply)
 {
     struct keyspace *ks = w->ks;
@@ -634,7 +633,7 @@ enum keyspace_err keyspace_txn(struct keyspace_write *w, const Etcdserverpb__Txn
     run->write = w;
     run->range.view = ks->view;
     run->range.arena = &ks->scratch;
-    uint64_t keys = w->payload.size / REQUEST_BYTES_A_KEY;
+    uint64_t keys = w->payload.size / REQUEST_BYTES_PER_KEY;
     run->keys_left = keys > TXN_SLICE_KEYS ? keys : TXN_SLICE_KEYS;
     run->range.steps_max = run->keys_left;
     run->is_too_long = false;
@@ -667,7 +666,7 @@ static enum range_outcome read_txn(struct txn_run *run, const Etcdserverpb__TxnR
         return RANGE_TOO_LONG;
     run->path_next = 0;
     enum keyspace_err err = check_ops(run, request);
-    ASSERT(err == KEYSPACE_OK); /* it has only ranges, whose check reads nothing */
+    ASSERT(err == KEYSPACE_OK); /* checking a range reads nothing */
     *ret_error = run->error;
     if (run->error != ETCD_OK)
         return RANGE_REFUSED;

@@ -6,50 +6,50 @@
 #include "base/map.h"
 #include "server/keyspace/auth.h"
 
-struct known_role {
-    uint64_t era;
-    struct permits *permits;
+struct cached_role {
+    uint64_t generation;
+    struct permissions *permissions;
     size_t name_bytes;
     uint8_t name[];
 };
 
-struct known_user {
+struct cached_user {
     struct user user; /* must be first */
-    size_t bytes;     /* of memory, without the roles */
-    uint64_t era;
+    size_t bytes;     /* memory used, excluding the roles */
+    uint64_t generation;
     uint64_t role_changes;
     struct slice name;
     size_t role_count;
     struct slice *role_names;
-    struct permits **permits; /* of each role */
-    size_t union_bytes;       /* of user.permits, unless that is a role's own */
+    struct permissions **permissions; /* of each role */
+    size_t union_bytes;               /* of user.permissions, unless shared with a role */
 };
 
 struct users {
     struct kv *kv;
     const struct auth_status *auth;
-    struct map users; /* by map_key_of the name */
+    struct map users; /* keyed by map_key_of(name) */
     struct map roles;
     size_t bytes;
-    uint64_t era;          /* what was read in an earlier one is forgotten */
-    uint64_t role_changes; /* how often a role was forgotten */
-    size_t next_user;      /* where to look for one to drop */
+    uint64_t generation;   /* entries from an earlier generation are invalid */
+    uint64_t role_changes; /* number of role invalidations */
+    size_t next_user;      /* eviction cursor */
     size_t next_role;
 };
 
-/* ---- dropping ---- */
+/* ---- eviction ---- */
 
-static size_t role_bytes(const struct known_role *role)
+static size_t role_bytes(const struct cached_role *role)
 {
-    return sizeof *role + role->name_bytes + role->permits->bytes;
+    return sizeof *role + role->name_bytes + role->permissions->bytes;
 }
 
-static void role_drop(struct users *u, struct known_role *role)
+static void role_drop(struct users *u, struct cached_role *role)
 {
     if (!role)
         return;
     u->bytes -= role_bytes(role);
-    permits_unref(role->permits);
+    permissions_unref(role->permissions);
     free(role);
 }
 
@@ -58,33 +58,33 @@ static void role_remove(struct users *u, struct slice name)
     role_drop(u, map_remove(&u->roles, map_key_of(&u->roles, name)));
 }
 
-static void union_drop(struct users *u, struct known_user *known)
+static void union_drop(struct users *u, struct cached_user *cached)
 {
-    u->bytes -= known->union_bytes;
-    known->union_bytes = 0;
-    permits_unref(known->user.permits);
-    known->user.permits = NULL;
+    u->bytes -= cached->union_bytes;
+    cached->union_bytes = 0;
+    permissions_unref(cached->user.permissions);
+    cached->user.permissions = NULL;
 }
 
-static void user_drop(struct users *u, struct known_user *known)
+static void user_drop(struct users *u, struct cached_user *cached)
 {
-    if (!known)
+    if (!cached)
         return;
-    union_drop(u, known);
-    u->bytes -= known->bytes;
-    for (size_t i = 0; i < known->role_count; i++)
-        permits_unref(known->permits[i]);
-    free(known);
+    union_drop(u, cached);
+    u->bytes -= cached->bytes;
+    for (size_t i = 0; i < cached->role_count; i++)
+        permissions_unref(cached->permissions[i]);
+    free(cached);
 }
 
-/* Drops users and roles in turn, whichever come next. */
-static void room_make(struct users *u)
+/* Evicts users and roles alternately, in map order, until the cache is within its limit. */
+static void evict_excess(struct users *u)
 {
     while (u->bytes > USERS_BYTES_MAX) {
-        struct known_user *known = map_next(&u->users, &u->next_user);
-        struct known_role *role = map_next(&u->roles, &u->next_role);
-        if (known)
-            users_forget_user(u, known->name);
+        struct cached_user *cached = map_next(&u->users, &u->next_user);
+        struct cached_role *role = map_next(&u->roles, &u->next_role);
+        if (cached)
+            users_forget_user(u, cached->name);
         else
             u->next_user = 0;
         if (role)
@@ -107,7 +107,7 @@ void users_forget_role(struct users *u, struct slice name)
 
 void users_forget_all(struct users *u)
 {
-    u->era++;
+    u->generation++;
     u->role_changes++;
 }
 
@@ -115,36 +115,36 @@ void users_forget_all(struct users *u)
 
 /* A role that does not exist allows nothing. */
 static enum kv_err role_read(struct users *u, struct kv_view *view, struct slice name,
-                             struct known_role **ret_role)
+                             struct cached_role **ret_role)
 {
     Authpb__Role none = AUTHPB__ROLE__INIT;
     Authpb__Role *row;
     struct auth_reader reader = { 0 };
     enum kv_err err = auth_role_read(view, name, &reader, &row);
-    struct permits *permits = err == KV_OK ? permits_make(row ? row : &none) : NULL;
+    struct permissions *permissions = err == KV_OK ? permissions_of_role(row ? row : &none) : NULL;
     auth_reader_done(&reader);
     if (err != KV_OK)
         return err;
-    struct known_role *role = malloc(sizeof *role + name.size);
-    if (!role || !permits) {
+    struct cached_role *role = malloc(sizeof *role + name.size);
+    if (!role || !permissions) {
         free(role);
-        permits_unref(permits);
+        permissions_unref(permissions);
         return KV_E_NOMEM;
     }
-    role->era = u->era;
-    role->permits = permits;
+    role->generation = u->generation;
+    role->permissions = permissions;
     role->name_bytes = name.size;
     memcpy(role->name, name.data, name.size);
     *ret_role = role;
     return KV_OK;
 }
 
-/* Two names may have the same key: the one asked for last is kept. */
+/* Two names may hash to the same map key; the one requested last is kept. */
 static enum kv_err role_find(struct users *u, struct kv_view *view, struct slice name,
-                             struct permits **ret_permits)
+                             struct permissions **ret_permissions)
 {
-    struct known_role *role = map_get(&u->roles, map_key_of(&u->roles, name));
-    if (!role || role->era != u->era ||
+    struct cached_role *role = map_get(&u->roles, map_key_of(&u->roles, name));
+    if (!role || role->generation != u->generation ||
         !slice_equal(slice_of(role->name, role->name_bytes), name)) {
         role_remove(u, name);
         enum kv_err err = role_read(u, view, name, &role);
@@ -156,41 +156,41 @@ static enum kv_err role_find(struct users *u, struct kv_view *view, struct slice
             return KV_E_NOMEM;
         }
     }
-    *ret_permits = permits_ref(role->permits);
+    *ret_permissions = permissions_ref(role->permissions);
     return KV_OK;
 }
 
 /* ---- users ---- */
 
-static bool union_make(struct users *u, struct known_user *known)
+static bool union_make(struct users *u, struct cached_user *cached)
 {
-    known->user.permits = permits_unite(known->permits, known->role_count);
-    if (known->user.permits && known->role_count != 1)
-        known->union_bytes = known->user.permits->bytes;
-    u->bytes += known->union_bytes;
-    return known->user.permits != NULL;
+    cached->user.permissions = permissions_union(cached->permissions, cached->role_count);
+    if (cached->user.permissions && cached->role_count != 1)
+        cached->union_bytes = cached->user.permissions->bytes;
+    u->bytes += cached->union_bytes;
+    return cached->user.permissions != NULL;
 }
 
-/* The union is built again only if one of this user's roles has changed. */
-static enum kv_err roles_renew(struct users *u, struct kv_view *view, struct known_user *known)
+/* Refreshes the user's roles, and rebuilds their union only if one of them has changed. */
+static enum kv_err roles_refresh(struct users *u, struct kv_view *view, struct cached_user *cached)
 {
-    for (size_t i = 0; i < known->role_count; i++) {
-        struct permits *permits;
-        enum kv_err err = role_find(u, view, known->role_names[i], &permits);
+    for (size_t i = 0; i < cached->role_count; i++) {
+        struct permissions *permissions;
+        enum kv_err err = role_find(u, view, cached->role_names[i], &permissions);
         if (err != KV_OK)
             return err;
-        if (permits != known->permits[i])
-            union_drop(u, known);
-        permits_unref(known->permits[i]);
-        known->permits[i] = permits;
+        if (permissions != cached->permissions[i])
+            union_drop(u, cached);
+        permissions_unref(cached->permissions[i]);
+        cached->permissions[i] = permissions;
     }
-    if (!known->user.permits && !union_make(u, known))
+    if (!cached->user.permissions && !union_make(u, cached))
         return KV_E_NOMEM;
-    known->role_changes = u->role_changes;
+    cached->role_changes = u->role_changes;
     return KV_OK;
 }
 
-static struct slice name_keep(uint8_t **to, struct slice name)
+static struct slice name_copy(uint8_t **to, struct slice name)
 {
     struct slice kept = slice_of(*to, name.size);
     if (name.size > 0)
@@ -199,91 +199,91 @@ static struct slice name_keep(uint8_t **to, struct slice name)
     return kept;
 }
 
-/* row: NULL for somebody who does not exist. The permissions are not filled in. */
-static struct known_user *user_make(struct slice name, const Authpb__User *row)
+/* `row` is NULL for a user that does not exist. The permissions are not filled in. */
+static struct cached_user *user_make(struct slice name, const Authpb__User *row)
 {
     size_t roles = row ? row->n_roles : 0;
-    size_t bytes = sizeof(struct known_user) + name.size +
-                   roles * (sizeof(struct slice) + sizeof(struct permits *));
+    size_t bytes = sizeof(struct cached_user) + name.size +
+                   roles * (sizeof(struct slice) + sizeof(struct permissions *));
     for (size_t i = 0; i < roles; i++)
         bytes += strlen(row->roles[i]);
-    struct known_user *known = calloc(1, bytes);
-    if (!known)
+    struct cached_user *cached = calloc(1, bytes);
+    if (!cached)
         return NULL;
-    known->bytes = bytes;
-    known->role_names = (struct slice *)(known + 1);
-    known->permits = (struct permits **)(known->role_names + roles);
-    uint8_t *to = (uint8_t *)(known->permits + roles);
-    known->name = name_keep(&to, name);
-    known->user.exists = row != NULL;
-    known->user.password_revision = row ? row->password_revision : 0;
-    known->role_count = roles;
+    cached->bytes = bytes;
+    cached->role_names = (struct slice *)(cached + 1);
+    cached->permissions = (struct permissions **)(cached->role_names + roles);
+    uint8_t *to = (uint8_t *)(cached->permissions + roles);
+    cached->name = name_copy(&to, name);
+    cached->user.exists = row != NULL;
+    cached->user.password_revision = row ? row->password_revision : 0;
+    cached->role_count = roles;
     for (size_t i = 0; i < roles; i++) {
-        known->role_names[i] = name_keep(&to, slice_of_text(row->roles[i]));
-        known->user.is_root |= strcmp(row->roles[i], AUTH_ROOT) == 0;
+        cached->role_names[i] = name_copy(&to, slice_of_text(row->roles[i]));
+        cached->user.is_root |= strcmp(row->roles[i], AUTH_ROOT) == 0;
     }
-    return known;
+    return cached;
 }
 
 static enum kv_err user_read(struct users *u, struct kv_view *view, struct slice name,
-                             struct known_user **ret_known)
+                             struct cached_user **ret_cached)
 {
     Authpb__User *row;
     struct auth_reader reader = { 0 };
     enum kv_err err = auth_user_read(view, name, &reader, &row);
-    struct known_user *known = err == KV_OK ? user_make(name, row) : NULL;
+    struct cached_user *cached = err == KV_OK ? user_make(name, row) : NULL;
     auth_reader_done(&reader);
     if (err != KV_OK)
         return err;
-    if (!known)
+    if (!cached)
         return KV_E_NOMEM;
-    u->bytes += known->bytes;
-    known->era = u->era;
-    err = roles_renew(u, view, known);
-    if (err == KV_OK && !map_put(&u->users, map_key_of(&u->users, name), known))
+    u->bytes += cached->bytes;
+    cached->generation = u->generation;
+    err = roles_refresh(u, view, cached);
+    if (err == KV_OK && !map_put(&u->users, map_key_of(&u->users, name), cached))
         err = KV_E_NOMEM;
     if (err != KV_OK)
-        user_drop(u, known);
+        user_drop(u, cached);
     else
-        *ret_known = known;
+        *ret_cached = cached;
     return err;
 }
 
 static enum kv_err find_in(struct users *u, struct kv_view *view, struct slice name,
-                           struct known_user *known, const struct user **ret_user)
+                           struct cached_user *cached, const struct user **ret_user)
 {
     enum kv_err err;
-    if (known && known->era == u->era && slice_equal(known->name, name)) {
-        err = roles_renew(u, view, known);
+    if (cached && cached->generation == u->generation && slice_equal(cached->name, name)) {
+        err = roles_refresh(u, view, cached);
     } else {
         user_drop(u, map_remove(&u->users, map_key_of(&u->users, name)));
-        room_make(u);
-        err = user_read(u, view, name, &known);
+        evict_excess(u);
+        err = user_read(u, view, name, &cached);
     }
     if (err == KV_OK)
-        *ret_user = &known->user;
+        *ret_user = &cached->user;
     return err;
 }
 
 enum kv_err users_find(struct users *u, struct kv_view *view, struct slice name,
                        const struct user **ret_user)
 {
-    struct known_user *known = map_get(&u->users, map_key_of(&u->users, name));
-    if (known && known->role_changes == u->role_changes && slice_equal(known->name, name)) {
-        *ret_user = &known->user;
+    struct cached_user *cached = map_get(&u->users, map_key_of(&u->users, name));
+    if (cached && cached->role_changes == u->role_changes && slice_equal(cached->name, name)) {
+        *ret_user = &cached->user;
         return KV_OK;
     }
     if (view)
-        return find_in(u, view, name, known, ret_user);
+        return find_in(u, view, name, cached, ret_user);
     enum kv_err err = kv_view_open(u->kv, &view);
     if (err != KV_OK)
         return err;
-    err = find_in(u, view, name, known, ret_user);
+    err = find_in(u, view, name, cached, ret_user);
     kv_view_close(view);
     return err;
 }
 
-/* ---- all of them ---- */
+/* ---- open, close ---- */
 
 struct users *users_open(struct kv *kv, const struct auth_status *auth)
 {
@@ -312,10 +312,10 @@ void users_close(struct users *u)
     if (!u)
         return;
     size_t position = 0;
-    for (struct known_user *known; (known = map_next(&u->users, &position));)
-        user_drop(u, known);
+    for (struct cached_user *cached; (cached = map_next(&u->users, &position));)
+        user_drop(u, cached);
     position = 0;
-    for (struct known_role *role; (role = map_next(&u->roles, &position));)
+    for (struct cached_role *role; (role = map_next(&u->roles, &position));)
         role_drop(u, role);
     map_done(&u->users);
     map_done(&u->roles);

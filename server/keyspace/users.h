@@ -1,18 +1,18 @@
-/* users.h: users and their permissions, as the checks of each request need them.
+/* users.h: a cache of users and their permissions, for per-request checks.
  *
- * The rows of users and roles (auth.h) are read when a user makes the first request, and kept in a
- * parsed form. Apply drops what a change concerns. Roles are shared by their users, so a changed
- * role is parsed once.
+ * User and role rows (auth.h) are read on a user's first request and cached in parsed form. Apply
+ * invalidates the entries that a change affects. Roles are shared between users, so a changed role
+ * is parsed only once.
  *
  * Owner:    the keyspace.
- * Thread:   the loop's.
- * Bounds:   USERS_BYTES_MAX; beyond it, users and roles are dropped, and read again when needed.
- * Errors:   kv_err. KV_E_BUSY: no view is free. */
+ * Thread:   the event loop.
+ * Bounds:   beyond USERS_BYTES_MAX, users and roles are evicted and reloaded on demand.
+ * Errors:   kv_err. KV_E_BUSY: no view is available. */
 #ifndef SERVER_KEYSPACE_USERS_H
 #define SERVER_KEYSPACE_USERS_H
 
 #include "base/assert.h"
-#include "server/keyspace/permits.h"
+#include "server/keyspace/permissions.h"
 #include "storage/kv/kv.h"
 
 enum { USERS_BYTES_MAX = 256 << 20 };
@@ -20,30 +20,30 @@ enum { USERS_BYTES_MAX = 256 << 20 };
 struct users;
 struct auth_status;
 
-/* The parts of a user that checks need. The name is not kept for those who do not exist. */
+/* The attributes of a user that permission checks need. */
 struct user {
     bool exists;
-    bool is_root; /* has the role root: may do everything */
+    bool is_root; /* has the root role, which allows everything */
     uint64_t password_revision;
-    struct permits *permits; /* of all roles together */
+    struct permissions *permissions; /* the union of all its roles */
 };
 
-/* auth: the keyspace's, which outlives them. NULL: no memory. */
+/* `auth` belongs to the keyspace and must outlive the cache. Returns NULL if out of memory. */
 struct users *users_open(struct kv *kv, const struct auth_status *auth);
-void users_close(struct users *u); /* NULL is fine */
+void users_close(struct users *u); /* accepts NULL */
 
 /* Call when the status has moved to another address. */
 void users_move_auth(struct users *u, const struct auth_status *auth);
 
-/* Whether users count at all. */
+/* Returns the auth state, including whether authentication is enabled. */
 const struct auth_status *users_auth(const struct users *u);
 
-/* view: NULL, or the one in which an entry is being applied. *ret_user is valid until the next
- * call. */
+/* Looks up a user. `view` is the view of the entry being applied, or NULL. *ret_user is valid until
+ * the next call. */
 enum kv_err users_find(struct users *u, struct kv_view *view, struct slice name,
                        const struct user **ret_user) MUST_USE;
 
-/* Their rows have changed. */
+/* Invalidate cache entries whose rows have changed. */
 void users_forget_user(struct users *u, struct slice name);
 void users_forget_role(struct users *u, struct slice name);
 void users_forget_all(struct users *u);

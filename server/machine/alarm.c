@@ -24,14 +24,14 @@ const char *machine_alarm_name(enum machine_alarm_type type)
     return "UNKNOWN";
 }
 
-/* Alarms are sorted by key, which is also the order in which a start reads them. So work on several
- * alarms is done in the same order on every replica. */
+/* Alarms are sorted by row key, which is also the order in which they are loaded at startup, so
+ * every replica processes them in the same order. */
 static bool alarm_is_before(const struct machine_alarm *a, const struct machine_alarm *b)
 {
     return a->type != b->type ? a->type < b->type : a->member < b->member;
 }
 
-/* The alarm's position, or the position where it would be inserted. */
+/* Returns the alarm's position, or the position where it would be inserted. */
 static uint32_t alarm_find(const struct machine_alarms *alarms, const struct machine_alarm *alarm,
                            bool *ret_is_on)
 {
@@ -86,7 +86,7 @@ static enum machine_err alarm_raise(struct machine_write *w, uint32_t i,
     return machine_row_put(w, MACHINE_TABLE_ALARMS, key_make(key, alarm), slice_of(NULL, 0));
 }
 
-static enum machine_err alarm_end(struct machine_write *w, uint32_t i)
+static enum machine_err alarm_clear(struct machine_write *w, uint32_t i)
 {
     struct machine_alarms *alarms = &w->m->alarms;
     struct machine_alarm alarm = alarms->items[i];
@@ -103,18 +103,18 @@ enum machine_err machine_apply_alarm(struct machine_write *w, const Holdfastpb__
     struct machine_alarm alarm = { r->member_id, (enum machine_alarm_type)r->type };
     bool is_known = r->type == MACHINE_ALARM_NOSPACE || r->type == MACHINE_ALARM_CORRUPT ||
                     r->type == MACHINE_ALARM_DISK || r->type == MACHINE_ALARM_MOVED;
-    /* This command may have been proposed before the member's removal was applied. Nobody would end
-     * its alarm. */
-    bool may_begin = is_known && !membership_is_removed(w->m->membership, alarm.member);
+    /* The command may have been proposed before the member's removal was applied. Nothing would
+     * ever clear such an alarm. */
+    bool may_raise = is_known && !membership_is_removed(w->m->membership, alarm.member);
     struct machine_alarms *alarms = &w->m->alarms;
     bool is_on;
     uint32_t i = alarm_find(alarms, &alarm, &is_on);
     enum machine_err err = MACHINE_OK;
-    if (may_begin && r->is_on && !is_on)
+    if (may_raise && r->is_on && !is_on)
         err = alarm_raise(w, i, &alarm);
     else if (!r->is_on && is_on)
-        err = alarm_end(w, i);
-    if (reply && (r->is_on ? may_begin : is_on)) {
+        err = alarm_clear(w, i);
+    if (reply && (r->is_on ? may_raise : is_on)) {
         reply->alarm.member = alarm.member;
         reply->alarm.type = alarm.type;
     }
@@ -127,21 +127,21 @@ enum machine_err machine_alarms_review(struct machine_write *w, bool is_new_clus
     enum machine_err err = MACHINE_OK;
     for (uint32_t i = 0; i < alarms->count && err == MACHINE_OK;) {
         const struct machine_alarm *alarm = &alarms->items[i];
-        bool is_of_removed = alarm->type != MACHINE_ALARM_MOVED &&
-                             membership_is_removed(w->m->membership, alarm->member);
-        if (is_new_cluster || is_of_removed)
-            err = alarm_end(w, i); /* the next alarm moves to this position */
+        bool is_orphaned = alarm->type != MACHINE_ALARM_MOVED &&
+                           membership_is_removed(w->m->membership, alarm->member);
+        if (is_new_cluster || is_orphaned)
+            err = alarm_clear(w, i); /* the next alarm moves to this position */
         else
             i++;
     }
     return err;
 }
 
-enum machine_err machine_alarms_end(struct machine_write *w)
+enum machine_err machine_alarms_clear(struct machine_write *w)
 {
     enum machine_err err = MACHINE_OK;
     while (w->m->alarms.count > 0 && err == MACHINE_OK)
-        err = alarm_end(w, 0);
+        err = alarm_clear(w, 0);
     return err;
 }
 

@@ -1,13 +1,18 @@
-/* alarm.h: alarms of members: they stop writes until somebody has freed space or investigated.
+/* alarm.h: member alarms, which block writes until an operator frees space or investigates.
  *
- * As in etcd, an alarm has a member and a type. While any member has a NOSPACE alarm, the whole
- * cluster refuses requests that need space: puts, transactions with a put on either branch, new
- * leases. A member with a CORRUPT alarm refuses its clients (server/api); the other members have
- * the right state and continue. While any member has a MOVED alarm, another cluster has taken over,
- * and this one refuses all changes by clients. A member's alarms end when it is removed, but MOVED
- * stays: otherwise the rest of the old cluster would take writes again, which the new one never
- * gets. It ends by hand, and in the new cluster, which begins without any of the old members.
- * Thread:   the loop's.
+ * As in etcd, an alarm has a member and a type:
+ *   - NOSPACE on any member makes the whole cluster reject requests that need space: puts,
+ *     transactions with a put in either branch, and lease grants.
+ *   - CORRUPT makes that member reject its clients (server/api). The other members have the correct
+ *     state and continue.
+ *   - MOVED on any member means that another cluster has replaced this one, which therefore rejects
+ *     all client writes.
+ *
+ * Removing a member clears its alarms, except MOVED: the rest of the old cluster would otherwise
+ * accept writes that never reach the new one. MOVED is cleared manually, and automatically in the
+ * new cluster, which starts with none of the old members.
+ *
+ * Thread:   the event loop.
  * Bounds:   MACHINE_ALARMS_MAX; further alarms are not raised. */
 #ifndef SERVER_MACHINE_ALARM_H
 #define SERVER_MACHINE_ALARM_H
@@ -23,7 +28,7 @@ enum machine_alarm_type {
     MACHINE_ALARM_NOSPACE = 1,
     MACHINE_ALARM_CORRUPT = 2,
     MACHINE_ALARM_DISK =
-        100, /* not in etcd, not shown to clients: this member's disk is nearly full */
+        100, /* not in etcd, hidden from clients: the member's disk is nearly full */
     MACHINE_ALARM_MOVED = 101, /* not in etcd */
 };
 
@@ -41,18 +46,18 @@ struct machine_alarms {
 
 const char *machine_alarm_name(enum machine_alarm_type type); /* "NOSPACE" */
 
-/* To clients. */
+/* Whether clients can see alarms of this type. */
 static inline bool machine_alarm_is_shown(enum machine_alarm_type type)
 {
     return type == MACHINE_ALARM_NOSPACE || type == MACHINE_ALARM_CORRUPT ||
            type == MACHINE_ALARM_MOVED;
 }
 
-/* member 0: any member. */
+/* A `member` of 0 matches any member. */
 bool machine_alarm_is_on(const struct machine_alarms *alarms, uint64_t member,
                          enum machine_alarm_type type);
 
-/* The command that raises or ends the alarm. */
+/* Encodes the command that raises or clears the alarm. */
 struct slice machine_alarm_command(const struct machine_alarm *alarm, bool is_on,
                                    uint8_t bytes[MACHINE_ALARM_COMMAND_BYTES_MAX]);
 

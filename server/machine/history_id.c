@@ -16,10 +16,11 @@ uint64_t history_began_ms(const struct history_id *id)
     return id->forced_ms != 0 ? id->forced_ms : id->began_ms;
 }
 
-/* Of two promotions from one incarnation, the loser may well have begun last. Their eras decide, as
- * they do for the clusters themselves (era.h). A bootstrap succeeds nothing: an empty cluster that
- * reuses the ID must not cost a standby its data. A forced restart may have been the way to abandon
- * an earlier incarnation, so only the promotion that fences it outranks it. */
+/* Of two promotions from the same incarnation, the loser may well have started last, so their eras
+ * decide, as they do between the clusters themselves (era.h). A bootstrap supersedes nothing: an
+ * empty cluster that reuses the ID must not make a standby discard its data. A forced restart may
+ * have been meant to abandon an earlier incarnation, so only the promotion that fences it outranks
+ * it. */
 static bool is_later_incarnation(const struct history_id *other, const struct history_id *own)
 {
     if (own->began_ms == 0)

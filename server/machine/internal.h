@@ -8,8 +8,9 @@
 /* Cluster-wide tables. They share their numbers with enum keyspace_table. */
 enum machine_table { MACHINE_TABLE_ALARMS = 1, MACHINE_TABLE_LOG_SLOTS = 4 };
 
-/* An entry that has spilled goes through SPILLED, COMPLETE and PUBLISHING. A detached delete begins
- * as RUNNING, and then either does the same, or completes without a spill and becomes UNFLUSHED. */
+/* An entry that has spilled goes through SPILLED, COMPLETE and PUBLISHING. A background delete
+ * starts as RUNNING, and then either does the same, or completes without spilling and becomes
+ * UNFLUSHED. */
 enum pending_phase {
     PENDING_NONE,
     PENDING_RUNNING,    /* incomplete; none of its changes have been flushed */
@@ -19,14 +20,15 @@ enum pending_phase {
     PENDING_UNFLUSHED,  /* has taken effect, and must be flushed before later entries */
 };
 
-/* The entry that flushes cannot treat like any other, because it has spilled or was detached. There
- * is at most one: an entry that overtakes a detached delete does neither until that is flushed. */
+/* An entry that needs special handling by flushes, because it has spilled or is a background
+ * delete. There is at most one: an entry that overtakes a background delete can neither spill nor
+ * move to the background until that delete has been flushed. */
 struct pending_entry {
     enum pending_phase phase;
-    bool is_detached;
+    bool is_background;
     struct machine_state before;
-    struct machine_state after; /* once it is complete or detached */
-    struct slice membership;    /* encoded, as of its position; only if it is detached */
+    struct machine_state after; /* set once it is complete or in the background */
+    struct slice membership;    /* encoded, as of its position; background deletes only */
     struct arena arena;         /* for the membership */
 };
 
@@ -41,7 +43,7 @@ struct machine {
     /* The entry being applied. It is decoded once, however many slices it takes. */
     const Holdfastpb__Command *command;
     struct arena command_arena;
-    struct raft_pos resumes; /* its position if it continues in the next slice; else index 0 */
+    struct raft_pos resumes; /* its position if it continues in the next slice, else index 0 */
     struct pending_entry pending;
 };
 
@@ -51,13 +53,13 @@ struct machine_write {
     struct keyspace_write entry;
 };
 
-/* As keyspace_row_put and keyspace_row_remove, but these extend the cluster hash. */
+/* Like keyspace_row_put and keyspace_row_remove, but these update the cluster hash. */
 enum machine_err machine_row_put(struct machine_write *w, enum machine_table table,
                                  struct slice key, struct slice row) MUST_USE;
 enum machine_err machine_row_remove(struct machine_write *w, enum machine_table table,
                                     struct slice key) MUST_USE;
 
-/* Carries out a cluster-wide command, in one slice; reply may be NULL. */
+/* Executes a cluster-wide command in a single slice; reply may be NULL. */
 typedef enum machine_err machine_apply_fn(struct machine_write *w,
                                           const Holdfastpb__Command *command,
                                           struct command_reply *reply);
@@ -73,17 +75,17 @@ keyspace_load_fn machine_log_slot_load;
 /* Applies a RAFT_ENTRY_CONFIG. */
 enum machine_err machine_apply_config(struct machine_write *w, uint64_t index) MUST_USE;
 
-enum machine_err machine_alarms_end(struct machine_write *w) MUST_USE;
+enum machine_err machine_alarms_clear(struct machine_write *w) MUST_USE;
 
-/* Marks the lines of all slots as ended. `restored_index`: this cluster was restored from them, up
- * to this entry. 0: a standby has taken over. */
+/* Marks the timelines of all slots as ended. `restored_index` is the entry up to which this cluster
+ * was restored from them, or 0 if it is a promoted standby. */
 enum machine_err machine_log_slots_end(struct machine_write *w, uint64_t restored_index) MUST_USE;
 
-/* Call after each entry that may begin a history: a leader's first, or a configuration.
+/* Call after each entry that may start a new history: a leader's first entry, or a configuration.
  * `wall_ms` is when it was proposed. */
 enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_ms) MUST_USE;
 
-/* Ends the alarms of members that were removed; all, if this is another cluster from here on. */
+/* Clears the alarms of removed members, or all alarms if this entry starts a new cluster. */
 enum machine_err machine_alarms_review(struct machine_write *w, bool is_new_cluster) MUST_USE;
 
 /* Whether the payload of an entry holds this command, without decoding it. */

@@ -7,6 +7,6 @@ uint32_t machine_level_max(void)
 
 uint32_t machine_level_needed(Holdfastpb__Command__CommandCase command)
 {
-    (void)command; /* every command is as old as the first release */
+    (void)command; /* all commands date from the first release */
     return 1;
 }

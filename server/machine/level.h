@@ -6,7 +6,9 @@
  * changes what an entry does, increases the maximum and ties the change to the new level.
  *
  * Tests replace both functions at link time (tests/support/next_release.h), so they must not be
- * inlined or called from level.c itself. Thread: any; no state. */
+ * inlined or called from level.c itself.
+ *
+ * Thread:   any; no state. */
 #ifndef SERVER_MACHINE_LEVEL_H
 #define SERVER_MACHINE_LEVEL_H
 
@@ -14,7 +16,7 @@
 
 uint32_t machine_level_max(void);
 
-/* The lowest level at which a known command may be proposed and applied. */
+/* Returns the lowest level at which a known command may be proposed and applied. */
 uint32_t machine_level_needed(Holdfastpb__Command__CommandCase command);
 
 #endif

@@ -5,8 +5,8 @@
 #include "server/machine/internal.h"
 #include "server/members/era.h"
 
-/* A slot's row: key name; row index (8) | time (8) | base's index (8) | its time (8) | flags (1) |
- * line. */
+/* A slot's row: key name; row index (8) | time (8) | base index (8) | base time (8) | flags (1) |
+ * timeline. */
 enum {
     AT_INDEX = 0,
     AT_WALL = 8,
@@ -16,12 +16,12 @@ enum {
     AT_TIMELINE = 33,
     ROW_BYTES_MAX = AT_TIMELINE + LOG_SLOT_TIMELINE_BYTES_MAX,
 };
-enum { FLAG_ENDED = 1, FLAG_TAKES_OVER = 2 };
+enum { FLAG_ENDED = 1, FLAG_FAILOVER = 2 };
 
 /* The key of the history ID's row is one NUL, which no slot's name contains. */
 static const uint8_t history_key[1] = { 0 };
 
-/* slots->count: there is none of this name. */
+/* Returns slots->count if there is no slot with this name. */
 static uint32_t slot_position(const struct machine_log_slots *slots, const char *name)
 {
     uint32_t i = 0;
@@ -56,7 +56,7 @@ static void text_copy(char *to, struct slice from)
     to[from.size] = '\0';
 }
 
-/* At a start the rows come in the order of their names, too. */
+/* Keeps the slots sorted by name, which is also the order in which they are loaded at startup. */
 static struct machine_log_slot *slot_insert(struct machine_log_slots *slots, struct slice name)
 {
     char text[LOG_SLOT_NAME_BYTES_MAX + 1];
@@ -89,7 +89,7 @@ bool machine_log_slot_load(void *owner, struct slice key, struct slice row)
     slot->base_index = get_le64(row.data + AT_BASE_INDEX);
     slot->base_ms = get_le64(row.data + AT_BASE_TIME);
     slot->has_ended = row.data[AT_FLAGS] & FLAG_ENDED;
-    slot->is_failover = row.data[AT_FLAGS] & FLAG_TAKES_OVER;
+    slot->is_failover = row.data[AT_FLAGS] & FLAG_FAILOVER;
     text_copy(slot->timeline, slice_of(row.data + AT_TIMELINE, row.size - AT_TIMELINE));
     return true;
 }
@@ -103,13 +103,14 @@ static enum machine_err slot_write(struct machine_write *w, const struct machine
     put_le64(row + AT_BASE_INDEX, slot->base_index);
     put_le64(row + AT_BASE_TIME, slot->base_ms);
     row[AT_FLAGS] =
-        (uint8_t)((slot->has_ended ? FLAG_ENDED : 0) | (slot->is_failover ? FLAG_TAKES_OVER : 0));
+        (uint8_t)((slot->has_ended ? FLAG_ENDED : 0) | (slot->is_failover ? FLAG_FAILOVER : 0));
     memcpy(row + AT_TIMELINE, slot->timeline, timeline_bytes);
     return machine_row_put(w, MACHINE_TABLE_LOG_SLOTS, slice_of_text(slot->name),
                            slice_of(row, AT_TIMELINE + timeline_bytes));
 }
 
-/* Two leaders may move the slot shortly after each other, each from what it knows. */
+/* Rejects stale updates: two successive leaders may each advance the slot from what they last
+ * saw. */
 static bool may_move(const struct machine_log_slot *slot, const Holdfastpb__LogSlot *r)
 {
     if (strcmp(slot ? slot->timeline : "", r->from_timeline) != 0)
@@ -171,8 +172,9 @@ static uint64_t time_after(uint64_t before_ms, uint64_t wall_ms)
     return wall_ms > before_ms ? wall_ms : before_ms + 1;
 }
 
-/* Restores, promotions and forced restarts all begin an era, and the first two also end the slots.
- * A promotion does that only with its second entry, and looks like a forced restart until then. */
+/* Restores, promotions and forced restarts all start an era, and the first two also end the slots'
+ * timelines. A promotion does so only with its second entry, and looks like a forced restart until
+ * then. */
 enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_ms)
 {
     struct machine_log_slots *slots = &w->m->log_slots;
@@ -198,7 +200,7 @@ struct slice machine_log_slot_command(const struct machine_log_slot *to, const c
                                       uint8_t bytes[LOG_SLOT_COMMAND_BYTES_MAX])
 {
     Holdfastpb__LogSlot move = HOLDFASTPB__LOG_SLOT__INIT;
-    move.name = (char *)(uintptr_t)to->name; /* packing only reads the texts */
+    move.name = (char *)(uintptr_t)to->name; /* packing does not modify the strings */
     move.from_timeline = (char *)(uintptr_t)from_timeline;
     move.timeline = (char *)(uintptr_t)to->timeline;
     move.index = to->index;

@@ -8,7 +8,7 @@
 #include "proto/pb_arena.h"
 #include "server/machine/internal.h"
 
-/* This limit never decides a result: an entry that needs more memory stops the node. */
+/* This limit never affects a result: an entry that needs more memory stops the node. */
 #define ARENA_BYTES_MAX ((size_t)8 << 30)
 
 const char *machine_strerror(enum machine_err err)
@@ -196,8 +196,8 @@ bool machine_has_partial_entry(const struct machine *m)
     return m->resumes.index != 0 || pending_is_invisible(&m->pending);
 }
 
-/* While there is a lower memtable, a flush takes only that. So an entry that overtakes a detached
- * delete never spills. */
+/* While there is a lower memtable, a flush writes only that, so an entry that overtakes a
+ * background delete never spills. */
 bool machine_may_spill(const struct machine *m)
 {
     if (kv_has_lower(m->kv))
@@ -212,7 +212,7 @@ bool machine_wants_flush(const struct machine *m)
 
 bool machine_awaits_flush(const struct machine *m)
 {
-    return pending_ends_spill(&m->pending) && !m->pending.is_detached;
+    return pending_ends_spill(&m->pending) && !m->pending.is_background;
 }
 
 static const struct machine_state *flush_state(const struct machine *m)
@@ -254,7 +254,7 @@ void machine_on_flush_begun(struct machine *m)
         if (m->resumes.index == 0)
             break;
         p->phase = PENDING_SPILLED;
-        p->is_detached = false;
+        p->is_background = false;
         p->before = m->state;
         break;
     case PENDING_RUNNING:
@@ -277,8 +277,8 @@ bool machine_on_flushed(struct machine *m)
     if (p->phase != PENDING_PUBLISHING)
         return false;
     p->phase = PENDING_NONE;
-    if (p->is_detached) {
-        keyspace_delete_end(m->keyspace);
+    if (p->is_background) {
+        keyspace_background_end(m->keyspace);
     } else {
         keyspace_commit_spilled(m->keyspace);
         m->state = p->after;
@@ -286,18 +286,18 @@ bool machine_on_flushed(struct machine *m)
     return true;
 }
 
-bool machine_detach_delete(struct machine *m)
+bool machine_start_background_delete(struct machine *m)
 {
     struct pending_entry *p = &m->pending;
-    if (p->phase != PENDING_NONE || !keyspace_delete_is_long(m->keyspace))
+    if (p->phase != PENDING_NONE || !keyspace_background_is_eligible(m->keyspace))
         return false;
-    /* The flushes up to its end publish these members, whatever overtakes it. */
+    /* Until the delete finishes, flushes publish this membership, whatever overtakes it. */
     arena_reset(&p->arena);
     if (!membership_encode(m->membership, &p->arena, &p->membership) ||
-        !keyspace_delete_detach(m->keyspace, m->resumes))
+        !keyspace_background_start(m->keyspace, m->resumes))
         return false;
     p->phase = PENDING_RUNNING;
-    p->is_detached = true;
+    p->is_background = true;
     p->before = m->state;
     state_advance(&m->state, m->resumes, keyspace_commit(m->keyspace));
     p->after = m->state;
@@ -305,22 +305,22 @@ bool machine_detach_delete(struct machine *m)
     return true;
 }
 
-bool machine_has_detached_delete(const struct machine *m)
+bool machine_has_background_delete(const struct machine *m)
 {
-    return pending_is_incomplete(&m->pending) && m->pending.is_detached;
+    return pending_is_incomplete(&m->pending) && m->pending.is_background;
 }
 
-enum machine_err machine_continue_delete(struct machine *m, struct command_reply *reply)
+enum machine_err machine_continue_background_delete(struct machine *m, struct command_reply *reply)
 {
     struct pending_entry *p = &m->pending;
-    ASSERT(machine_has_detached_delete(m));
-    enum keyspace_err err = keyspace_delete_continue(m->keyspace, reply);
+    ASSERT(machine_has_background_delete(m));
+    enum keyspace_err err = keyspace_background_continue(m->keyspace, reply);
     if (err != KEYSPACE_OK)
         return err_of(err);
     p->phase = p->phase == PENDING_SPILLED ? PENDING_COMPLETE : PENDING_UNFLUSHED;
     if (p->phase == PENDING_COMPLETE)
         return MACHINE_FLUSH;
-    keyspace_delete_end(m->keyspace);
+    keyspace_background_end(m->keyspace);
     return MACHINE_OK;
 }
 
@@ -342,7 +342,7 @@ bool machine_changes_auth(struct slice payload)
 static const struct {
     enum access_need need;
     keyspace_apply_fn *apply;
-    bool is_change;                  /* of keys, leases or users, by a client */
+    bool is_change;                  /* changes keys, leases or users on behalf of a client */
     machine_apply_fn *apply_cluster; /* instead of `apply`, for cluster-wide state */
 } commands[] = {
     [HOLDFASTPB__COMMAND__COMMAND_PUT] = { ACCESS_KEYS, keyspace_apply_put, true },
@@ -394,7 +394,8 @@ uint32_t machine_command_level(struct slice payload)
     return machine_level_needed((Holdfastpb__Command__CommandCase)field);
 }
 
-/* Another cluster has taken over, with all keys, leases and users. Leases still end here. */
+/* Whether the MOVED alarm rejects this command, because another cluster now owns the keys, leases
+ * and users. Leases still expire here. */
 static bool is_moved(const struct machine *m, const Holdfastpb__Command *command)
 {
     bool is_expiry = command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE &&
@@ -409,8 +410,8 @@ static enum machine_err apply_command(struct machine_write *w, const Holdfastpb_
     size_t which = (size_t)command->command_case;
     if (!command_is_known(which))
         return MACHINE_E_UNKNOWN;
-    /* A leader proposes no command that the cluster is not ready for. A command that cannot be
-     * applied has no effect. */
+    /* A leader never proposes a command above the cluster's feature level. If one appears anyway,
+     * it has no effect. */
     if (machine_level_needed(command->command_case) > w->m->state.feature_level) {
         if (reply)
             reply->error = ETCD_E_NOT_CAPABLE;
@@ -434,15 +435,15 @@ static enum machine_err apply_command(struct machine_write *w, const Holdfastpb_
 static enum machine_err apply_payload(struct machine_write *w, struct command_reply *reply)
 {
     struct machine *m = w->m;
-    /* An earlier slice has decoded the command, and found that it need not wait. */
+    /* An earlier slice has already decoded the command and found that it need not wait. */
     if (m->resumes.index != 0)
         return apply_command(w, m->command, reply);
     arena_reset(&m->command_arena);
     ProtobufCMessage *message;
     enum pb_err err = pb_arena_decode(&m->command_arena, &holdfastpb__command__descriptor,
                                       w->entry.payload, PB_LOG_DEPTH_MAX, &message);
-    /* The entry's checksum matched, so its bytes are what the leader proposed, and the leader
-     * checked them. */
+    /* The entry's checksum matched, so these are the bytes that the leader validated and
+     * proposed. */
     if (err != PB_OK)
         return err == PB_E_NOMEM ? MACHINE_E_NOMEM : MACHINE_E_UNKNOWN;
     m->command = (const Holdfastpb__Command *)message;
@@ -483,7 +484,7 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
             .auth_epoch = header->auth_revision,
             .password_epoch = header->password_epoch,
             .has_no_space = machine_alarm_is_on(&m->alarms, 0, MACHINE_ALARM_NOSPACE),
-            .may_detach = p->phase == PENDING_NONE,
+            .allows_background = p->phase == PENDING_NONE,
         },
     };
     keyspace_write_begin(&w.entry);
@@ -497,7 +498,7 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
         return err;
     m->resumes.index = 0;
     arena_reset(&m->command_arena);
-    if (p->phase == PENDING_SPILLED && !p->is_detached) {
+    if (p->phase == PENDING_SPILLED && !p->is_background) {
         p->phase = PENDING_COMPLETE;
         p->after = m->state;
         state_advance(&p->after, header->pos, keyspace_uncommitted(m->keyspace));
@@ -512,9 +513,9 @@ enum machine_err machine_reset(struct machine *m, uint64_t bump_revisions)
     struct raft_pos pos = { .term = m->state.applied.term, .index = m->state.applied.index + 1 };
     struct machine_write w = { .m = m, .entry = { .ks = m->keyspace, .pos = pos } };
     keyspace_write_begin(&w.entry);
-    enum machine_err err = machine_alarms_end(&w);
+    enum machine_err err = machine_alarms_clear(&w);
     if (err == MACHINE_OK)
-        err = machine_log_slots_end(&w, m->state.applied.index); /* it was made from all of it */
+        err = machine_log_slots_end(&w, m->state.applied.index); /* restored up to here */
     if (err == MACHINE_OK)
         err = err_of(keyspace_reset(&w.entry, bump_revisions));
     keyspace_write_end(&w.entry, err == MACHINE_OK);

@@ -1,17 +1,17 @@
-/* machine.h: the replicated state machine: committed commands in, a new state out.
+/* machine.h: the replicated state machine, which applies committed commands.
  *
- * The machine dispatches entries, and holds the cluster-wide state: members, alarms, replication
+ * The machine dispatches entries and holds the cluster-wide state: members, alarms, replication
  * slots and the feature level. Keys, leases and users are in its keyspace (server/keyspace).
  *
- * Deterministic (I5): no clock, random number, local limit or local error decides a result. When
- * this node cannot carry out a command (memory, disk), it stops. After each entry, rolling hashes
- * cover every effect: they are equal on all replicas at the same index.
+ * Deterministic (I5): no result depends on a clock, random number, local limit or local error. A
+ * node that cannot execute a command (out of memory, disk error) stops. Rolling hashes cover the
+ * effects of every entry, and are equal on all replicas at the same index.
  *
  * Owner:    the node.
  * Lifetime: open .. close.
- * Thread:   the loop's. No call reads for longer than a slice: machine_apply returns MACHINE_MORE
- *           and is called again with the same entry.
- * Errors:   machine_err; on any but MACHINE_OK, _MORE, _FLUSH and _WAITS stop the node. */
+ * Thread:   the event loop. No call runs for longer than a slice: machine_apply returns
+ *           MACHINE_MORE and is called again with the same entry.
+ * Errors:   machine_err; on anything but MACHINE_OK, _MORE, _FLUSH or _WAITS the node must stop. */
 #ifndef SERVER_MACHINE_MACHINE_H
 #define SERVER_MACHINE_MACHINE_H
 
@@ -29,11 +29,11 @@
 #define MACHINE_ERRORS(X)                                                                        \
     X(MACHINE_OK, "ok")                                                                          \
     X(MACHINE_MORE, "not finished")                                                              \
-    X(MACHINE_FLUSH, "waits for a flush")                                                        \
-    X(MACHINE_WAITS, "waits for a long delete")                                                  \
+    X(MACHINE_FLUSH, "waiting for a flush")                                                      \
+    X(MACHINE_WAITS, "waiting for a background delete")                                          \
     X(MACHINE_E_NOMEM, "out of memory while applying the log")                                   \
-    X(MACHINE_E_STORE, "the store cannot be read while applying the log")                        \
-    X(MACHINE_E_CORRUPT, "a row of the store fails its checksum while applying the log")         \
+    X(MACHINE_E_STORE, "could not read the store while applying the log")                        \
+    X(MACHINE_E_CORRUPT, "checksum mismatch in a store row while applying the log")              \
     X(MACHINE_E_UNKNOWN, "the log holds a command that this version does not know; install the " \
                          "version that the other members run")
 
@@ -43,18 +43,18 @@ enum machine_err { MACHINE_ERRORS(MACHINE_ENUM_ENTRY) };
 
 const char *machine_strerror(enum machine_err err);
 
-/* The state that a flush publishes and a restart begins with. */
+/* The state that a flush publishes and a restart resumes from. */
 struct machine_state {
     struct raft_pos applied;
     int64_t revision;
     int64_t compact_revision; /* 0: never compacted */
-    /* Hash of the data (keys, leases, users), which a standby cluster has, too. */
+    /* Hash of the data (keys, leases, users); the same on a standby cluster. */
     uint64_t state_hash;
     uint64_t cluster_hash; /* hash of members, feature level and alarms */
     uint32_t feature_level;
 };
 
-/* Reads the state from what the store published. */
+/* Extracts the machine's state from the store's published state. */
 struct machine_state machine_state_of(const struct store_state *published);
 
 /* Combines both hashes into one, which members compare. */
@@ -62,45 +62,45 @@ uint64_t machine_state_hash(const struct machine_state *state);
 
 struct machine;
 
-/* membership: borrowed and changed in place. Opens the keyspace, too. */
+/* Opens the machine and its keyspace. `membership` is borrowed and modified in place. */
 enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct membership *membership,
                               const struct machine_state *state) MUST_USE;
 void machine_close(struct machine *m); /* m may be NULL */
 
-/* Starts over from another store, after a snapshot was installed. The addresses of the machine and
- * its keyspace stay valid. After an error, nothing has changed. */
+/* Reloads from another store after a snapshot was installed. The addresses of the machine and its
+ * keyspace stay valid. On error, nothing has changed. */
 enum machine_err machine_reopen(struct machine *m, struct kv *kv, const struct machine_state *state)
     MUST_USE;
 
 struct keyspace *machine_keyspace(const struct machine *m);
 
-/* The state up to which every entry has taken effect. */
+/* Returns the state up to which every entry has taken effect. */
 const struct machine_state *machine_state(const struct machine *m);
 
-/* The state after the last applied entry, which is what members compare. It is ahead of
- * machine_state only during a detached delete, which it counts as complete. Clients' reads use
- * neither: they go through keyspace_read_begin. */
+/* Returns the state after the last applied entry, which is what members compare. It is ahead of
+ * machine_state only during a background delete, which it counts as complete. Client reads use
+ * neither; they go through keyspace_read_begin. */
 const struct machine_state *machine_newest(const struct machine *m);
 
 const struct machine_alarms *machine_alarms(const struct machine *m);
 const struct machine_log_slots *machine_log_slots(const struct machine *m);
 
-/* The feature level that this command needs; UINT32_MAX when the payload is not a command. The
- * payload may be any bytes. */
+/* Returns the feature level that the command needs, or UINT32_MAX if the payload is not a command.
+ * The payload may be arbitrary bytes. */
 uint32_t machine_command_level(struct slice payload);
 
-/* The command_case of an encoded command, without decoding it; 0: there is none. */
+/* Returns the command_case of an encoded command without decoding it, or 0 if there is none. */
 uint64_t machine_command_case(struct slice payload);
 
 /* Whether an entry changes users, roles or whether authentication is enabled. The payload may be
- * any bytes. */
+ * arbitrary bytes. */
 bool machine_changes_auth(struct slice payload);
 
-/* How often the membership has changed since open. */
+/* Returns the number of membership changes since the machine was opened. */
 uint64_t machine_membership_changes(const struct machine *m);
 
-/* Encloses one or more calls of machine_apply, and pins what they read. The memtable is frozen only
- * between batches. KV_E_BUSY: too many readers; try again later. */
+/* A batch spans one or more calls of machine_apply and pins what they read. The memtable is frozen
+ * only between batches. KV_E_BUSY: too many readers; retry later. */
 enum kv_err machine_batch_begin(struct machine *m) MUST_USE;
 void machine_batch_end(struct machine *m);
 
@@ -110,21 +110,21 @@ void machine_batch_end(struct machine *m);
 enum machine_err machine_apply(struct machine *m, const struct entry_header *header,
                                struct slice payload, struct command_reply *reply) MUST_USE;
 
-/* Makes the state the beginning of another cluster, which has no alarms and archives elsewhere.
- * Takes one log index, as an entry does. With bump_revisions > 0 the revision rises by so much, and
- * all history counts as compacted. Call it within a batch; only the store and the membership are
- * then still those of the old cluster. */
+/* Turns the state into the start of a new cluster, which has no alarms and archives to a new
+ * timeline. Consumes one log index, like an entry. A nonzero bump_revisions is added to the
+ * revision and marks all history as compacted. Call it within a batch. Afterwards only the store
+ * and the membership still belong to the old cluster. */
 enum machine_err machine_reset(struct machine *m, uint64_t bump_revisions) MUST_USE;
 
 /* ---- flushes ----
  *
- * An entry can change more keys than memory holds, and must not be visible before it is complete.
+ * An entry can change more keys than fit in memory, but must not be visible until it is complete.
  * Such an entry spills: flushes write its changes so far, but still publish the state before it.
  * When it is complete, machine_apply returns MACHINE_FLUSH, and the next flush publishes all of it.
- * After a crash before that, the entry is applied again from its beginning, and writes the same
+ * After a crash before that flush, the entry is applied again from the start and writes the same
  * rows. */
 
-/* Whether an entry has begun but not taken effect. Then a flush may begin only if
+/* Whether an entry has started but not yet taken effect. If so, a flush may start only when
  * machine_may_spill or machine_wants_flush is true. */
 bool machine_has_partial_entry(const struct machine *m);
 bool machine_may_spill(const struct machine *m);
@@ -132,37 +132,40 @@ bool machine_may_spill(const struct machine *m);
 /* Whether the changes of an entry are complete and need a flush now. */
 bool machine_wants_flush(const struct machine *m);
 
-/* After machine_apply has returned MACHINE_FLUSH, until machine_on_flushed has returned true.
- * Nothing may be applied. */
+/* True from when machine_apply returns MACHINE_FLUSH until machine_on_flushed returns true. Nothing
+ * may be applied in that time. */
 bool machine_awaits_flush(const struct machine *m);
 
-/* The last entry that the next flush publishes. */
+/* Returns the last entry that the next flush will publish. */
 struct raft_pos machine_flush_pos(const struct machine *m);
 
 /* Sets flush->ends_spill, and the fields of flush->state that struct machine_state has. */
 void machine_flush_prepare(const struct machine *m, struct store_flush *flush);
 
-/* The members at machine_flush_pos, encoded in the arena. False: the arena is full. */
+/* Encodes the membership as of machine_flush_pos in the arena. Returns false if the arena is
+ * full. */
 bool machine_flush_membership(const struct machine *m, struct arena *a, struct slice *ret_bytes)
     MUST_USE;
 
-/* Call when a flush begins, and when it has ended. True: the last entry that it published has taken
- * effect only now. */
+/* Call when a flush starts and when it finishes. machine_on_flushed returns true if the last
+ * published entry has taken effect only now. */
 void machine_on_flush_begun(struct machine *m);
 bool machine_on_flushed(struct machine *m) MUST_USE;
 
-/* ---- a delete that later entries overtake (server/keyspace/long_delete.h) ---- */
+/* ---- background deletes (server/keyspace/background_delete.h) ---- */
 
-/* Call between batches, after MACHINE_MORE. True: the entry is a long delete, and continues with
- * machine_continue_delete. machine_apply is ready for the next entry. It returns MACHINE_WAITS,
- * without any effect, for an entry that has to wait until the delete has taken effect. */
-bool machine_detach_delete(struct machine *m);
+/* Call between batches, after MACHINE_MORE. Returns true if the entry has become a background
+ * delete, to be driven by machine_continue_background_delete. machine_apply then accepts the next
+ * entry; it returns MACHINE_WAITS, with no effect, for one that must wait until the delete has
+ * taken effect. */
+bool machine_start_background_delete(struct machine *m);
 
-/* Whether a detached delete has keys left to delete. */
-bool machine_has_detached_delete(const struct machine *m);
+/* Whether a background delete has keys left to delete. */
+bool machine_has_background_delete(const struct machine *m);
 
-/* Deletes more keys, within a batch. `reply` is that of the delete, or NULL. MACHINE_OK: it has
- * taken effect. MACHINE_FLUSH: it takes effect with the next flush. */
-enum machine_err machine_continue_delete(struct machine *m, struct command_reply *reply) MUST_USE;
+/* Runs its next slice, within a batch. `reply` is the delete's, or NULL. Returns MACHINE_OK once it
+ * has taken effect, or MACHINE_FLUSH if it will do so with the next flush. */
+enum machine_err machine_continue_background_delete(struct machine *m, struct command_reply *reply)
+    MUST_USE;
 
 #endif

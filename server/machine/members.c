@@ -1,12 +1,12 @@
-/* The members of the cluster, and the feature level that all of them support. Both are in the
- * metadata of the store and of snapshots, because they are needed before any row can be read. */
+/* The cluster's membership and feature level. Both are kept in the metadata of the store and of
+ * snapshots, because they are needed before any row can be read. */
 #include "base/checksum.h"
 #include "server/machine/internal.h"
 #include "server/members/membership_change.h"
 
-/* The hash covers the log's entries about members, not the resulting membership. The membership can
- * differ: a member that joins starts with an empty one, and each member knows by itself which disks
- * the cluster formed with. */
+/* Hashes the log entry rather than the resulting membership, which can differ between members: a
+ * joining member starts with an empty one, and each member learns outside the log which disks the
+ * cluster formed with. */
 static void cluster_hash_extend(struct machine_write *w)
 {
     struct machine_state *state = &w->m->state;
@@ -20,7 +20,7 @@ static enum machine_err member_change(struct machine *m, const struct membership
                                                                        : MACHINE_OK;
 }
 
-/* The leader records the disk of an added member, once (I7a; formation.c, step 8). */
+/* Records the disk incarnation of an added member, only once (I7a; formation.c, step 8). */
 static enum machine_err record_incarnation(struct machine *m, const struct membership_member *known,
                                            ProtobufCBinaryData incarnation)
 {
@@ -32,7 +32,7 @@ static enum machine_err record_incarnation(struct machine *m, const struct membe
     return member_change(m, &member);
 }
 
-/* Attributes that do not fit into a membership are ignored, in the same way on every replica. */
+/* Attributes that exceed the membership's limits are ignored, identically on every replica. */
 enum machine_err machine_apply_member_attributes(struct machine_write *w,
                                                  const Holdfastpb__Command *command,
                                                  struct command_reply *reply)
@@ -78,9 +78,11 @@ enum machine_err machine_apply_config(struct machine_write *w, uint64_t index)
         return err == MEMBERSHIP_E_NOMEM ? MACHINE_E_NOMEM : MACHINE_E_UNKNOWN;
     m->membership_changes++;
     cluster_hash_extend(w);
-    /* The entry says so, since members that joined later do not know who was there before. */
+    /* The entry carries this flag because members that joined later do not know the previous
+     * membership. */
     bool is_new_cluster = m->membership->begins_cluster;
     enum machine_err failed = machine_alarms_review(w, is_new_cluster);
-    /* The archive must not go on in the old cluster's line, even if no member recalls why. */
+    /* The archive must not continue the old cluster's timeline, even if no member remembers the
+     * promotion. */
     return failed == MACHINE_OK && is_new_cluster ? machine_log_slots_end(w, 0) : failed;
 }

@@ -36,7 +36,8 @@ static uint32_t count(const struct agreement *a, const struct membership *m, boo
     return counted;
 }
 
-uint64_t agreement_odd_one(const struct agreement *a, const struct membership *m, uint64_t self)
+uint64_t agreement_diverged_member(const struct agreement *a, const struct membership *m,
+                                   uint64_t self)
 {
     uint32_t voters = 0;
     for (uint32_t i = 0; i < m->member_count; i++)

@@ -1,15 +1,17 @@
-/* era.h: a new history never reuses the terms of the one that it forks from.
+/* era.h: ensures that a new history never reuses the terms of the one that it forks from.
  *
- * Terms are unique among members that vote with each other. A cluster that begins without the old
- * members (force.c) has no vote of theirs, and they may still run. So both could use the next term:
- *   1. the old cluster is at term 5, and is cut off; a standby takes over from its last entry, 100
- *   2. both elect a leader in term 6, and each has its own entry 101 of term 6
- *   3. whoever compares the two logs by index and term (Raft §5.3) takes them for the same.
- * So a new cluster begins an era, and so does a restored one: it jumps to a term that the old
- * members do not reach. The entries then show where a history forks off.
+ * Terms are unique only among members that vote together. A cluster that starts without the old
+ * members (force.c) does not need their votes, and they may still be running, so both could use the
+ * next term:
+ *   1. The old cluster is partitioned at term 5; a standby is promoted at its last entry, 100.
+ *   2. Both elect a leader in term 6, and each appends a different entry 101 in term 6.
+ *   3. Compared by index and term (Raft §5.3), the two logs appear identical.
  *
- * Two restores or forced restarts from the same point can still share an era. A standby tells those
- * apart by their timelines (server/backup/standby/lineage.h). */
+ * A new or restored cluster therefore starts a new era: it jumps to a term that the old members
+ * will not reach. The entries then show where the history forks.
+ *
+ * Two restores or forced restarts from the same point can still share an era. A standby
+ * distinguishes those by their timelines (server/backup/standby/lineage.h). */
 #ifndef SERVER_REPLICA_ERA_H
 #define SERVER_REPLICA_ERA_H
 
@@ -24,20 +26,20 @@ static inline uint64_t era_of(uint64_t term)
     return term / ERA_TERMS;
 }
 
-/* The first term of the era behind that of `term`. */
+/* Returns the first term of the era after that of `term`. */
 static inline uint64_t era_next(uint64_t term)
 {
     return (era_of(term) + 1) * ERA_TERMS;
 }
 
-/* Two clusters may go on from the same one, and not hear of each other until later: a standby that
- * is promoted without the archive, and a member with --force-new-cluster. So their eras depend on
- * who founds them. */
+/* Two clusters may fork from the same parent without knowing of each other, e.g. a standby promoted
+ * without the archive and a member started with --force-new-cluster. Their eras therefore depend on
+ * their initial member. */
 #define ERAS_APART ((uint64_t)1000000)
 
-/* Multiples of ERAS_APART are reserved for clusters that won a claim before they began
- * (server/backup/archiver/claim.h). Every entry of such a cluster thus records that, and nobody who
- * can write to the repository can take it back. */
+/* Multiples of ERAS_APART are reserved for clusters that won a promotion claim before they started
+ * (server/backup/archiver/claim.h). Every entry of such a cluster thus records the claim, and write
+ * access to the repository is not enough to undo it. */
 static inline bool era_is_claimed(uint64_t term)
 {
     return era_of(term) > 0 && era_of(term) % ERAS_APART == 0;
@@ -48,8 +50,8 @@ static inline uint64_t era_next_claimed(uint64_t term)
     return (era_of(term) / ERAS_APART + 1) * ERAS_APART * ERA_TERMS;
 }
 
-/* Whether the promotion with the first term prevails over the one with the second, whatever the
- * repository says. */
+/* Whether the promotion at `term` prevails over the one at `other`, regardless of the repository's
+ * contents. */
 static inline bool era_overrules(uint64_t term, uint64_t other)
 {
     return era_is_claimed(term) && era_of(term) > era_of(other);
@@ -61,7 +63,7 @@ static inline uint64_t era_alone(uint64_t term, uint64_t initial_member)
     return era_is_claimed(first) ? era_next(first) : first;
 }
 
-/* After all of those: for a cluster that others know of. */
+/* Returns a term above any era_alone, for a cluster that others know about. */
 static inline uint64_t era_agreed(uint64_t term)
 {
     return era_next_claimed(era_next_claimed(term));

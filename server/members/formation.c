@@ -8,61 +8,61 @@
 #include "peer.pb-c.h"
 #include "proto/pb_arena.h"
 
-/* Why no two disks that live at the same time ever form with different sets (I7a).
+/* Proof that no two disks that are live at the same time form with different sets (I7a).
  *
- * Given:
- *  (a) at most one disk of each member lives at a time, and a wiped disk never comes back;
- *  (b) a disk makes durable what it announces before it announces it;
- *  (c) a disk announces to another disk only after that one has answered its Hello. So when R
- *      counts an announcement of disk A, R processed A's Hello while A lived;
- *  (d) from the moment R processes a Hello of another disk of the same member, announcements on A's
+ * Assumptions:
+ *  (a) At most one disk of each member is live at a time, and a wiped disk never comes back.
+ *  (b) A disk makes a set durable before announcing it.
+ *  (c) A disk announces to another only after that disk has acknowledged its Hello. So when R
+ *      counts an announcement from disk A, R processed A's Hello while A was live.
+ *  (d) Once R has processed a Hello from another disk of the same member, announcements on A's
  *      older connections no longer count.
  *
- *  0. A member forms first-hand when it has met every disk of S and has counted an announcement of
- *     S from each of the others. Its own record, saved as formed, stands for its own announcement
- *     below.
- *  1. Let every disk of S have announced S. Let E be the first of them to die, and D the last to be
- *     born. E announced S after it had processed a Hello of D, so E lived when D was born. So there
- *     is an instant at which all disks of S live. Sets for which this holds follow one another in
- *     time: by (a), it never holds for two different ones at the same instant.
- *  2. So step 1 holds for every set that any disk ever forms with; a disk that adopts a set adds
- *     none.
- *  3. Suppose S' came before S and differs from it for member z: disk S'[z] was dead when S[z] was
- *     born. Suppose disk R lives now and formed with S', and some disk formed with S. R lived at
- *     the instant of S' and (as it lives now) at that of S. So S[r] is R, and R announced S after
- *     it had processed the Hello of S[z]. Forming is final, so R formed with S' after that.
- *  4. If R formed first-hand, it then counted an announcement of S'[z]. By (d) this came on a
- *     connection whose Hello R processed after that of S[z], so by (c) S'[z] lived after S[z] was
- *     born. Contradiction.
+ *  0. A member forms directly when it has met every disk of S and has counted an announcement of S
+ *     from each of the others. Below, saving its own record as formed counts as its own
+ *     announcement.
+ *  1. Let every disk of S have announced S. Let E be the first of them to be lost, and D the last
+ *     to be created. E announced S after processing a Hello from D, so E was live when D was
+ *     created. Hence there is an instant at which all disks of S are live. Such sets are ordered in
+ *     time: by (a), no two different ones share an instant.
+ *  2. Step 1 therefore holds for every set that any disk ever forms with, since adopting a set adds
+ *     no new one.
+ *  3. Suppose S' precedes S and differs from it for member z: disk S'[z] was lost before S[z] was
+ *     created. Suppose disk R is live now and formed with S', and some disk formed with S. R was
+ *     live at the instant of S' and, since it is live now, at that of S. So S[r] is R, and R
+ *     announced S after processing the Hello of S[z]. Forming is final, so R formed with S' after
+ *     that.
+ *  4. If R formed directly, it then counted an announcement from S'[z]. By (d) this arrived on a
+ *     connection whose Hello R processed after that of S[z], so by (c) S'[z] was live after S[z]
+ *     was created. Contradiction.
  *  5. If R adopted S' from G, then G had formed with S'. Of all disks that announced S before they
- *     formed with S', take R as the first; so G is not in S. G lived at the instant of S'. Since G
- *     is not in S, it was dead before the instant of S; and R had processed the Hello of S[g]
- *     before it announced S. As in step 4, no announcement of G counts after that.
+ *     formed with S', take R as the first; then G is not in S. G was live at the instant of S'.
+ *     Since G is not in S, it was lost before the instant of S, and R processed the Hello of S[g]
+ *     before announcing S. As in step 4, no announcement from G counts after that.
  *
  * The same holds for a wiped disk. Let B be the blank disk of member x after its disk A was wiped:
- *  6. If some living disk has formed with S, S[x] = A: that disk never announces anything but S. So
- *     B never counts a set that contains B from every disk, and the formed S that B hears names A,
- *     which is fatal for B.
- *  7. If no living disk has formed: the disks that voted are gone, and they are fewer than a
- *     majority unless a majority of the disks is lost. B replaces A in every record, and all
- *     members settle anew.
+ *  6. If some live disk has formed with S, where S[x] = A, that disk never announces anything but
+ *     S. So B never receives a set containing B from every disk, and the formed S that it does
+ *     receive names A, which is fatal for B.
+ *  7. If no live disk has formed, the disks that voted are gone, and they are fewer than a majority
+ *     unless a majority of the disks is lost. B replaces A in every record, and the members agree
+ *     on a new set.
  *
- * It also holds for members that the log adds (formation_on_members, joins). The log records a disk
- * for a member that has none, and never replaces it (machine.c, apply_member_attributes; a removed
- * id does not come back). A disk that has formed has S in its membership before it applies
- * anything:
- *  8. So at most one disk of each member is ever named by a record that says `formed`: for an
- *     initial member the disk in S, for any other member the first disk that a committed entry
- *     names.
- *  9. A disk gets a voice by forming (above), or by a formed record that names it: one disk per
- *     member. A record that lags behind the log, or runs ahead of a restored state, names fewer
- *     members or some that are gone, but never another disk.
- * 10. A blank disk B of a member whose recorded disk is A never gets a voice. The members that know
- *     A tell B so, when it says Hello or by announcement.
+ * It also holds for members added through the log (formation_on_members, joins). The log records a
+ * disk for a member that has none, and never replaces it (server/machine/members.c,
+ * record_incarnation; a removed ID is not reused). A disk that has formed has S in its membership
+ * before it applies anything:
+ *  8. So at most one disk of each member is ever named by a formed record: for an initial member
+ *     the disk in S, and for any other member the first disk that a committed entry names.
+ *  9. A disk may vote only after forming (above) or receiving a formed record that names it, so one
+ *     disk per member votes. A record that lags the log, or is ahead of a restored state, may omit
+ *     members or include removed ones, but never names a different disk.
+ * 10. A blank disk B of a member whose recorded disk is A never votes. The members that know A
+ *     reject B, in response to its Hello or by announcement.
  *
- * Progress: once no disk is replaced any more, the last Hello that every member processes from each
- *           other member is that of its living disk. Then all records become equal, each is saved
- *           and announced, and every member forms or adopts. */
+ * Progress: once disks stop being replaced, the last Hello that each member processes from each
+ *           other member is that of its live disk. All records then become equal, each is saved and
+ *           announced, and every member forms or adopts. */
 
 const char *formation_strerror(enum formation_err err)
 {
@@ -130,7 +130,7 @@ static bool record_is_complete(const struct formation_record *r)
     return r->count > 0;
 }
 
-/* Returns the member's position; RAFT_MEMBERS_MAX when the record does not contain it. */
+/* Returns the member's position, or RAFT_MEMBERS_MAX if the record does not contain it. */
 static uint32_t record_find(const struct formation_record *r, uint64_t member)
 {
     for (uint32_t i = 0; i < r->count; i++) {
@@ -203,9 +203,9 @@ static bool record_decode(struct slice bytes, struct formation_record *ret_recor
     arena_init(&a, 64 * (size_t)FORMATION_BYTES_MAX);
     Holdfastpb__Formation *pb =
         (Holdfastpb__Formation *)pb_arena_unpack(&a, &holdfastpb__formation__descriptor, bytes);
-    bool good = pb && record_of_pb(pb, ret_record);
+    bool is_valid = pb && record_of_pb(pb, ret_record);
     arena_done(&a);
-    return good;
+    return is_valid;
 }
 
 /* ---- decisions ---- */
@@ -216,7 +216,7 @@ static const char *refuse(struct formation *f, uint64_t member, const char *what
     const char *name = i < RAFT_MEMBERS_MAX && f->names[i][0] != '\0' ? f->names[i] : "unnamed";
     IGNORE(snprintf(f->text, sizeof f->text, "member %s (%llx): %s", name,
                     (unsigned long long)member, what) < 0,
-           "the format cannot fail, and what is cut is the tail of an advice");
+           "formatting cannot fail, and truncation only shortens the hint");
     return f->text;
 }
 
@@ -224,8 +224,8 @@ static const char *refuse_wiped(struct formation *f, uint64_t member)
 {
     return refuse(f, member,
                   "this data directory is blank, but the cluster formed with another disk for "
-                  "this member; use the old data directory, or if that is lost, begin anew: "
-                  "`holdfastctl member replace NAME` says how");
+                  "this member; use the old data directory or, if it is lost, replace the member "
+                  "with `holdfastctl member replace NAME`");
 }
 
 static void announce_prepare(struct formation *f, struct formation_effects *effects)
@@ -233,7 +233,7 @@ static void announce_prepare(struct formation *f, struct formation_effects *effe
     effects->announce = record_encode(&f->durable, f->announce_bytes);
 }
 
-/* Whether the newest record that we know is also the durable one. */
+/* Whether the newest known record is durable. */
 static bool is_settled(const struct formation *f)
 {
     return record_equal(&f->wanted, &f->durable);
@@ -250,7 +250,7 @@ static bool all_announced(const struct formation *f)
     return true;
 }
 
-/* Takes the next step that our knowledge allows: form, or save. */
+/* Takes the next step, if one is possible: form, or save. */
 static void formation_advance(struct formation *f, struct formation_effects *effects)
 {
     if (f->save_in_flight || !record_is_complete(&f->wanted) || (f->joins && !f->wanted.formed))
@@ -353,8 +353,8 @@ uint32_t formation_saved_count(struct slice saved, uint64_t own_id)
 
 struct slice formation_hello_hash(const struct formation *f)
 {
-    bool has_one = !f->wanted.formed && !f->joins;
-    return slice_of(f->initial_cluster_hash, has_one ? MEMBERSHIP_HASH_BYTES : 0);
+    bool has_hash = !f->wanted.formed && !f->joins;
+    return slice_of(f->initial_cluster_hash, has_hash ? MEMBERSHIP_HASH_BYTES : 0);
 }
 
 const char *formation_on_hello(struct formation *f, uint64_t member, const uint8_t *incarnation,
@@ -367,21 +367,22 @@ const char *formation_on_hello(struct formation *f, uint64_t member, const uint8
     if (i == RAFT_MEMBERS_MAX)
         return f->wanted.formed || f->joins
                    ? NULL
-                   : refuse(f, member, "not in --initial-cluster of the other side");
+                   : refuse(f, member, "not listed in the peer's --initial-cluster");
     struct formation_disk *disk = &f->wanted.disks[i];
     bool is_same = disk->met && incarnation_equal(disk->incarnation, incarnation);
     if (f->wanted.formed) {
-        /* This also applies while `formed` is still being written: it may be on the disk
-         * already. */
+        /* This also applies while `formed` is still being written, since it may already be on
+         * disk. */
         *ret_final = !is_same;
         return is_same ? NULL : refuse_wiped(f, member);
     }
     struct slice own_hash = formation_hello_hash(f);
     if (initial_cluster_hash.size > 0 && !slice_equal(initial_cluster_hash, own_hash))
-        return refuse(f, member,
-                      "its initial cluster is not the one of the other side; compare "
-                      "--initial-cluster and --initial-cluster-token, and when a snapshot was "
-                      "restored, restore the same one on each member with the same flags");
+        return refuse(
+            f, member,
+            "initial cluster differs from the peer's; compare --initial-cluster and "
+            "--initial-cluster-token, and if restoring a snapshot, restore the same one on "
+            "each member with the same flags");
     if (!is_same) {
         disk->met = true;
         memcpy(disk->incarnation, incarnation, MEMBERSHIP_INCARNATION_BYTES);
@@ -395,24 +396,24 @@ void formation_on_link_up(struct formation *f, uint64_t member,
                           struct formation_effects *ret_effects)
 {
     *ret_effects = (struct formation_effects){ 0 };
-    /* If not settled, a save is under way or a member is missing. The announcement follows when
-     * that is done. */
+    /* If not settled, a save is in flight or a member is missing. The announcement is sent once
+     * that is resolved. */
     if (!is_settled(f) || record_find(&f->wanted, member) == RAFT_MEMBERS_MAX)
         return;
     ret_effects->announce_to = member;
     announce_prepare(f, ret_effects);
 }
 
-/* Handles the record of a member that may vote already. Either the set that it formed with contains
- * our disk, or we are too late. */
+/* Handles the record of a member that has already formed. Either its set contains our disk, or the
+ * cluster formed without it. */
 static void on_formed_member(struct formation *f, const struct formation_record *theirs,
                              struct formation_effects *effects)
 {
     uint32_t own = record_find(&f->wanted, f->own_id);
-    uint32_t there = record_find(theirs, f->own_id);
-    if (there == RAFT_MEMBERS_MAX)
-        return; /* its log has not added us yet, or has removed us; others will tell us */
-    if (!incarnation_equal(theirs->disks[there].incarnation, f->wanted.disks[own].incarnation)) {
+    uint32_t their_i = record_find(theirs, f->own_id);
+    if (their_i == RAFT_MEMBERS_MAX)
+        return; /* its log has not added us yet, or has removed us; others will report that */
+    if (!incarnation_equal(theirs->disks[their_i].incarnation, f->wanted.disks[own].incarnation)) {
         effects->fatal = refuse_wiped(f, f->own_id);
         return;
     }
@@ -433,9 +434,9 @@ bool formation_on_announce(struct formation *f, uint64_t member, struct slice by
         return true;
     if (member == f->own_id)
         return false;
-    uint32_t there = record_find(&theirs, member);
+    uint32_t their_i = record_find(&theirs, member);
     if (f->joins) {
-        if (theirs.formed && there < RAFT_MEMBERS_MAX)
+        if (theirs.formed && their_i < RAFT_MEMBERS_MAX)
             on_formed_member(f, &theirs, ret_effects);
         return true;
     }
@@ -446,8 +447,8 @@ bool formation_on_announce(struct formation *f, uint64_t member, struct slice by
         return false;
     /* Ignore an announcement from a disk other than the one in the member's last Hello (step 4). */
     const struct formation_disk *disk = &f->wanted.disks[i];
-    if (there == RAFT_MEMBERS_MAX || !disk->met ||
-        !incarnation_equal(theirs.disks[there].incarnation, disk->incarnation))
+    if (their_i == RAFT_MEMBERS_MAX || !disk->met ||
+        !incarnation_equal(theirs.disks[their_i].incarnation, disk->incarnation))
         return true;
     if (theirs.formed) {
         on_formed_member(f, &theirs, ret_effects);
@@ -462,8 +463,8 @@ void formation_on_refused(struct formation *f, uint64_t member, bool is_final,
                           struct formation_effects *ret_effects)
 {
     *ret_effects = (struct formation_effects){ 0 };
-    /* A disk that has formed continues, whatever others say. For an initial member, only other
-     * initial members can know that its disk was replaced. */
+    /* A disk that has formed ignores rejections. Only other initial members can know that an
+     * initial member's disk was replaced. */
     bool can_know = f->joins || record_find(&f->wanted, member) < RAFT_MEMBERS_MAX;
     if (is_final && !f->wanted.formed && can_know)
         ret_effects->fatal = refuse_wiped(f, f->own_id);

@@ -12,7 +12,7 @@ _Static_assert((size_t)RAFT_MEMBERS_MAX *(MEMBERSHIP_NAME_BYTES_MAX + MEMBERSHIP
                                           2 * MEMBERSHIP_URLS_MAX *
                                               (MEMBERSHIP_URL_BYTES_MAX + 16)) <
                    TEXTS_BYTES_MAX / 2,
-               "the texts of a full membership fit");
+               "the strings of a full membership must fit");
 
 const char *membership_strerror(enum membership_err err)
 {
@@ -38,7 +38,7 @@ void membership_done(struct membership *m)
     membership_init(m);
 }
 
-/* ---- copying, which is where the bounds are kept ---- */
+/* ---- copying, which enforces the bounds ---- */
 
 static enum membership_err text_copy(struct arena *a, const char *text, size_t max,
                                      const char **ret_copy)
@@ -82,7 +82,7 @@ static enum membership_err member_copy(struct arena *a, const struct membership_
     return err;
 }
 
-/* Appends a copy; ids must ascend. */
+/* Appends a copy of the member; IDs must be ascending. */
 static enum membership_err member_push(struct membership *m, const struct membership_member *from)
 {
     if (m->member_count == RAFT_MEMBERS_MAX)
@@ -94,56 +94,56 @@ static enum membership_err member_push(struct membership *m, const struct member
 }
 
 /* Replaces the contents with a membership that was prepared separately. */
-static enum membership_err membership_replace(struct membership *m, struct membership *made,
+static enum membership_err membership_replace(struct membership *m, struct membership *result,
                                               enum membership_err err)
 {
     if (err != MEMBERSHIP_OK) {
-        membership_done(made);
+        membership_done(result);
         return err;
     }
     membership_done(m);
-    *m = *made;
+    *m = *result;
     return MEMBERSHIP_OK;
 }
 
 static struct membership without_members(const struct membership *m)
 {
-    struct membership made;
-    membership_init(&made);
-    made.config_index = m->config_index;
-    made.removed_count = m->removed_count;
-    memcpy(made.removed_ids, m->removed_ids, sizeof made.removed_ids);
-    return made;
+    struct membership result;
+    membership_init(&result);
+    result.config_index = m->config_index;
+    result.removed_count = m->removed_count;
+    memcpy(result.removed_ids, m->removed_ids, sizeof result.removed_ids);
+    return result;
 }
 
 enum membership_err membership_copy(struct membership *to, const struct membership *from)
 {
-    struct membership made = without_members(from);
+    struct membership result = without_members(from);
     enum membership_err err = MEMBERSHIP_OK;
     for (uint32_t i = 0; i < from->member_count && err == MEMBERSHIP_OK; i++)
-        err = member_push(&made, &from->members[i]);
-    return membership_replace(to, &made, err);
+        err = member_push(&result, &from->members[i]);
+    return membership_replace(to, &result, err);
 }
 
 enum membership_err membership_put(struct membership *m, const struct membership_member *member)
 {
     ASSERT(member->id != 0);
     ASSERT(member->roles != 0);
-    struct membership made = without_members(m);
+    struct membership result = without_members(m);
     enum membership_err err = MEMBERSHIP_OK;
     bool placed = false;
     for (uint32_t i = 0; i < m->member_count && err == MEMBERSHIP_OK; i++) {
         const struct membership_member *old = &m->members[i];
         if (!placed && old->id >= member->id) {
-            err = member_push(&made, member);
+            err = member_push(&result, member);
             placed = true;
         }
         if (err == MEMBERSHIP_OK && old->id != member->id)
-            err = member_push(&made, old);
+            err = member_push(&result, old);
     }
     if (err == MEMBERSHIP_OK && !placed)
-        err = member_push(&made, member);
-    return membership_replace(m, &made, err);
+        err = member_push(&result, member);
+    return membership_replace(m, &result, err);
 }
 
 static void remember_removed(struct membership *m, uint64_t id)
@@ -177,7 +177,7 @@ bool membership_is_removed(const struct membership *m, uint64_t id)
     return false;
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
 const struct membership_member *membership_by_id(const struct membership *m, uint64_t id)
 {
@@ -325,7 +325,7 @@ static bool urls_of_pb(char **urls, size_t count, struct membership_urls *ret_ur
     return true;
 }
 
-/* The lengths of texts are checked when they are copied. */
+/* String lengths are checked later, when they are copied. */
 static bool member_of_pb(const Holdfastpb__MemberRecord *pb, uint64_t id_before,
                          struct membership_member *ret_member)
 {
@@ -392,12 +392,12 @@ enum membership_err membership_decode(struct membership *m, struct slice bytes)
     ProtobufCMessage *pb;
     enum pb_err decoded =
         pb_arena_decode(&a, &holdfastpb__membership__descriptor, bytes, PB_DEPTH_MAX, &pb);
-    struct membership made;
-    membership_init(&made);
+    struct membership result;
+    membership_init(&result);
     enum membership_err err = decoded == PB_E_NOMEM ? MEMBERSHIP_E_NOMEM : MEMBERSHIP_E_MALFORMED;
     if (decoded == PB_OK)
-        err = members_of_pb(&made, (const Holdfastpb__Membership *)pb);
-    err = membership_replace(m, &made, err);
+        err = members_of_pb(&result, (const Holdfastpb__Membership *)pb);
+    err = membership_replace(m, &result, err);
     arena_done(&a);
     return err;
 }

@@ -3,7 +3,7 @@
 #include "base/assert.h"
 #include "rpc/wire/addr.h"
 
-/* ---- one change after the other ---- */
+/* ---- individual changes ---- */
 
 static enum etcd_error error_of(enum membership_err err)
 {
@@ -131,7 +131,7 @@ static enum etcd_error change_one(struct membership *m, const struct member_chan
     return ETCD_E_MEMBER_NOT_FOUND;
 }
 
-/* ---- one step, or two ---- */
+/* ---- joint consensus ---- */
 
 static unsigned roles_of(const struct membership *m, uint64_t id)
 {
@@ -157,8 +157,7 @@ static uint32_t count_of(const struct membership *m, unsigned roles)
     return count;
 }
 
-/* Whether clients see the member as a voter. This includes members that do not have their vote
- * yet. */
+/* Whether clients see the member as a voter. This includes members that do not vote yet. */
 static bool is_voter_shown(const struct membership_member *member)
 {
     return (member->roles & RAFT_VOTER) || member->aim == MEMBER_AIM_AS_VOTER;
@@ -184,7 +183,7 @@ static void forget_removed(struct membership *m, uint64_t id)
     }
 }
 
-/* The target becomes the new half of the joint membership. Present voters keep their vote until the
+/* Makes the target the new half of a joint membership. Current voters keep their vote until the
  * joint membership is left. */
 static enum etcd_error join_halves(const struct membership *present, struct membership *target)
 {
@@ -195,7 +194,7 @@ static enum etcd_error join_halves(const struct membership *present, struct memb
         const struct membership_member *kept = membership_by_id(target, old->id);
         struct membership_member member = kept ? *kept : *old;
         member.roles = kept ? kept->roles | RAFT_VOTER_OUTGOING : (unsigned)RAFT_VOTER_OUTGOING;
-        forget_removed(target, old->id); /* it is removed only later */
+        forget_removed(target, old->id); /* not removed until then */
         enum etcd_error error = error_of(membership_put(target, &member));
         if (error != ETCD_OK)
             return error;
@@ -244,28 +243,28 @@ enum etcd_error membership_change(const struct membership *present,
 enum membership_err membership_leave_joint(const struct membership *joint,
                                            struct membership *ret_next)
 {
-    struct membership made;
-    membership_init(&made);
-    enum membership_err err = membership_copy(&made, joint);
+    struct membership result;
+    membership_init(&result);
+    enum membership_err err = membership_copy(&result, joint);
     for (uint32_t i = 0; err == MEMBERSHIP_OK && i < joint->member_count; i++) {
         unsigned roles = joint->members[i].roles & ~(unsigned)RAFT_VOTER_OUTGOING;
         struct membership_member member = joint->members[i];
         member.roles = roles;
         if (roles == 0)
-            membership_remove(&made, member.id);
+            membership_remove(&result, member.id);
         else
-            err = membership_put(&made, &member);
+            err = membership_put(&result, &member);
     }
     if (err != MEMBERSHIP_OK) {
-        membership_done(&made);
+        membership_done(&result);
         return err;
     }
     membership_done(ret_next);
-    *ret_next = made;
+    *ret_next = result;
     return MEMBERSHIP_OK;
 }
 
-/* ---- is it wise? ---- */
+/* ---- safety checks ---- */
 
 static uint32_t shown_beyond(const struct membership *a, const struct membership *b)
 {
@@ -302,9 +301,9 @@ enum etcd_error membership_change_is_safe(const struct membership *present,
     }
     uint32_t added = shown_beyond(next, present) + voters_beyond(next, present);
     if (added + shown_beyond(present, next) + voters_beyond(present, next) == 0)
-        return ETCD_OK; /* the same voters decide as before */
-    /* etcd allows a cluster of one to add a second voter. Here the new member gets its vote only
-     * when it can use it. */
+        return ETCD_OK; /* the voters are unchanged */
+    /* etcd allows a single-member cluster to add a second voter. Here that is safe, because the new
+     * member votes only once it has caught up. */
     if (shown_count(present) == 1 && voters == 2 && voters_beyond(next, present) == 0)
         return ETCD_OK;
     if (started < voters / 2 + 1)
@@ -312,10 +311,10 @@ enum etcd_error membership_change_is_safe(const struct membership *present,
     return active < voters / 2 + 1 ? ETCD_E_UNHEALTHY : ETCD_OK;
 }
 
-/* ---- taking effect ---- */
+/* ---- applying a configuration entry ---- */
 
-static void keep_what_is_known(struct membership_member *member,
-                               const struct membership_member *known)
+static void attributes_preserve(struct membership_member *member,
+                                const struct membership_member *known)
 {
     if (known->name[0] != '\0')
         member->name = known->name;
@@ -329,25 +328,25 @@ static void keep_what_is_known(struct membership_member *member,
 
 enum membership_err membership_apply(struct membership *m, struct slice payload, uint64_t index)
 {
-    struct membership made;
-    membership_init(&made);
-    enum membership_err err = membership_decode(&made, payload);
-    bool begins_cluster = made.begins_cluster;
-    for (uint32_t i = 0; err == MEMBERSHIP_OK && i < made.member_count; i++) {
-        struct membership_member member = made.members[i];
+    struct membership result;
+    membership_init(&result);
+    enum membership_err err = membership_decode(&result, payload);
+    bool begins_cluster = result.begins_cluster;
+    for (uint32_t i = 0; err == MEMBERSHIP_OK && i < result.member_count; i++) {
+        struct membership_member member = result.members[i];
         const struct membership_member *known = membership_by_id(m, member.id);
         if (!known)
             continue;
-        keep_what_is_known(&member, known);
-        err = membership_put(&made, &member);
+        attributes_preserve(&member, known);
+        err = membership_put(&result, &member);
     }
     if (err != MEMBERSHIP_OK) {
-        membership_done(&made);
+        membership_done(&result);
         return err;
     }
-    made.config_index = index;
-    made.begins_cluster = begins_cluster;
+    result.config_index = index;
+    result.begins_cluster = begins_cluster;
     membership_done(m);
-    *m = made;
+    *m = result;
     return MEMBERSHIP_OK;
 }

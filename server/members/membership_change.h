@@ -1,17 +1,17 @@
-/* membership_change.h: from one membership to the next: which changes are allowed, and in which
- * steps.
+/* membership_change.h: validates membership changes and computes their steps.
  *
- * A change consists of any number of adds, removes, promotions and demotions. When the voters
- * differ by at most one, it takes one step (thesis §4.1). Otherwise it takes two: a joint
- * membership, in which both sets of voters decide, and then the membership that leaves it (Raft §6,
+ * A change consists of any number of additions, removals, promotions and demotions. If the voters
+ * differ by at most one, it takes a single step (thesis §4.1). Otherwise it takes two: a joint
+ * membership, which needs a quorum in both sets of voters, and then the final membership (Raft §6,
  * thesis §4.3).
  *
- * Pure.
- * Owner:    the caller; results are init'ed memberships of their own.
+ * Pure functions.
+ *
+ * Owner:    the caller, who initialises the memberships that receive results.
  * Thread:   any.
- * Bounds:   RAFT_MEMBERS_MAX members, both halves of a joint membership counted.
- * Errors:   etcd's, with its texts (etcd: server/etcdserver/server.go, api/membership/cluster.go).
- */
+ * Bounds:   RAFT_MEMBERS_MAX members, counting both halves of a joint membership.
+ * Errors:   etcd's codes and texts (etcd: server/etcdserver/server.go,
+ *           api/membership/cluster.go). */
 #ifndef SERVER_MEMBERS_MEMBERSHIP_CHANGE_H
 #define SERVER_MEMBERS_MEMBERSHIP_CHANGE_H
 
@@ -37,29 +37,29 @@ struct member_change {
     bool is_in_maintenance;      /* for MEMBER_SET_MAINTENANCE */
 };
 
-/* Applies the changes, one after the other, to `present`, which must not be joint. *ret_next is
- * init'ed, and unchanged on error. */
+/* Applies the changes in order to `present`, which must not be joint. *ret_next must be
+ * initialised, and is unchanged on error. */
 enum etcd_error membership_change(const struct membership *present,
                                   const struct member_change *changes, size_t change_count,
                                   uint32_t learners_max, struct membership *ret_next) MUST_USE;
 
-/* Makes the membership that follows a joint one: members that were only in the old half are
- * gone. */
+/* Computes the membership that follows a joint one, by removing the members that are only in the
+ * old half. */
 enum membership_err membership_leave_joint(const struct membership *joint,
                                            struct membership *ret_next) MUST_USE;
 
-/* Checks that a majority of the future voters has been started and can be reached: a change that
- * leaves the cluster without such a majority stops it for good. Members that will be promoted
- * automatically count as voters, so that the answers are etcd's. is_active is called for each
+/* Checks that a majority of the future voters has started and is reachable; a change that leaves no
+ * such majority makes the cluster permanently unavailable. Members that will be promoted
+ * automatically count as voters, so that the results match etcd's. is_active is called for each
  * future voter. */
 enum etcd_error membership_change_is_safe(const struct membership *present,
                                           const struct membership *next,
                                           bool (*is_active)(void *owner, uint64_t id), void *owner)
     MUST_USE;
 
-/* Applies a RAFT_ENTRY_CONFIG, which is an encoded membership, to the membership that the entries
- * before it made. The entry decides who is a member, in which role and at which URLs. What members
- * have reported about themselves (name, client URLs, disk) is kept when it is known here. */
+/* Applies a RAFT_ENTRY_CONFIG, which is an encoded membership, to the current membership. The entry
+ * determines the members, their roles and their peer URLs. Attributes that members have already
+ * published (name, client URLs, disk) are preserved. */
 enum membership_err membership_apply(struct membership *m, struct slice payload, uint64_t index)
     MUST_USE;
 

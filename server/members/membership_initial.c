@@ -1,6 +1,6 @@
-/* The first membership, from etcd's flags for it. The rules and the wording of errors follow etcd
- * (client/pkg/types/urlsmap.go, server/config/config.go), so that scripts and people find what they
- * know. */
+/* Builds the initial membership from etcd's flags. The rules and error messages follow etcd
+ * (client/pkg/types/urlsmap.go, server/config/config.go), for compatibility with existing
+ * scripts. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -29,7 +29,7 @@ static struct slice part_next(struct slice *rest)
     return part;
 }
 
-static enum membership_err text_keep(struct arena *a, struct slice text, const char **ret_text)
+static enum membership_err text_copy(struct arena *a, struct slice text, const char **ret_text)
 {
     char *copy = arena_alloc(a, text.size + 1);
     if (!copy)
@@ -57,23 +57,23 @@ static enum membership_err url_push(struct membership_urls *urls, struct slice t
     text = trimmed(text);
     int size = text.size < MEMBERSHIP_URL_BYTES_MAX ? (int)text.size : MEMBERSHIP_URL_BYTES_MAX;
     struct addr_url parsed;
-    const char *wrong = "it is too long";
-    bool is_url = text.size <= MEMBERSHIP_URL_BYTES_MAX && addr_parse_url(text, &parsed, &wrong);
+    const char *reason = "too long";
+    bool is_url = text.size <= MEMBERSHIP_URL_BYTES_MAX && addr_parse_url(text, &parsed, &reason);
     if (is_url && parsed.is_unix)
-        wrong = "members reach each other over http:// or https:// alone";
+        reason = "peer URLs must use http:// or https://";
     if (!is_url || parsed.is_unix)
         return FAIL(error, MEMBERSHIP_E_TEXT, "invalid URL %.*s: %s", size, (const char *)text.data,
-                    wrong);
+                    reason);
     if (urls->count == MEMBERSHIP_URLS_MAX)
         return FAIL(error, MEMBERSHIP_E_BOUNDS, "more than %d URLs for one member",
                     (int)MEMBERSHIP_URLS_MAX);
-    enum membership_err err = text_keep(a, text, &urls->urls[urls->count]);
+    enum membership_err err = text_copy(a, text, &urls->urls[urls->count]);
     if (err == MEMBERSHIP_OK)
         urls->count++;
     return err;
 }
 
-/* Members while they are parsed, before they have ids. */
+/* Members being parsed, before they have IDs. */
 struct draft {
     struct arena texts;
     uint32_t count;
@@ -90,16 +90,16 @@ static enum membership_err draft_member(struct draft *d, struct slice name,
         }
     }
     if (name.size == 0)
-        return FAIL(error, MEMBERSHIP_E_TEXT, "a member without a name in the initial cluster");
+        return FAIL(error, MEMBERSHIP_E_TEXT, "empty member name in the initial cluster");
     if (name.size > MEMBERSHIP_NAME_BYTES_MAX)
-        return FAIL(error, MEMBERSHIP_E_BOUNDS, "the name %.*s... is longer than %d bytes", 32,
+        return FAIL(error, MEMBERSHIP_E_BOUNDS, "member name %.*s... is longer than %d bytes", 32,
                     (const char *)name.data, (int)MEMBERSHIP_NAME_BYTES_MAX);
     if (d->count == RAFT_MEMBERS_MAX)
         return FAIL(error, MEMBERSHIP_E_BOUNDS, "more than %d members in the initial cluster",
                     (int)RAFT_MEMBERS_MAX);
     struct membership_member *member = &d->members[d->count];
     *member = (struct membership_member){ .roles = RAFT_VOTER };
-    enum membership_err err = text_keep(&d->texts, name, &member->name);
+    enum membership_err err = text_copy(&d->texts, name, &member->name);
     if (err != MEMBERSHIP_OK)
         return err;
     d->count++;
@@ -107,7 +107,7 @@ static enum membership_err draft_member(struct draft *d, struct slice name,
     return MEMBERSHIP_OK;
 }
 
-/* "name=url" */
+/* Parses one "name=url". */
 static enum membership_err draft_pair(struct draft *d, struct slice pair, struct error *error)
 {
     const uint8_t *equals = memchr(pair.data, '=', pair.size);
@@ -155,7 +155,7 @@ static bool url_is_elsewhere(const struct draft *d, uint32_t member_i, uint32_t 
     return false;
 }
 
-/* Two members with the same URL are a typing error, which would give them the same id. */
+/* Rejects duplicate URLs, which are a typo and could give two members the same ID. */
 static enum membership_err draft_check(const struct draft *d, const char *text, struct error *error)
 {
     for (uint32_t i = 0; i < d->count; i++) {
@@ -167,17 +167,17 @@ static enum membership_err draft_check(const struct draft *d, const char *text, 
     return MEMBERSHIP_OK;
 }
 
-static enum membership_err draft_settle(struct draft *d, struct membership *made, const char *token,
-                                        struct error *error)
+static enum membership_err draft_finish(struct draft *d, struct membership *result,
+                                        const char *token, struct error *error)
 {
     for (uint32_t i = 0; i < d->count; i++) {
         struct membership_member *member = &d->members[i];
         urls_sort(&member->peer);
         member->id = membership_member_id(&member->peer, token, 0);
-        if (membership_by_id(made, member->id))
+        if (membership_by_id(result, member->id))
             return FAIL(error, MEMBERSHIP_E_TEXT, "member exists with identical ID %llx",
                         (unsigned long long)member->id);
-        enum membership_err err = membership_put(made, member);
+        enum membership_err err = membership_put(result, member);
         if (err != MEMBERSHIP_OK)
             return err;
     }
@@ -188,35 +188,35 @@ enum membership_err membership_parse_initial(struct membership *m, const char *t
                                              const char *token, struct error *error)
 {
     struct draft d = { 0 };
-    struct membership made;
+    struct membership result;
     arena_init(&d.texts, m->texts.bytes_max);
-    membership_init(&made);
+    membership_init(&result);
     error_clear(error);
     enum membership_err err = draft_read(&d, text, error);
     if (err == MEMBERSHIP_OK)
         err = draft_check(&d, text, error);
     if (err == MEMBERSHIP_OK)
-        err = draft_settle(&d, &made, token, error);
+        err = draft_finish(&d, &result, token, error);
     if (err == MEMBERSHIP_OK) {
         membership_done(m);
-        *m = made;
-        membership_init(&made);
+        *m = result;
+        membership_init(&result);
     } else if (!error_is_set(error)) {
         err = FAIL(error, err, "%s", membership_strerror(err));
     }
-    membership_done(&made);
+    membership_done(&result);
     arena_done(&d.texts);
     return err;
 }
 
-/* ---- do the flags agree about ourselves? ---- */
+/* ---- checking this member's own flags ---- */
 
 static bool url_resolves(const char *text, bool *ret_tls, char ret_addr[ADDR_TEXT_BYTES_MAX])
 {
     struct addr_url url;
     struct io_addr addr;
-    const char *wrong = NULL;
-    if (!addr_parse_url(slice_of_text(text), &url, &wrong) || addr_resolve(&url, &addr) != 0)
+    const char *reason = NULL;
+    if (!addr_parse_url(slice_of_text(text), &url, &reason) || addr_resolve(&url, &addr) != 0)
         return false;
     *ret_tls = url.tls;
     addr_format(&addr, ret_addr);
@@ -236,7 +236,7 @@ static bool url_is_same(const char *a, const char *b)
            strcmp(a_addr, b_addr) == 0;
 }
 
-/* The first of `urls` that has no equal in `in`; NULL when all have one. */
+/* Returns the first of `urls` that has no equivalent in `in`, or NULL. */
 static const char *url_missing(const struct membership_urls *urls, const struct membership_urls *in)
 {
     for (uint32_t i = 0; i < urls->count; i++) {

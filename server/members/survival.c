@@ -11,7 +11,7 @@ bool survival_holds(const struct survival_member *members, size_t count, uint32_
     ASSERT(count <= SURVIVAL_MEMBERS_MAX);
     for (size_t i = 0; i < count; i++) {
         voters += members[i].votes;
-        left += members[i].votes && members[i].is_well && !(lost >> i & 1);
+        left += members[i].votes && members[i].is_healthy && !(lost >> i & 1);
     }
     return left > voters / 2;
 }
@@ -25,19 +25,19 @@ uint32_t survival_zone_of(const struct survival_member *members, size_t count, s
     return zone;
 }
 
-/* Compares zones by name, since positions differ between the two lists. The loss of a zone that
- * does not exist is survived. */
-static bool stands_loss_of(const struct survival_member *members, size_t count, const char *zone)
+/* Identifies the zone by name, since positions differ between the two lists. Losing a zone that
+ * does not exist is tolerated. */
+static bool tolerates_loss_of(const struct survival_member *members, size_t count, const char *zone)
 {
-    struct survival_member well[SURVIVAL_MEMBERS_MAX];
+    struct survival_member healthy[SURVIVAL_MEMBERS_MAX];
     uint32_t lost = 0;
     ASSERT(count <= SURVIVAL_MEMBERS_MAX);
     for (size_t i = 0; i < count; i++) {
-        well[i] = (struct survival_member){ members[i].zone, members[i].votes, true };
+        healthy[i] = (struct survival_member){ members[i].zone, members[i].votes, true };
         if (strcmp(members[i].zone, zone) == 0)
             lost |= 1u << i;
     }
-    return survival_holds(well, count, lost);
+    return survival_holds(healthy, count, lost);
 }
 
 bool survival_is_kept(const struct survival_member *before, size_t before_count,
@@ -45,8 +45,8 @@ bool survival_is_kept(const struct survival_member *before, size_t before_count,
 {
     for (size_t i = 0; i < after_count; i++) {
         const char *zone = after[i].zone;
-        if (zone[0] != '\0' && stands_loss_of(before, before_count, zone) &&
-            !stands_loss_of(after, after_count, zone))
+        if (zone[0] != '\0' && tolerates_loss_of(before, before_count, zone) &&
+            !tolerates_loss_of(after, after_count, zone))
             return false;
     }
     return true;

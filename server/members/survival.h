@@ -1,7 +1,7 @@
-/* survival.h: which failures the cluster survives without loss of service.
+/* survival.h: computes which failures the cluster can tolerate without losing quorum.
  *
- * Pure. A cluster serves while a majority of its voters is well, which means up and caught up. Each
- * member without a zone counts as a zone of its own. */
+ * Pure functions. A cluster is available while a majority of its voters is healthy, i.e. up and
+ * caught up. A member without a zone counts as its own zone. */
 #ifndef SERVER_MEMBERS_SURVIVAL_H
 #define SERVER_MEMBERS_SURVIVAL_H
 
@@ -12,19 +12,20 @@
 struct survival_member {
     const char *zone; /* "": none */
     bool votes;
-    bool is_well;
+    bool is_healthy;
 };
 
 enum { SURVIVAL_MEMBERS_MAX = 32 };
 
-/* Whether the cluster still serves when the members in `lost` (a bit per position) fail as well. */
+/* Whether the cluster keeps its quorum if the members in `lost` (one bit per position) also
+ * fail. */
 bool survival_holds(const struct survival_member *members, size_t count, uint32_t lost);
 
-/* The members of the zone that members[i] is in, as bits. */
+/* Returns the bitmask of the members in the same zone as members[i]. */
 uint32_t survival_zone_of(const struct survival_member *members, size_t count, size_t i);
 
-/* Whether `after` survives the loss of each zone that `before` survived; both are judged as if all
- * members were well. */
+/* Whether `after` tolerates the loss of every zone whose loss `before` tolerates, assuming that all
+ * members are healthy. */
 bool survival_is_kept(const struct survival_member *before, size_t before_count,
                       const struct survival_member *after, size_t after_count);
 

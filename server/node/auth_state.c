@@ -266,8 +266,8 @@ enum etcd_error node_authorise_admin(struct node *node, const struct node_caller
     if (error != ETCD_OK)
         return error;
     struct users *users = keyspace_users(node->keyspace);
-    const struct access_who who = { .user = caller->user,
-                                    .password_revision = caller->password_revision };
+    const struct access_identity who = { .user = caller->user,
+                                         .password_revision = caller->password_revision };
     enum kv_err err = access_check(users, NULL, &who, ACCESS_ADMIN, NULL, &error);
     return err == KV_OK ? error : node_read_error(node, node->kv, err);
 }

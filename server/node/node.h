@@ -126,7 +126,7 @@ void node_cancel_await_auth(struct node *node, struct read *read);
 struct node_caller {
     bool is_client;
     struct slice user;          /* borrowed; empty: anonymous, or authentication was disabled */
-    uint64_t password_revision; /* as in struct access_who */
+    uint64_t password_revision; /* as in struct access_identity */
 };
 
 /* ETCD_OK if the caller may administer the cluster, according to the state applied here. */

@@ -1,18 +1,18 @@
-/* Maintenance.Alarm: lists the alarms, and raises or ends them by hand. */
+/* Maintenance.Alarm: lists, raises and clears alarms. */
 #include "base/assert.h"
 #include "maintenance.pb-c.h"
 #include "server/api/caller.h"
 #include "server/api/propose.h"
 #include "server/services/handlers.h"
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct alarm_call {
     struct read read;
     struct api_call *call;
     enum machine_alarm_type type;
 };
 
-static void answer(struct api_call *call, const struct machine_alarm *alarms, uint32_t count)
+static void respond(struct api_call *call, const struct machine_alarm *alarms, uint32_t count)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__AlarmMember members[MACHINE_ALARMS_MAX];
@@ -31,10 +31,10 @@ static void answer(struct api_call *call, const struct machine_alarm *alarms, ui
     api_call_reply(call, &response.base);
 }
 
-/* ---- asking ---- */
+/* ---- listing ---- */
 
-/* MACHINE_ALARM_NONE: any. */
-static void answer_of_type(struct api_call *call, enum machine_alarm_type type)
+/* MACHINE_ALARM_NONE matches any type. */
+static void respond_with_type(struct api_call *call, enum machine_alarm_type type)
 {
     const struct machine_alarms *alarms = node_alarms(call->api->options.node);
     struct machine_alarm wanted[MACHINE_ALARMS_MAX];
@@ -44,7 +44,7 @@ static void answer_of_type(struct api_call *call, enum machine_alarm_type type)
             (type == MACHINE_ALARM_NONE || alarms->items[i].type == type))
             wanted[count++] = alarms->items[i];
     }
-    answer(call, wanted, count);
+    respond(call, wanted, count);
 }
 
 static void on_confirmed(struct read *read, enum etcd_error error)
@@ -54,7 +54,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
     if (error != ETCD_OK)
         api_call_finish(a->call, error);
     else
-        answer_of_type(a->call, a->type);
+        respond_with_type(a->call, a->type);
 }
 
 static void on_gone(void *owner, struct api_call *call)
@@ -66,8 +66,8 @@ static void on_gone(void *owner, struct api_call *call)
 
 static void get(struct api_call *call, const Etcdserverpb__AlarmRequest *r)
 {
-    if (api_answers_alone(call)) {
-        answer_of_type(call, (enum machine_alarm_type)r->alarm);
+    if (api_may_respond_locally(call)) {
+        respond_with_type(call, (enum machine_alarm_type)r->alarm);
         return;
     }
     struct alarm_call *a = arena_zalloc(call->arena, sizeof *a);
@@ -82,25 +82,25 @@ static void get(struct api_call *call, const Etcdserverpb__AlarmRequest *r)
     api_read(call, &a->read);
 }
 
-/* ---- changing ---- */
+/* ---- raising and clearing ---- */
 
 static void on_changed(struct api_call *call, const struct command_reply *reply)
 {
     struct machine_alarm alarm = { reply->alarm.member,
                                    (enum machine_alarm_type)reply->alarm.type };
-    answer(call, &alarm, alarm.type != MACHINE_ALARM_NONE);
+    respond(call, &alarm, alarm.type != MACHINE_ALARM_NONE);
 }
 
 void service_maintenance_alarm(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__AlarmRequest *r = (const Etcdserverpb__AlarmRequest *)request;
-    bool is_question = r->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET;
-    enum etcd_error error = caller_check(call, is_question ? ACCESS_USER : ACCESS_ADMIN, request);
+    bool is_get = r->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET;
+    enum etcd_error error = caller_check(call, is_get ? ACCESS_USER : ACCESS_ADMIN, request);
     if (error != ETCD_OK) {
         api_call_finish(call, error);
         return;
     }
-    if (is_question) {
+    if (is_get) {
         get(call, r);
         return;
     }

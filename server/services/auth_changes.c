@@ -1,5 +1,5 @@
-/* etcdserverpb.Auth: changes of users and roles. They are commands (server/keyspace/auth.h). The
- * log gets the hash of a password alone, which a job makes. */
+/* etcdserverpb.Auth: changes to users and roles, which are proposed as commands
+ * (server/keyspace/auth.h). A password is hashed in a job, and only the hash enters the log. */
 #include "auth.pb-c.h"
 
 #include <openssl/crypto.h>
@@ -13,7 +13,7 @@
 
 /* ---- changes ---- */
 
-/* All answers to changes hold the same: a header alone. */
+/* All of these responses have the same encoding: just a header. */
 static void on_changed(struct api_call *call, const struct command_reply *reply)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
@@ -24,7 +24,8 @@ static void on_changed(struct api_call *call, const struct command_reply *reply)
     api_call_reply(call, &response.base);
 }
 
-/* The field of AuthChange for requests of this kind. Its number is that of the union's case. */
+/* Returns the number of the AuthChange field for this request type, which is also its union
+ * case. */
 static uint32_t field_of(const ProtobufCMessage *request)
 {
     const ProtobufCMessageDescriptor *type = &holdfastpb__auth_change__descriptor;
@@ -55,7 +56,7 @@ void service_auth_change(struct api_call *call, const ProtobufCMessage *request)
 
 struct hash_job {
     struct api_job base;
-    const ProtobufCMessage *request; /* valid as long as the call */
+    const ProtobufCMessage *request; /* valid for the life of the call */
     uint32_t cost;
     uint64_t salt[PASSWORD_SALT_BYTES / sizeof(uint64_t)];
     char hash[PASSWORD_HASH_BYTES + 1];
@@ -64,20 +65,20 @@ struct hash_job {
     char password[];
 };
 
-static char nothing[] = "";
+static char empty[] = "";
 
 static void hashed_propose(struct api_call *call, const ProtobufCMessage *request, char *hash)
 {
     if (request->descriptor == &etcdserverpb__auth_user_add_request__descriptor) {
         Etcdserverpb__AuthUserAddRequest r = *(const Etcdserverpb__AuthUserAddRequest *)request;
-        r.password = nothing;
+        r.password = empty;
         r.hashedpassword = hash;
         service_auth_change(call, &r.base);
         return;
     }
     Etcdserverpb__AuthUserChangePasswordRequest r =
         *(const Etcdserverpb__AuthUserChangePasswordRequest *)request;
-    r.password = nothing;
+    r.password = empty;
     r.hashedpassword = hash;
     service_auth_change(call, &r.base);
 }
@@ -95,7 +96,7 @@ static void hash_done(struct api_job *base)
     services_of_api(base->api)->hashes_running--;
     if (!base->call)
         return;
-    /* Apply checks roles again, but not whether a password change has ended the token. */
+    /* Hashing is slow, so the caller may have lost its login or permission in the meantime. */
     enum etcd_error error = job->ok ? caller_check_again(base->call) : ETCD_E_TOO_MANY_REQUESTS;
     if (error == ETCD_OK)
         hashed_propose(base->call, job->request, job->hash);
@@ -103,7 +104,7 @@ static void hash_done(struct api_job *base)
         api_call_finish(base->call, error);
 }
 
-/* Logins have their own capacity (server/auth/verifier.h), so they cannot use up this one. */
+/* Logins are limited separately (server/auth/verifier.h), so they cannot exhaust this limit. */
 static bool may_hash(const struct api_call *call)
 {
     struct services *s = services_of(call);
@@ -140,11 +141,11 @@ static void hash_begin(struct api_call *call, const ProtobufCMessage *request, c
 void service_auth_user_add(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__AuthUserAddRequest *r = (const Etcdserverpb__AuthUserAddRequest *)request;
-    bool has_none = r->options && r->options->no_password;
+    bool has_no_password = r->options && r->options->no_password;
     if (strlen(r->password) > PASSWORD_BYTES_MAX)
         api_call_finish(call, ETCD_E_PASSWORD_TOO_LONG);
-    else if (has_none)
-        hashed_propose(call, request, nothing);
+    else if (has_no_password)
+        hashed_propose(call, request, empty);
     else
         hash_begin(call, request, r->password);
 }

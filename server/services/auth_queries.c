@@ -1,34 +1,35 @@
-/* etcdserverpb.Auth: questions about users and roles, which are answered from their rows. */
+/* etcdserverpb.Auth: queries about users and roles, which are served from their rows. */
 #include "auth.pb-c.h"
 #include "server/api/lookup.h"
 #include "server/api/slow.h"
 #include "server/services/handlers.h"
 
-/* ---- questions about one user or role ---- */
+/* ---- queries for one user or role ---- */
 
-struct name_question {
+struct name_query {
     char name[AUTH_NAME_BYTES_MAX + 1];
 };
 
-/* Users may see themselves and their own roles. `name` can be longer than any that exists. */
-static void ask_for_name(struct api_call *call, const char *name, lookup_fn *answer,
-                         enum etcd_error unknown)
+/* Starts a lookup by name. Users may see themselves and their own roles. `name` may be longer than
+ * any valid name. */
+static void lookup_by_name(struct api_call *call, const char *name, lookup_fn *build,
+                           enum etcd_error unknown)
 {
-    struct name_question question = { 0 };
-    enum etcd_error error = caller_check(call, ACCESS_USER, NULL); /* the job decides the rest */
+    struct name_query query = { 0 };
+    enum etcd_error error = caller_check(call, ACCESS_USER, NULL); /* the job checks the rest */
     if (error == ETCD_OK && strlen(name) > AUTH_NAME_BYTES_MAX)
         error = unknown;
     if (error != ETCD_OK) {
         api_call_finish(call, error);
         return;
     }
-    memcpy(question.name, name, strlen(name) + 1);
-    api_lookup(call, answer, &question, sizeof question);
+    memcpy(query.name, name, strlen(name) + 1);
+    api_lookup(call, build, &query, sizeof query);
 }
 
-static enum keyspace_err user_answer(struct lookup_job *job)
+static enum keyspace_err user_get(struct lookup_job *job)
 {
-    const struct name_question *q = job->question;
+    const struct name_query *q = job->query;
     Authpb__User *user = NULL;
     if (!job->base.keys.has_all && !slice_equal(job->user, slice_of_text(q->name))) {
         job->base.error = ETCD_E_PERMISSION_DENIED;
@@ -50,13 +51,13 @@ static enum keyspace_err user_answer(struct lookup_job *job)
 
 void service_auth_user_get(struct api_call *call, const ProtobufCMessage *request)
 {
-    ask_for_name(call, ((const Etcdserverpb__AuthUserGetRequest *)request)->name, user_answer,
-                 ETCD_E_USER_NOT_FOUND);
+    lookup_by_name(call, ((const Etcdserverpb__AuthUserGetRequest *)request)->name, user_get,
+                   ETCD_E_USER_NOT_FOUND);
 }
 
-static enum keyspace_err role_answer(struct lookup_job *job)
+static enum keyspace_err role_get(struct lookup_job *job)
 {
-    const struct name_question *q = job->question;
+    const struct name_query *q = job->query;
     Authpb__User *user = NULL;
     Authpb__Role *role = NULL;
     enum kv_err err = job->base.keys.has_all
@@ -72,7 +73,7 @@ static enum keyspace_err role_answer(struct lookup_job *job)
         job->base.error = ETCD_E_ROLE_NOT_FOUND;
         return keyspace_err_of_kv(err);
     }
-    /* The role root has no rows of permissions, but all keys (etcd: rootPerm). */
+    /* The root role has no stored permissions, but covers all keys (etcd: rootPerm). */
     uint8_t open_end = 0;
     Authpb__Permission all = AUTHPB__PERMISSION__INIT;
     Authpb__Permission *only_all[] = { &all };
@@ -89,14 +90,15 @@ static enum keyspace_err role_answer(struct lookup_job *job)
 
 void service_auth_role_get(struct api_call *call, const ProtobufCMessage *request)
 {
-    ask_for_name(call, ((const Etcdserverpb__AuthRoleGetRequest *)request)->role, role_answer,
-                 ETCD_E_ROLE_NOT_FOUND);
+    lookup_by_name(call, ((const Etcdserverpb__AuthRoleGetRequest *)request)->role, role_get,
+                   ETCD_E_ROLE_NOT_FOUND);
 }
 
 /* ---- lists ---- */
 
-/* Returns the names of all users, or roles; false: there are too many for an answer. */
-static bool names_read(struct lookup_job *job, enum keyspace_table part, char ***ret_names,
+/* Reads the names of all users or roles. Returns false on error, or if they do not fit in a
+ * response. */
+static bool names_read(struct lookup_job *job, enum keyspace_table table, char ***ret_names,
                        size_t *ret_count, enum keyspace_err *ret_err)
 {
     struct keyspace_rows walk;
@@ -106,7 +108,7 @@ static bool names_read(struct lookup_job *job, enum keyspace_table part, char **
     bool found = true;
     bool fits = true;
     *ret_count = 0;
-    *ret_err = keyspace_rows_open(&walk, job->base.view, part, slice_of(NULL, 0), NULL);
+    *ret_err = keyspace_rows_open(&walk, job->base.view, table, slice_of(NULL, 0), NULL);
     while (*ret_err == KEYSPACE_OK && fits) {
         *ret_err = keyspace_rows_next(&walk, &key, &row, &found);
         if (*ret_err != KEYSPACE_OK || !found)
@@ -123,7 +125,7 @@ static bool names_read(struct lookup_job *job, enum keyspace_table part, char **
     return fits && *ret_err == KEYSPACE_OK;
 }
 
-static enum keyspace_err users_answer(struct lookup_job *job)
+static enum keyspace_err users_list(struct lookup_job *job)
 {
     Etcdserverpb__AuthUserListResponse response = ETCDSERVERPB__AUTH_USER_LIST_RESPONSE__INIT;
     enum keyspace_err err;
@@ -136,10 +138,10 @@ static enum keyspace_err users_answer(struct lookup_job *job)
 void service_auth_user_list(struct api_call *call, const ProtobufCMessage *request)
 {
     (void)request;
-    api_lookup(call, users_answer, NULL, 0);
+    api_lookup(call, users_list, NULL, 0);
 }
 
-static enum keyspace_err roles_answer(struct lookup_job *job)
+static enum keyspace_err roles_list(struct lookup_job *job)
 {
     Etcdserverpb__AuthRoleListResponse response = ETCDSERVERPB__AUTH_ROLE_LIST_RESPONSE__INIT;
     enum keyspace_err err;
@@ -152,10 +154,10 @@ static enum keyspace_err roles_answer(struct lookup_job *job)
 void service_auth_role_list(struct api_call *call, const ProtobufCMessage *request)
 {
     (void)request;
-    api_lookup(call, roles_answer, NULL, 0);
+    api_lookup(call, roles_list, NULL, 0);
 }
 
-/* ---- whether users count ---- */
+/* ---- AuthStatus ---- */
 
 struct status_call {
     struct read read;

@@ -1,10 +1,10 @@
-/* etcdserverpb.Cluster: who the members are. */
+/* etcdserverpb.Cluster: MemberList. */
 #include "base/assert.h"
 #include "cluster.pb-c.h"
 #include "server/api/slow.h"
 #include "server/services/handlers.h"
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct list_call {
     struct read read;
     struct api_call *call;
@@ -16,7 +16,7 @@ static void url_list(const struct membership_urls *urls, char **texts)
         texts[i] = (char *)urls->urls[i];
 }
 
-/* One member as clients see it; NULL when the arena is full. */
+/* Converts a member to its API message. Returns NULL if the arena is full. */
 static Etcdserverpb__Member *member_message(struct arena *arena,
                                             const struct membership_member *member)
 {
@@ -29,7 +29,8 @@ static Etcdserverpb__Member *member_message(struct arena *arena,
     url_list(&member->client, client);
     etcdserverpb__member__init(message);
     message->id = member->id;
-    /* An empty name is etcd's sign for "not started": the member has published nothing yet. */
+    /* In etcd an empty name means "not started": the member has not published its attributes
+     * yet. */
     message->name = member->client.count > 0 ? (char *)member->name : (char *)"";
     message->peerurls = peer;
     message->n_peerurls = member->peer.count;
@@ -51,7 +52,7 @@ bool service_members_fill(struct api_call *call, Etcdserverpb__Member **members,
     return true;
 }
 
-static void answer(struct api_call *call)
+static void respond(struct api_call *call)
 {
     struct api *api = call->api;
     Etcdserverpb__Member *members[RAFT_MEMBERS_MAX];
@@ -62,7 +63,7 @@ static void answer(struct api_call *call)
     }
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     api_fill_header(api, &header);
-    header.revision = 0; /* etcd's member lists carry none */
+    header.revision = 0; /* as in etcd's member lists */
     Etcdserverpb__MemberListResponse response = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
     response.header = &header;
     response.members = members;
@@ -77,7 +78,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
     if (error != ETCD_OK)
         api_call_finish(l->call, error);
     else
-        answer(l->call);
+        respond(l->call);
 }
 
 static void on_gone(void *owner, struct api_call *call)
@@ -90,8 +91,8 @@ static void on_gone(void *owner, struct api_call *call)
 void service_cluster_member_list(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__MemberListRequest *r = (const Etcdserverpb__MemberListRequest *)request;
-    if (!r->linearizable || api_answers_alone(call)) {
-        answer(call);
+    if (!r->linearizable || api_may_respond_locally(call)) {
+        respond(call);
         return;
     }
     struct list_call *l = arena_zalloc(call->arena, sizeof *l);

@@ -1,8 +1,8 @@
-/* Maintenance.Downgrade: whether the version before this one could run the cluster again.
+/* Maintenance.Downgrade: checks whether the previous release could run the cluster again.
  *
- * The feature level decides that, and it never falls (server/cluster/feature_level.h). While the
- * cluster is at a level that the earlier version knows, its members can join at any time. So there
- * is nothing to enable or to cancel, and no member remembers that somebody asked. */
+ * That depends only on the feature level, which never decreases (server/cluster/feature_level.h).
+ * While the previous release supports the cluster's level, its members can join at any time. There
+ * is therefore nothing to enable or cancel, and the request is not recorded. */
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -19,18 +19,18 @@ struct version {
     long long minor;
 };
 
-static char cluster_version[] = "3.7"; /* SERVICE_STORAGE_VERSION without the patch */
-static const struct version version_before = { 3, 6 };
+static char cluster_version[] = "3.7"; /* SERVICE_STORAGE_VERSION without the patch level */
+static const struct version previous_version = { 3, 6 };
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct downgrade_call {
     struct read read;
     struct api_call *call;
-    bool has_target; /* false: the downgrade is cancelled */
+    bool has_target; /* false for CANCEL */
     struct version target;
 };
 
-/* MAJOR.MINOR, or also .PATCH with a suffix (etcd: convertToClusterVersion). */
+/* Parses MAJOR.MINOR[.PATCH[suffix]] (etcd: convertToClusterVersion). */
 static bool version_parse(const char *text, struct version *ret_version)
 {
     static const char suffix[] =
@@ -54,12 +54,12 @@ static bool version_parse(const char *text, struct version *ret_version)
 
 static enum etcd_error target_check(const struct node *node, const struct version *target)
 {
-    if (target->major != version_before.major || target->minor != version_before.minor)
+    if (target->major != previous_version.major || target->minor != previous_version.minor)
         return ETCD_E_DOWNGRADE_TARGET;
     if (node_level_is_known_before(node))
         return ETCD_OK;
-    LOG_WARNF("a downgrade is refused: the version before this one does not know the cluster's "
-              "feature level, which never falls",
+    LOG_WARNF("downgrade rejected: the previous version does not support the cluster's "
+              "feature level, which cannot be lowered",
               log_number("feature-level", node_machine_state(node)->feature_level));
     return ETCD_E_DOWNGRADE_TARGET;
 }
@@ -98,7 +98,7 @@ void service_maintenance_downgrade(struct api_call *call, const ProtobufCMessage
         api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
         return;
     }
-    /* An enum of the wire may have any number. */
+    /* An enum on the wire may have any value. */
     if ((uint32_t)r->action > ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL) {
         api_call_finish(call, ETCD_E_UNKNOWN_ACTION);
         return;

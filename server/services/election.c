@@ -1,15 +1,15 @@
-/* v3electionpb.Election: the owner of the oldest key in the queue leads, and the key's value is
- * what it proclaims. */
+/* v3electionpb.Election: the owner of the oldest key in the queue is the leader, and that key holds
+ * the proclaimed value. */
 #include "election.pb-c.h"
 #include "server/services/handlers.h"
 #include "server/services/lock_queue.h"
 #include "watch.pb-c.h"
 
-enum { OBSERVE_BYTES_MAX = 1 << 20 }; /* waiting for one client */
+enum { OBSERVE_BYTES_MAX = 1 << 20 }; /* queued for one client */
 
 static const char no_leader_key[] = "\"leader\" field must be provided";
 
-static void reply(struct queue_place *p, const ProtobufCMessage *response)
+static void reply(struct queue_waiter *p, const ProtobufCMessage *response)
 {
     api_call_reply(p->inner.outer, response);
     queue_done(p);
@@ -17,7 +17,7 @@ static void reply(struct queue_place *p, const ProtobufCMessage *response)
 
 /* ---- Campaign ---- */
 
-static void on_elected(struct queue_place *p)
+static void on_elected(struct queue_waiter *p)
 {
     V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
     V3electionpb__CampaignResponse response = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
@@ -33,17 +33,17 @@ static void on_elected(struct queue_place *p)
 void service_election_campaign(struct api_call *call, const ProtobufCMessage *request)
 {
     const V3electionpb__CampaignRequest *r = (const V3electionpb__CampaignRequest *)request;
-    struct queue_place *p = queue_place_new(call, r->name);
+    struct queue_waiter *p = queue_waiter_new(call, r->name);
     if (p)
         queue_join(p, r->lease, r->value, on_elected);
 }
 
-/* ---- Proclaim, Resign: of who leads by this key ---- */
+/* ---- Proclaim, Resign ---- */
 
-static bool on_proclaimed(void *owner, const ProtobufCMessage *answer)
+static bool on_proclaimed(void *owner, const ProtobufCMessage *result)
 {
-    struct queue_place *p = owner;
-    const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)answer;
+    struct queue_waiter *p = owner;
+    const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)result;
     if (!r->succeeded) {
         api_call_abort_unknown(p->inner.outer, "election: not leader");
         return false;
@@ -61,7 +61,7 @@ void service_election_proclaim(struct api_call *call, const ProtobufCMessage *re
         api_call_abort_unknown(call, no_leader_key);
         return;
     }
-    struct queue_place *p = queue_place_new(call, r->leader->name);
+    struct queue_waiter *p = queue_waiter_new(call, r->leader->name);
     if (!p)
         return;
     struct queue_txn txn;
@@ -70,10 +70,10 @@ void service_election_proclaim(struct api_call *call, const ProtobufCMessage *re
     inner_begin(&p->inner, "/etcdserverpb.KV/Txn", &txn.request.base, on_proclaimed);
 }
 
-static bool on_resigned(void *owner, const ProtobufCMessage *answer)
+static bool on_resigned(void *owner, const ProtobufCMessage *result)
 {
     V3electionpb__ResignResponse response = V3ELECTIONPB__RESIGN_RESPONSE__INIT;
-    response.header = ((const Etcdserverpb__TxnResponse *)answer)->header;
+    response.header = ((const Etcdserverpb__TxnResponse *)result)->header;
     reply(owner, &response.base);
     return false;
 }
@@ -85,7 +85,7 @@ void service_election_resign(struct api_call *call, const ProtobufCMessage *requ
         api_call_abort_unknown(call, no_leader_key);
         return;
     }
-    struct queue_place *p = queue_place_new(call, r->leader->name);
+    struct queue_waiter *p = queue_waiter_new(call, r->leader->name);
     if (!p)
         return;
     struct queue_txn txn;
@@ -96,10 +96,10 @@ void service_election_resign(struct api_call *call, const ProtobufCMessage *requ
 
 /* ---- Leader ---- */
 
-static bool on_leader(void *owner, const ProtobufCMessage *answer)
+static bool on_leader(void *owner, const ProtobufCMessage *result)
 {
-    struct queue_place *p = owner;
-    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)answer;
+    struct queue_waiter *p = owner;
+    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)result;
     if (r->n_kvs == 0) {
         api_call_abort_unknown(p->inner.outer, "election: no leader");
         return false;
@@ -113,18 +113,19 @@ static bool on_leader(void *owner, const ProtobufCMessage *answer)
 
 void service_election_leader(struct api_call *call, const ProtobufCMessage *request)
 {
-    struct queue_place *p =
-        queue_place_new(call, ((const V3electionpb__LeaderRequest *)request)->name);
+    struct queue_waiter *p =
+        queue_waiter_new(call, ((const V3electionpb__LeaderRequest *)request)->name);
     if (p)
-        queue_ask_first(p, on_leader);
+        queue_read_first(p, on_leader);
 }
 
-/* ---- Observe: the leader, each value that it proclaims, and who comes after it ---- */
+/* ---- Observe: streams the leader, its proclaimed values and its successors ---- */
 
-static bool observe_first(void *owner, const ProtobufCMessage *answer);
+static bool observe_first(void *owner, const ProtobufCMessage *result);
 
-/* False: the call has ended. */
-static bool tell(struct queue_place *p, Etcdserverpb__ResponseHeader *header, Mvccpb__KeyValue *kv)
+/* Sends one LeaderResponse. Returns false if the call has ended. */
+static bool observe_send(struct queue_waiter *p, Etcdserverpb__ResponseHeader *header,
+                         Mvccpb__KeyValue *kv)
 {
     V3electionpb__LeaderResponse response = V3ELECTIONPB__LEADER_RESPONSE__INIT;
     response.header = header;
@@ -136,8 +137,8 @@ static bool tell(struct queue_place *p, Etcdserverpb__ResponseHeader *header, Mv
     return false;
 }
 
-static void watch(struct queue_place *p, ProtobufCBinaryData key, ProtobufCBinaryData end,
-                  int64_t revision, bool (*fn)(void *owner, const ProtobufCMessage *answer))
+static void watch(struct queue_waiter *p, ProtobufCBinaryData key, ProtobufCBinaryData end,
+                  int64_t revision, bool (*fn)(void *owner, const ProtobufCMessage *result))
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     create.key = key;
@@ -149,37 +150,37 @@ static void watch(struct queue_place *p, ProtobufCBinaryData key, ProtobufCBinar
     inner_begin(&p->inner, "/etcdserverpb.Watch/Watch", &request.base, fn);
 }
 
-/* Handles events of the leader's key. When the key is deleted, or the watch is lost to a
- * compaction, the oldest key is asked for again. */
-static bool on_leader_event(void *owner, const ProtobufCMessage *answer)
+/* Handles events on the leader's key. If the key is deleted or a compaction cancels the watch,
+ * reads the oldest key again. */
+static bool on_leader_event(void *owner, const ProtobufCMessage *result)
 {
-    struct queue_place *p = owner;
-    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)answer;
+    struct queue_waiter *p = owner;
+    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)result;
     bool is_over = r->canceled;
     for (size_t i = 0; i < r->n_events && !is_over; i++) {
         is_over = r->events[i]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
-        if (!is_over && !tell(p, r->header, r->events[i]->kv))
+        if (!is_over && !observe_send(p, r->header, r->events[i]->kv))
             return false;
     }
     if (is_over)
-        queue_ask_first(p, observe_first);
+        queue_read_first(p, observe_first);
     return !is_over;
 }
 
-/* A leader may have come. The queue is asked which one it is. */
-static bool on_queue_event(void *owner, const ProtobufCMessage *answer)
+/* A candidate may have appeared, so read the oldest key. */
+static bool on_queue_event(void *owner, const ProtobufCMessage *result)
 {
-    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)answer;
+    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)result;
     if (r->n_events == 0 && !r->canceled)
         return true;
-    queue_ask_first(owner, observe_first);
+    queue_read_first(owner, observe_first);
     return false;
 }
 
-static bool observe_first(void *owner, const ProtobufCMessage *answer)
+static bool observe_first(void *owner, const ProtobufCMessage *result)
 {
-    struct queue_place *p = owner;
-    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)answer;
+    struct queue_waiter *p = owner;
+    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)result;
     int64_t next = r->header->revision + 1;
     if (r->n_kvs == 0) {
         watch(p, (ProtobufCBinaryData){ p->prefix.size, (uint8_t *)(uintptr_t)p->prefix.data },
@@ -187,15 +188,15 @@ static bool observe_first(void *owner, const ProtobufCMessage *answer)
               on_queue_event);
         return false;
     }
-    if (tell(p, r->header, r->kvs[0]))
+    if (observe_send(p, r->header, r->kvs[0]))
         watch(p, r->kvs[0]->key, (ProtobufCBinaryData){ 0 }, next, on_leader_event);
     return false;
 }
 
 void service_election_observe(struct api_call *call, const ProtobufCMessage *request)
 {
-    struct queue_place *p =
-        queue_place_new(call, ((const V3electionpb__LeaderRequest *)request)->name);
+    struct queue_waiter *p =
+        queue_waiter_new(call, ((const V3electionpb__LeaderRequest *)request)->name);
     if (p)
-        queue_ask_first(p, observe_first);
+        queue_read_first(p, observe_first);
 }

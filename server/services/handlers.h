@@ -1,7 +1,7 @@
-/* handlers.h: the handlers that methods.c lists, and the functions that they share. Only for
+/* handlers.h: the handlers listed in methods.c, and their shared helpers. Private to
  * server/services.
  *
- * Thread: the loop's. server/api/call.h has the rules for a handler. */
+ * Thread: the event loop. See server/api/call.h for the rules that a handler must follow. */
 #ifndef SERVER_SERVICES_HANDLERS_H
 #define SERVER_SERVICES_HANDLERS_H
 
@@ -28,8 +28,8 @@ void service_maintenance_downgrade(struct api_call *call, const ProtobufCMessage
 void service_maintenance_hash(struct api_call *call, const ProtobufCMessage *request);
 void service_maintenance_snapshot(struct api_call *call, const ProtobufCMessage *request);
 void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessage *request);
-/* Fills in all members as clients see them, in the call's arena; `members` has room for
- * RAFT_MEMBERS_MAX. False: the arena is full. */
+/* Converts all members to API messages in the call's arena. `members` must hold RAFT_MEMBERS_MAX
+ * entries. Returns false if the arena is full. */
 bool service_members_fill(struct api_call *call, Etcdserverpb__Member **members, size_t *ret_count);
 
 void service_cluster_member_add(struct api_call *call, const ProtobufCMessage *request);
@@ -66,19 +66,19 @@ void service_reflection_end(struct api_call *call);
 void service_health_check(struct api_call *call, const ProtobufCMessage *request);
 void service_health_watch(struct api_call *call, const ProtobufCMessage *request);
 
-/* reflection.c: frees the cached descriptors. NULL is fine. */
+/* reflection.c: frees the cached descriptors. Accepts NULL. */
 void service_reflection_free(struct reflection *reflection);
 
-/* health.c: tells clients that watch the health about changes. */
+/* health.c: notifies health watchers of changes. */
 void service_health_turn_end(struct services *s);
 
-/* snapshot.c: drops the snapshots, since no client will return for the rest of a file. */
+/* snapshot.c: discards the snapshots, since no client will resume a download. */
 void service_snapshots_end(struct services *s);
 
-/* read.c: runs a transaction that was checked and has only ranges. */
+/* read.c: runs a validated read-only transaction. */
 void service_read_txn(struct api_call *call, const Etcdserverpb__TxnRequest *request);
-/* read.c: answers with the response of a write that was applied, when it has read the keys and
- * values that the response lacks. The packed response and the list are in the call's arena. */
+/* read.c: reads the deferred results of an applied write, then sends its response. The packed
+ * response and the list are in the call's arena. */
 void service_complete_write(struct api_call *call, const ProtobufCMessageDescriptor *type,
                             struct slice response, struct deferred_ops deferred);
 

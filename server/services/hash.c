@@ -2,7 +2,7 @@
 
 #include "server/machine/machine.h"
 
-/* All changes after the first revision count, and the keys as they are at the last. */
+/* The hash covers all changes after `first`, and the keys as of `last`. */
 struct span {
     int64_t first;
     int64_t last;
@@ -12,7 +12,7 @@ static enum range_outcome hash_of(const struct range_context *c, struct span spa
                                   uint32_t *ret_hash, enum kv_err *ret_kv_err)
 {
     uint64_t hash = 0;
-    enum kv_err err = kv_view_hash(c->view, span.first, span.last, c->is_given_up, &hash);
+    enum kv_err err = kv_view_hash(c->view, span.first, span.last, c->is_cancelled, &hash);
     if (err != KV_OK) {
         *ret_kv_err = err;
         return RANGE_FAILED;
@@ -53,7 +53,7 @@ static enum range_outcome hash_kv(struct range_context *c, const Etcdserverpb__H
     response->compact_revision = keyspace_compact_revision_shown(c->compact_revision);
     response->hash_revision = revision;
     *ret_response = &response->base;
-    /* No history: so it is the same before and after a compaction. */
+    /* Hash no history, so that a compaction does not change the result. */
     struct span span = { revision, revision };
     return *ret_header ? hash_of(c, span, &response->hash, ret_kv_err) : RANGE_TOO_LARGE;
 }

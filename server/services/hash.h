@@ -1,6 +1,6 @@
-/* hash.h: the answers of Hash and HashKV, which read.c runs as long reads.
+/* hash.h: computes the responses to Hash and HashKV, which read.c runs as long reads.
  *
- * Thread: any, inside a job. Answers are in the context's arena. */
+ * Thread: any, inside a job. Responses are in the context's arena. */
 #ifndef SERVER_SERVICES_HASH_H
 #define SERVER_SERVICES_HASH_H
 
@@ -8,17 +8,17 @@
 #include "maintenance.pb-c.h"
 #include "server/keyspace/range.h"
 
-/* request: a HashRequest or a HashKVRequest. Outcomes as of range_execute. */
+/* `request` is a HashRequest or a HashKVRequest. The outcomes are those of range_execute. */
 enum range_outcome hash_execute(struct range_context *context, const ProtobufCMessage *request,
                                 ProtobufCMessage **ret_response,
                                 Etcdserverpb__ResponseHeader **ret_header,
                                 enum etcd_error *ret_error, enum kv_err *ret_kv_err) MUST_USE;
 
-/* What the answers make of kv_view_hash. */
+/* Folds a kv_view_hash into the 32 bits that a response carries. */
 static inline uint32_t hash_shown(uint64_t hash)
 {
     uint32_t half = (uint32_t)(hash ^ (hash >> 32));
-    return half == 0 ? 1 : half; /* JSON omits a 0, but clients look for the field */
+    return half == 0 ? 1 : half; /* JSON omits a 0, but clients expect the field */
 }
 
 #endif

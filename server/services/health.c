@@ -1,4 +1,4 @@
-/* grpc.health.v1.Health: serving while a leader is known. */
+/* grpc.health.v1.Health: reports SERVING while a leader is known. */
 #include "health.pb-c.h"
 #include "server/services/handlers.h"
 
@@ -6,11 +6,11 @@ typedef Grpc__Health__V1__HealthCheckResponse__ServingStatus serving_status;
 
 enum { SLICE_US = 1000 };
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct health_watch {
     struct api_call *call;
-    struct list link; /* in one of the two lists of services, if its service is known */
-    serving_status told;
+    struct list link; /* in health_watches or health_watches_due, if its service is known */
+    serving_status last_sent;
 };
 
 static serving_status status_now(const struct services *s)
@@ -36,11 +36,11 @@ void service_health_check(struct api_call *call, const ProtobufCMessage *request
 
 /* ---- Watch ---- */
 
-static void tell(struct health_watch *w, serving_status status)
+static void status_send(struct health_watch *w, serving_status status)
 {
     Grpc__Health__V1__HealthCheckResponse response = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
     response.status = status;
-    w->told = status;
+    w->last_sent = status;
     if (!api_call_send(w->call, &response.base))
         api_call_abort(w->call, ETCD_E_TOO_MANY_REQUESTS);
 }
@@ -53,8 +53,8 @@ static void on_drained(void *owner, struct api_call *call)
     io_wake_at(call->api->options.io, io_now_ms(call->api->options.io));
 }
 
-/* Anyone may open these watches, so they are told in slices (I10). A client that has not taken its
- * last message costs nothing until it has, and is then told the status at that time. */
+/* Any client may open these watches, so they are notified in slices (I10). A client that has not
+ * received its last message is skipped until it has, and then gets the latest status. */
 void service_health_turn_end(struct services *s)
 {
     struct io *io = s->api.options.io;
@@ -69,10 +69,10 @@ void service_health_turn_end(struct services *s)
     while ((node = list_pop_front(&s->health_watches_due))) {
         struct health_watch *w = LIST_ENTRY(node, struct health_watch, link);
         list_push_back(&s->health_watches, node);
-        if (w->told != status && api_call_waiting_bytes(w->call) > 0)
+        if (w->last_sent != status && api_call_waiting_bytes(w->call) > 0)
             api_call_on_drained(w->call, on_drained);
-        else if (w->told != status)
-            tell(w, status);
+        else if (w->last_sent != status)
+            status_send(w, status);
         if (io->ops->now_us(io) >= end_us) {
             io_wake_at(io, io_now_ms(io));
             return;
@@ -102,6 +102,7 @@ void service_health_watch(struct api_call *call, const ProtobufCMessage *request
     if (is_known)
         list_push_back(&services_of(call)->health_watches_due, &w->link);
     api_call_on_gone(call, on_gone, w);
-    tell(w, is_known ? status_now(services_of(call))
-                     : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
+    status_send(w, is_known
+                       ? status_now(services_of(call))
+                       : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
 }

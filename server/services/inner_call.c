@@ -30,38 +30,40 @@ static void fail(struct inner_call *inner, struct slice text)
     api_call_abort_unknown(inner->outer, message);
 }
 
-/* A watch is refused with a response, not with a status. NULL: this is no such response. */
-static const char *watch_refusal(const ProtobufCMessage *answer)
+/* Returns the reason if this response rejects a watch, else NULL. Watches are rejected with a
+ * response rather than a status. */
+static const char *watch_refusal(const ProtobufCMessage *result)
 {
-    if (answer->descriptor != &etcdserverpb__watch_response__descriptor)
+    if (result->descriptor != &etcdserverpb__watch_response__descriptor)
         return NULL;
-    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)answer;
+    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)result;
     return r->created && r->canceled ? r->cancel_reason : NULL;
 }
 
-/* False: `inner` may be gone. The decoded response is charged to no budget, so it must not outlive
- * the callback: an observer may wait for the next one indefinitely. */
+/* Passes one response to the callback. If it returns false, `inner` may have been freed. The
+ * decoded response is not charged to any budget, so it must not outlive the callback: an observer
+ * may wait indefinitely for the next one. */
 static bool deliver(struct inner_call *inner, struct slice message)
 {
     bool is_stream = inner->method->traits & API_SERVER_STREAMS;
-    bool goes_on = false;
+    bool continues = false;
     struct arena arena;
     arena_init(&arena, inner->outer->api->options.response_bytes_max);
-    const ProtobufCMessage *answer = pb_arena_unpack(&arena, inner->method->response, message);
-    const char *error = answer ? watch_refusal(answer) : etcd_error_text(ETCD_E_RESPONSE_TOO_LARGE);
+    const ProtobufCMessage *result = pb_arena_unpack(&arena, inner->method->response, message);
+    const char *error = result ? watch_refusal(result) : etcd_error_text(ETCD_E_RESPONSE_TOO_LARGE);
     if (!error) {
         inner->outer->audit.may_have_written = true;
         if (!is_stream)
             grpc_local_close(&inner->local); /* the status that follows is OK */
-        goes_on = inner->fn(inner->owner, answer) && is_stream;
+        continues = inner->fn(inner->owner, result) && is_stream;
     } else {
         fail(inner, slice_of_text(error));
     }
     arena_done(&arena);
-    return goes_on;
+    return continues;
 }
 
-static void on_answer(void *owner)
+static void on_response(void *owner)
 {
     struct inner_call *inner = owner;
     struct slice message;
@@ -83,12 +85,12 @@ static const struct api_method *method_find(const char *grpc_path)
         if (strcmp(methods[i].grpc_path, grpc_path) == 0)
             return &methods[i];
     }
-    ASSERT(false && "there is such a method");
+    ASSERT(false && "unknown method");
     return NULL;
 }
 
 void inner_begin(struct inner_call *inner, const char *grpc_path, const ProtobufCMessage *request,
-                 bool (*fn)(void *owner, const ProtobufCMessage *answer))
+                 bool (*fn)(void *owner, const ProtobufCMessage *result))
 {
     size_t size = protobuf_c_message_get_packed_size(request);
     uint8_t *packed = malloc(size + 1);
@@ -96,14 +98,14 @@ void inner_begin(struct inner_call *inner, const char *grpc_path, const Protobuf
     inner->method = method_find(grpc_path);
     inner->fn = fn;
     if (!packed || !grpc_local_open_within(&inner->local, inner->outer->grpc,
-                                           slice_of_text(grpc_path), on_answer, inner)) {
+                                           slice_of_text(grpc_path), on_response, inner)) {
         free(packed);
         fail(inner, slice_of_text(etcd_error_text(ETCD_E_TOO_MANY_REQUESTS)));
         return;
     }
     protobuf_c_message_pack(request, packed);
     grpc_local_start(&inner->local);
-    if (inner->local.stream) { /* else the outer call was refused, and has closed this one */
+    if (inner->local.stream) { /* else the outer call was rejected and closed this one */
         grpc_local_send(&inner->local, slice_of(packed, size));
         grpc_local_half_close(&inner->local);
     }

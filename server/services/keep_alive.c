@@ -1,8 +1,8 @@
-/* etcdserverpb.Lease/LeaseKeepAlive: a stream of requests, each of which the leader's clock answers
+/* etcdserverpb.Lease/LeaseKeepAlive: a stream of renewals, each of which is forwarded to the leader
  * (server/lease/rpc.h).
  *
- * The lives of a lease's keys depend on it. So while authentication is enabled, a user may renew
- * a lease only with the permission to write all its keys (etcd: checkLeaseRenew). */
+ * A renewal extends the lifetime of the lease's keys, so while authentication is enabled it
+ * requires permission to write all of them (etcd: checkLeaseRenew). */
 #include <stdlib.h>
 
 #include "lease.pb-c.h"
@@ -15,32 +15,32 @@
 #include "server/services/handlers.h"
 
 enum {
-    RENEWALS_MAX = 4096,        /* unanswered requests of one stream */
-    ANSWER_BYTES_MAX = 1 << 20, /* answers that its client has not taken */
-    LOOP_STEPS_MAX = 500,       /* for the keys of a lease; a longer check is a job (I10) */
+    RENEWALS_MAX = 4096,        /* outstanding requests per stream */
+    QUEUED_BYTES_MAX = 1 << 20, /* responses queued for its client */
+    LOOP_STEPS_MAX = 500,       /* to check a lease's keys; more needs a job (I10) */
 };
 
 struct renewal {
-    struct lease_rpc ask;
-    struct keep_alive *stream;     /* NULL: it is gone, but the node still has the request */
-    struct budget_detached charge; /* once the stream is gone */
+    struct lease_rpc rpc;
+    struct keep_alive *stream;     /* NULL: closed, but the node still holds the request */
+    struct budget_detached charge; /* holds the charge after the stream closes */
     struct list link;
-    struct list wait_link; /* in its connection's renewals, until a job may begin */
-    uint64_t look;         /* at the lease's keys (lease_writers.h) */
-    int64_t revision; /* at the request; the lease never ends before it (etcd: leaseKeepAlive) */
-    bool is_asked;
+    struct list wait_link; /* in its connection's renewals, while waiting for a job */
+    uint64_t scan_id;      /* of the scan of the lease's keys (lease_writers.h) */
+    int64_t revision; /* at the request; the lease cannot expire before it (etcd: leaseKeepAlive) */
+    bool is_submitted;
     bool is_done;
 };
 
-/* A stream, in its call's arena. Answers go out in the order of the requests. */
+/* A stream, allocated in its call's arena. Responses are sent in request order. */
 struct keep_alive {
     struct api_call *call;
     struct list renewals;
     uint32_t count;
-    bool has_ended; /* the client sends no more requests */
+    bool has_ended; /* the client has half-closed the stream */
 };
 
-/* Checks a lease with many or long keys, or one whose keys may have to be read from the disk. */
+/* Checks a lease that has many or long keys, or whose keys may have to be read from disk. */
 struct check_job {
     struct api_job base;
     uint64_t principal_id;
@@ -58,7 +58,8 @@ static void check_wait_end(struct services *s, struct renewal *renewal)
     s->lease_check_wait_count--;
 }
 
-/* A renewal that the node still has stays charged to its principal, and on_renewed frees it. */
+/* A renewal that the node still holds stays charged to its principal, and is freed by
+ * on_renewed. */
 static void renewal_release(struct renewal *renewal)
 {
     if (!list_is_empty(&renewal->wait_link))
@@ -67,7 +68,7 @@ static void renewal_release(struct renewal *renewal)
     renewal->stream->count--;
     struct budget_account *account = api_call_account(renewal->stream->call);
     renewal->stream = NULL;
-    if (renewal->is_asked && !renewal->is_done) {
+    if (renewal->is_submitted && !renewal->is_done) {
         budget_detach(&renewal->charge, account, BUDGET_LEASE_RPCS, 1);
     } else {
         budget_release(account, BUDGET_LEASE_RPCS, 1);
@@ -86,15 +87,15 @@ static void keep_alive_gone(void *owner, struct api_call *call)
 static bool renewal_send(struct renewal *renewal)
 {
     struct api_call *call = renewal->stream->call;
-    if (api_call_waiting_bytes(call) > ANSWER_BYTES_MAX)
+    if (api_call_waiting_bytes(call) > QUEUED_BYTES_MAX)
         return false;
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__LeaseKeepAliveResponse response = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
     header.revision = renewal->revision;
     api_fill_header(call->api, &header);
     response.header = &header;
-    response.id = renewal->ask.id;
-    response.ttl = renewal->ask.answer.found ? renewal->ask.answer.ttl_s : 0;
+    response.id = renewal->rpc.id;
+    response.ttl = renewal->rpc.answer.found ? renewal->rpc.answer.ttl_s : 0;
     return api_call_send(call, &response.base);
 }
 
@@ -114,9 +115,9 @@ static void keep_alive_advance(struct keep_alive *k)
         api_call_finish(k->call, ETCD_OK);
 }
 
-static void on_renewed(struct lease_rpc *ask, enum etcd_error error)
+static void on_renewed(struct lease_rpc *rpc, enum etcd_error error)
 {
-    struct renewal *renewal = LIST_ENTRY(ask, struct renewal, ask);
+    struct renewal *renewal = LIST_ENTRY(rpc, struct renewal, rpc);
     struct keep_alive *k = renewal->stream;
     if (!k) {
         budget_detached_release(&renewal->charge, 1);
@@ -130,17 +131,17 @@ static void on_renewed(struct lease_rpc *ask, enum etcd_error error)
         keep_alive_advance(k);
 }
 
-/* ---- whether the caller may ---- */
+/* ---- permission checks ---- */
 
 static struct lease_writers *writers_of(const struct renewal *renewal)
 {
     return keyspace_lease_writers(renewal->stream->call->keyspace);
 }
 
-static void renewal_ask(struct renewal *renewal)
+static void renewal_submit(struct renewal *renewal)
 {
-    renewal->is_asked = true;
-    node_lease_rpc(renewal->stream->call->api->options.node, &renewal->ask);
+    renewal->is_submitted = true;
+    node_lease_rpc(renewal->stream->call->api->options.node, &renewal->rpc);
 }
 
 static void on_checked(struct renewal *renewal, enum keyspace_err err, bool is_allowed)
@@ -151,8 +152,8 @@ static void on_checked(struct renewal *renewal, enum keyspace_err err, bool is_a
     } else if (!is_allowed) {
         api_call_abort(call, ETCD_E_PERMISSION_DENIED);
     } else {
-        lease_writers_end(writers_of(renewal), renewal->ask.id, renewal->look);
-        renewal_ask(renewal);
+        lease_writers_end(writers_of(renewal), renewal->rpc.id, renewal->scan_id);
+        renewal_submit(renewal);
     }
 }
 
@@ -170,7 +171,7 @@ static void refuse_busy(struct renewal *renewal, uint64_t *counter)
 
 static void checks_advance(struct services *s);
 
-/* Waits without a view, so it pins nothing. */
+/* Queues the renewal for a check job. It holds no view while it waits. */
 static void check_wait(struct renewal *renewal)
 {
     struct services *s = services_of(renewal->stream->call);
@@ -187,9 +188,9 @@ static void check_wait(struct renewal *renewal)
 static void check_run(struct api_job *base)
 {
     struct check_job *job = (struct check_job *)base;
-    struct lease_access access = { .kind = PERMIT_WRITE,
-                                   .permits = base->keys.permits,
-                                   .is_given_up = &base->is_cancelled };
+    struct lease_access access = { .kind = PERMISSION_WRITE,
+                                   .permissions = base->keys.permissions,
+                                   .is_cancelled = &base->is_cancelled };
     job->err = lease_access_check(&access, base->view, job->lease, NULL, &job->is_allowed);
 }
 
@@ -208,14 +209,14 @@ static const struct api_job_type check_type = { .lane = IO_LANE_COLD,
                                                 .run = check_run,
                                                 .done = check_done };
 
-static void look_begin(struct renewal *renewal)
+static void scan_begin(struct renewal *renewal)
 {
     struct api_call *call = renewal->stream->call;
-    renewal->look =
-        lease_writers_begin(writers_of(renewal), renewal->ask.id, call->user, call->auth_epoch);
+    renewal->scan_id =
+        lease_writers_begin(writers_of(renewal), renewal->rpc.id, call->user, call->auth_epoch);
 }
 
-/* Takes over the keys if it starts a job. */
+/* Takes ownership of `keys` if it starts a job. */
 static void check_as_job(struct renewal *renewal, struct caller_keys *keys)
 {
     struct api_call *call = renewal->stream->call;
@@ -229,11 +230,11 @@ static void check_as_job(struct renewal *renewal, struct caller_keys *keys)
         refuse_busy(renewal, &call->api->views_refused);
         return;
     }
-    look_begin(renewal);
+    scan_begin(renewal);
     job->base.keys = *keys;
     *keys = (struct caller_keys){ 0 };
     job->principal_id = api_call_account(call)->principal->identity.id;
-    job->lease = renewal->ask.id;
+    job->lease = renewal->rpc.id;
     services_of(call)->lease_checks_running++;
     api_job_start(&job->base);
 }
@@ -247,11 +248,11 @@ static void check_on_loop(struct renewal *renewal, const struct caller_keys *key
         refuse_busy(renewal, &api->views_refused);
         return;
     }
-    look_begin(renewal);
-    struct lease_access access = { .kind = PERMIT_WRITE, .permits = keys->permits };
+    scan_begin(renewal);
+    struct lease_access access = { .kind = PERMISSION_WRITE, .permissions = keys->permissions };
     uint64_t steps_left = LOOP_STEPS_MAX;
     enum keyspace_err err =
-        lease_access_check(&access, read.view, renewal->ask.id, &steps_left, &is_allowed);
+        lease_access_check(&access, read.view, renewal->rpc.id, &steps_left, &is_allowed);
     kv_view_close(read.view);
     report_error(api, NULL, err);
     if (err == KEYSPACE_MORE)
@@ -260,21 +261,21 @@ static void check_on_loop(struct renewal *renewal, const struct caller_keys *key
         on_checked(renewal, err, is_allowed);
 }
 
-/* as_job: it has waited for its turn as one. */
+/* as_job: the renewal has waited in the queue and may now start a job. */
 static void renewal_begin(struct renewal *renewal, bool as_job)
 {
     struct api_call *call = renewal->stream->call;
     struct services *s = services_of(call);
     struct caller_keys keys;
-    if (lease_writers_has(writers_of(renewal), renewal->ask.id, call->user, call->auth_epoch)) {
-        renewal_ask(renewal);
+    if (lease_writers_has(writers_of(renewal), renewal->rpc.id, call->user, call->auth_epoch)) {
+        renewal_submit(renewal);
         return;
     }
     enum etcd_error error = caller_keys_take(call, &keys);
     if (error != ETCD_OK)
         api_call_abort(call, error);
     else if (keys.has_all)
-        renewal_ask(renewal);
+        renewal_submit(renewal);
     else if (as_job)
         check_as_job(renewal, &keys);
     else if (s->api.cold.is_cold)
@@ -284,8 +285,8 @@ static void renewal_begin(struct renewal *renewal, bool as_job)
     caller_keys_drop(&keys);
 }
 
-/* A check of a huge lease takes seconds, so a user must leave jobs for the others. */
-static bool has_its_share(const struct services *s, const struct budget_account *account)
+/* Checking a huge lease takes seconds, so one user may hold only half of the jobs. */
+static bool is_at_job_limit(const struct services *s, const struct budget_account *account)
 {
     uint32_t count = 0;
     for (const struct list *at = s->api.jobs.next; at != &s->api.jobs; at = at->next) {
@@ -297,7 +298,8 @@ static bool has_its_share(const struct services *s, const struct budget_account 
     return count >= SERVICE_LEASE_CHECKS_MAX / 2;
 }
 
-/* Users take turns, and so do the connections of each. NULL: no waiting renewal may begin. */
+/* Picks the next renewal round-robin, by user and then by connection. Returns NULL if none may
+ * start. */
 static struct renewal *check_next(struct services *s)
 {
     const enum budget_queue q = BUDGET_QUEUE_LEASE_CHECKS;
@@ -305,7 +307,8 @@ static struct renewal *check_next(struct services *s)
     struct list skipped;
     list_init(&skipped);
     for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT && !account; pool++) {
-        while ((account = budget_next(s->lease_check_budget, pool, q)) && has_its_share(s, account))
+        while ((account = budget_next(s->lease_check_budget, pool, q)) &&
+               is_at_job_limit(s, account))
             budget_skip(account, q, &skipped);
     }
     budget_unskip(s->lease_check_budget, q, &skipped);
@@ -353,9 +356,9 @@ void service_lease_keep_alive(struct api_call *call, const ProtobufCMessage *req
     }
     renewal->stream = k;
     renewal->revision = keyspace_state(call->keyspace)->revision;
-    renewal->ask.id = ((const Etcdserverpb__LeaseKeepAliveRequest *)request)->id;
-    renewal->ask.renews = true;
-    renewal->ask.done = on_renewed;
+    renewal->rpc.id = ((const Etcdserverpb__LeaseKeepAliveRequest *)request)->id;
+    renewal->rpc.renews = true;
+    renewal->rpc.done = on_renewed;
     list_init(&renewal->link);
     list_init(&renewal->wait_link);
     list_push_back(&k->renewals, &renewal->link);

@@ -1,5 +1,5 @@
-/* The writing half of etcdserverpb.KV. A request is checked, wrapped as a command, proposed, and
- * answered from the result of applying it (I1). */
+/* The write methods of etcdserverpb.KV. A request is validated, wrapped in a command and proposed;
+ * the response is the result of applying it (I1). */
 #include "base/assert.h"
 #include "command.pb-c.h"
 #include "proto/pb_arena.h"
@@ -10,30 +10,30 @@
 #include "server/keyspace/check.h"
 #include "server/services/handlers.h"
 
-/* What a DeleteRange deletes may be far larger than its request. */
+/* The previous values that a DeleteRange returns may be far larger than its request. */
 enum { DELETED_BYTES_MAX = 32 << 20, PACKED_ON_LOOP_MAX = 1 << 20 };
 
-/* The cap of other responses, in multiples of the cap of the call's arena. Keys and values end at
- * half of it (server/keyspace/deferred.h). The rest of a response is at most twice its request. */
+/* The cap on other responses, as a multiple of the call's arena cap. Keys and values may fill half
+ * of it (server/keyspace/deferred.h); the rest of a response is at most twice its request. */
 enum { REPLY_ARENAS = 4 };
 
-/* Such a Put and its response fit into the part of the call's arena that is never refused. */
+/* A Put of this size and its response fit in the guaranteed part of the call's arena. */
 enum { SMALL_PUT_BYTES = 1024 };
 
-/* One write in flight, in its call's arena. */
+/* One write in flight, allocated in its call's arena. */
 struct write_call {
     struct request request;
     /* Apply builds the response here. It is not charged, because a write that has taken effect must
-     * not fail for want of budget. So it must not outlive the response's packing. */
+     * not fail for lack of budget, so it must be freed as soon as the response is packed. */
     struct arena reply;
     struct api_call *call;
-    void (*answer)(struct write_call *w);
+    void (*on_applied)(struct write_call *w);
     bool waits_for_disk; /* a physical compaction that has been applied */
     struct node_wait wait;
 };
 
-/* holdfastpb.Command is a single field that holds the client's message as it was received: a tag, a
- * length, the bytes. So a command costs one copy and no encoding. */
+/* A holdfastpb.Command is a single field (tag, length, bytes) holding the client's message as
+ * received, so building one takes a copy but no encoding. */
 static bool wrap_command(struct arena *arena, uint32_t field, struct slice message,
                          struct slice *ret_command)
 {
@@ -68,14 +68,14 @@ static void on_done(struct request *request)
     struct write_call *w = LIST_ENTRY(request, struct write_call, request);
     api_wait_end(w->call);
     if (request->reply.error == ETCD_OK) {
-        w->answer(w);
+        w->on_applied(w);
         return;
     }
     arena_done(&w->reply);
     api_call_finish(w->call, request->reply.error);
 }
 
-/* The call may wait long for a job, so the partial response moves to memory that is charged. */
+/* The call may wait a long time for a job, so move the partial response to charged memory. */
 static void complete_deferred(struct api_call *call, const ProtobufCMessage *response,
                               struct deferred_ops deferred)
 {
@@ -87,12 +87,12 @@ static void complete_deferred(struct api_call *call, const ProtobufCMessage *res
         api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
 }
 
-/* Ends the write, and frees the memory that the response was built in. */
+/* Sends the response and frees the arena that it was built in. */
 static void respond(struct write_call *w, const ProtobufCMessage *response,
                     Etcdserverpb__ResponseHeader *header)
 {
     struct api_call *call = w->call;
-    struct arena reply = w->reply; /* `w` ends with its call */
+    struct arena reply = w->reply; /* `w` is freed with its call */
     w->reply = (struct arena){ 0 };
     if (w->request.reply.deferred.count > 0) {
         api_audit_applied(call, header->revision);
@@ -108,14 +108,14 @@ static void respond(struct write_call *w, const ProtobufCMessage *response,
         arena_done(&reply);
 }
 
-static void delete_range_answer(struct write_call *w)
+static void delete_range_on_applied(struct write_call *w)
 {
     Etcdserverpb__DeleteRangeResponse *response = w->request.reply.delete_range;
     w->call->keys = (uint64_t)response->deleted;
     respond(w, &response->base, response->header);
 }
 
-/* Most writes are these, and they save an allocation by using their call's arena. */
+/* Most writes are small puts, which save an allocation by using their call's arena. */
 static bool is_small_put(const struct api_call *call, uint32_t field)
 {
     return field == HOLDFASTPB__COMMAND__COMMAND_PUT && call->message.size <= SMALL_PUT_BYTES &&
@@ -123,7 +123,7 @@ static bool is_small_put(const struct api_call *call, uint32_t field)
 }
 
 /* `field` is the request's field number in holdfastpb.Command. */
-static void propose(struct api_call *call, uint32_t field, void (*answer)(struct write_call *w))
+static void propose(struct api_call *call, uint32_t field, void (*on_applied)(struct write_call *w))
 {
     struct api *api = call->api;
     struct arena *arena = call->arena;
@@ -133,7 +133,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
         api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
         return;
     }
-    /* Apply would refuse it, too. But clients that try again would fill log and archive. */
+    /* Apply would reject it too, but retrying clients would fill the log and the archive. */
     if (field != HOLDFASTPB__COMMAND__COMMAND_COMPACTION &&
         machine_alarm_is_on(node_alarms(api->options.node), 0, MACHINE_ALARM_MOVED)) {
         api_call_finish(call, ETCD_E_MOVED);
@@ -141,7 +141,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
     }
     call->audit.was_proposed = true;
     w->call = call;
-    w->answer = answer;
+    w->on_applied = on_applied;
     caller_attribute(call, &w->request);
     w->request.cost = keyspace_request_cost(call->request);
     w->reply.bytes_max = field == HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE
@@ -156,7 +156,7 @@ static void propose(struct api_call *call, uint32_t field, void (*answer)(struct
 
 /* ---- Put ---- */
 
-static void put_answer(struct write_call *w)
+static void put_on_applied(struct write_call *w)
 {
     respond(w, &w->request.reply.put->base, w->request.reply.put->header);
 }
@@ -168,7 +168,7 @@ void service_kv_put(struct api_call *call, const ProtobufCMessage *request)
     if (error != ETCD_OK)
         api_call_finish(call, error);
     else
-        propose(call, 1, put_answer);
+        propose(call, 1, put_on_applied);
 }
 
 /* ---- DeleteRange ---- */
@@ -180,12 +180,12 @@ void service_kv_delete_range(struct api_call *call, const ProtobufCMessage *requ
     if (error != ETCD_OK)
         api_call_finish(call, error);
     else
-        propose(call, 2, delete_range_answer);
+        propose(call, 2, delete_range_on_applied);
 }
 
 /* ---- Txn ---- */
 
-static void txn_answer(struct write_call *w)
+static void txn_on_applied(struct write_call *w)
 {
     respond(w, &w->request.reply.txn->base, w->request.reply.txn->header);
 }
@@ -199,7 +199,7 @@ void service_kv_txn(struct api_call *call, const ProtobufCMessage *request)
     else if (txn_is_read_only(r))
         service_read_txn(call, r);
     else
-        propose(call, 3, txn_answer);
+        propose(call, 3, txn_on_applied);
 }
 
 /* ---- Compact ---- */
@@ -214,7 +214,7 @@ static void on_compacted(struct node_wait *wait)
     compact_reply(LIST_ENTRY(wait, struct write_call, wait));
 }
 
-static void compact_answer(struct write_call *w)
+static void compact_on_applied(struct write_call *w)
 {
     if (w->waits_for_disk)
         node_wait_compacted(w->call->api->options.node, &w->wait);
@@ -222,16 +222,16 @@ static void compact_answer(struct write_call *w)
         compact_reply(w);
 }
 
-static void compact_physical_answer(struct write_call *w)
+static void compact_physical_on_applied(struct write_call *w)
 {
     w->waits_for_disk = true;
     w->wait.done = on_compacted;
     w->wait.revision = keyspace_state(w->call->keyspace)->compact_revision;
-    compact_answer(w);
+    compact_on_applied(w);
 }
 
 void service_kv_compact(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__CompactionRequest *r = (const Etcdserverpb__CompactionRequest *)request;
-    propose(call, 4, r->physical ? compact_physical_answer : compact_answer);
+    propose(call, 4, r->physical ? compact_physical_on_applied : compact_on_applied);
 }

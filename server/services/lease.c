@@ -1,5 +1,5 @@
-/* etcdserverpb.Lease, except LeaseKeepAlive (keep_alive.c). Granting and revoking are commands.
- * Questions about time go to the leader's clock (server/lease/rpc.h). Lists are read by jobs. */
+/* etcdserverpb.Lease, except LeaseKeepAlive (keep_alive.c). Grants and revocations are commands,
+ * TTL queries go to the leader (server/lease/rpc.h), and lists are read by jobs. */
 #include "lease.pb-c.h"
 
 #include <stdlib.h>
@@ -77,14 +77,15 @@ void service_lease_revoke(struct api_call *call, const ProtobufCMessage *request
     api_propose(call, &command, on_revoked);
 }
 
-/* ---- lists: all leases, or the keys of one ---- */
+/* ---- listing leases ---- */
 
-/* Those who may not read a key may not know that a lease has it (etcd: checkLeaseLeases). */
+/* A user who may not read a key must not learn that it is attached to a lease (etcd:
+ * checkLeaseLeases). */
 static enum keyspace_err keys_are_readable(struct lookup_job *job, int64_t lease)
 {
-    struct lease_access access = { .kind = PERMIT_READ,
-                                   .permits = job->base.keys.permits,
-                                   .is_given_up = &job->base.is_cancelled };
+    struct lease_access access = { .kind = PERMISSION_READ,
+                                   .permissions = job->base.keys.permissions,
+                                   .is_cancelled = &job->base.is_cancelled };
     bool is_allowed = true;
     enum keyspace_err err = KEYSPACE_OK;
     if (!job->base.keys.has_all)
@@ -132,17 +133,17 @@ void service_lease_leases(struct api_call *call, const ProtobufCMessage *request
     api_lookup(call, leases_list, NULL, 0);
 }
 
-/* ---- how long it runs ---- */
+/* ---- TimeToLive ---- */
 
-/* In the heap, since the call may be gone before the leader answers. */
+/* Heap-allocated, since the call may end before the leader responds. */
 struct time_call {
-    struct api_call *call;         /* NULL: it is gone */
-    struct budget_detached charge; /* once the call is gone */
+    struct api_call *call;         /* NULL: it has ended */
+    struct budget_detached charge; /* holds the charge after the call ends */
     bool wants_keys;
-    struct lease_rpc ask;
+    struct lease_rpc rpc;
 };
 
-struct keys_question {
+struct keys_query {
     int64_t lease;
     struct lease_answer clock;
 };
@@ -160,7 +161,7 @@ static void time_fill(Etcdserverpb__LeaseTimeToLiveResponse *response,
 
 static enum keyspace_err keys_list(struct lookup_job *job)
 {
-    const struct keys_question *q = job->question;
+    const struct keys_query *q = job->query;
     struct keyspace_rows walk;
     struct keyspace_lease_key attached;
     void *keys = NULL;
@@ -194,7 +195,7 @@ static enum keyspace_err keys_list(struct lookup_job *job)
 
 static void time_reply(const struct time_call *t, enum etcd_error error)
 {
-    const struct lease_rpc *ask = &t->ask;
+    const struct lease_rpc *rpc = &t->rpc;
     budget_release(api_call_account(t->call), BUDGET_LEASE_RPCS, 1);
     slow_wait_end(t->call);
     if (error == ETCD_OK)
@@ -203,21 +204,21 @@ static void time_reply(const struct time_call *t, enum etcd_error error)
         api_call_finish(t->call, error);
         return;
     }
-    if (t->wants_keys && ask->answer.found) {
-        const struct keys_question question = { ask->id, ask->answer };
-        api_lookup(t->call, keys_list, &question, sizeof question); /* shows a put just before */
+    if (t->wants_keys && rpc->answer.found) {
+        const struct keys_query query = { rpc->id, rpc->answer };
+        api_lookup(t->call, keys_list, &query, sizeof query); /* sees any preceding put */
         return;
     }
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__LeaseTimeToLiveResponse response;
     api_fill_header(t->call->api, &header);
-    time_fill(&response, &header, ask->id, &ask->answer);
+    time_fill(&response, &header, rpc->id, &rpc->answer);
     api_call_reply(t->call, &response.base);
 }
 
-static void on_time_to_live(struct lease_rpc *ask, enum etcd_error error)
+static void on_time_to_live(struct lease_rpc *rpc, enum etcd_error error)
 {
-    struct time_call *t = LIST_ENTRY(ask, struct time_call, ask);
+    struct time_call *t = LIST_ENTRY(rpc, struct time_call, rpc);
     if (t->call)
         time_reply(t, error);
     budget_detached_release(&t->charge, 1);
@@ -243,9 +244,9 @@ void service_lease_time_to_live(struct api_call *call, const ProtobufCMessage *r
     }
     t->call = call;
     t->wants_keys = r->keys;
-    t->ask.id = r->id;
-    t->ask.done = on_time_to_live;
+    t->rpc.id = r->id;
+    t->rpc.done = on_time_to_live;
     api_call_on_gone(call, time_gone, t);
     slow_wait_begin(call);
-    node_lease_rpc(call->api->options.node, &t->ask);
+    node_lease_rpc(call->api->options.node, &t->rpc);
 }

@@ -1,11 +1,11 @@
-/* v3lockpb.Lock. The answer contains the key, and its header the revision at which the lock was
- * taken. A client that writes under the lock compares the key's create revision in the same
+/* v3lockpb.Lock. The response contains the key, and its header the revision at which the lock was
+ * acquired. A client that writes under the lock compares the key's create revision in the same
  * transaction. */
 #include "lock.pb-c.h"
 #include "server/services/handlers.h"
 #include "server/services/lock_queue.h"
 
-static void reply(struct queue_place *p, Etcdserverpb__ResponseHeader *header)
+static void reply(struct queue_waiter *p, Etcdserverpb__ResponseHeader *header)
 {
     V3lockpb__LockResponse response = V3LOCKPB__LOCK_RESPONSE__INIT;
     response.header = header;
@@ -14,10 +14,10 @@ static void reply(struct queue_place *p, Etcdserverpb__ResponseHeader *header)
     queue_done(p);
 }
 
-static bool on_looked(void *owner, const ProtobufCMessage *answer)
+static bool on_key_read(void *owner, const ProtobufCMessage *result)
 {
-    struct queue_place *p = owner;
-    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)answer;
+    struct queue_waiter *p = owner;
+    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)result;
     if (r->n_kvs > 0 && r->kvs[0]->create_revision == p->revision)
         reply(p, r->header);
     else
@@ -25,8 +25,8 @@ static bool on_looked(void *owner, const ProtobufCMessage *answer)
     return false;
 }
 
-/* No older key is left. But the lease may have ended while its key waited. */
-static void on_reached(struct queue_place *p)
+/* No older key is left, but the lease may have expired during the wait. */
+static void on_reached(struct queue_waiter *p)
 {
     if (!p->has_waited) {
         reply(p, &p->header);
@@ -34,13 +34,13 @@ static void on_reached(struct queue_place *p)
     }
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = (ProtobufCBinaryData){ p->key.size, (uint8_t *)(uintptr_t)p->key.data };
-    inner_begin(&p->inner, "/etcdserverpb.KV/Range", &request.base, on_looked);
+    inner_begin(&p->inner, "/etcdserverpb.KV/Range", &request.base, on_key_read);
 }
 
 void service_lock_lock(struct api_call *call, const ProtobufCMessage *request)
 {
     const V3lockpb__LockRequest *r = (const V3lockpb__LockRequest *)request;
-    struct queue_place *p = queue_place_new(call, r->name);
+    struct queue_waiter *p = queue_waiter_new(call, r->name);
     if (p)
         queue_join(p, r->lease, (ProtobufCBinaryData){ 0 }, on_reached);
 }
@@ -53,11 +53,11 @@ static void unlock_on_gone(void *owner, struct api_call *call)
     inner_close(owner);
 }
 
-static bool on_deleted(void *owner, const ProtobufCMessage *answer)
+static bool on_deleted(void *owner, const ProtobufCMessage *result)
 {
     struct inner_call *inner = owner;
     V3lockpb__UnlockResponse response = V3LOCKPB__UNLOCK_RESPONSE__INIT;
-    response.header = ((const Etcdserverpb__DeleteRangeResponse *)answer)->header;
+    response.header = ((const Etcdserverpb__DeleteRangeResponse *)result)->header;
     api_call_reply(inner->outer, &response.base);
     inner_close(inner);
     return false;

@@ -64,7 +64,7 @@ void queue_txn_delete(struct queue_txn *t)
     t->ops[0].request_delete_range = &t->delete_range;
 }
 
-void queue_txn_ask(struct queue_txn *t)
+void queue_txn_else_read(struct queue_txn *t)
 {
     etcdserverpb__range_request__init(&t->same);
     t->same.key = t->compare.key;
@@ -74,8 +74,8 @@ void queue_txn_ask(struct queue_txn *t)
     t->request.n_failure = 1;
 }
 
-/* Asks for one key of the queue, sorted by the revision that created it. */
-static Etcdserverpb__RangeRequest range_of_queue(const struct queue_place *p,
+/* Builds a request for the first or last key of the queue, by create revision. */
+static Etcdserverpb__RangeRequest range_of_queue(const struct queue_waiter *p,
                                                  Etcdserverpb__RangeRequest__SortOrder order)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
@@ -87,28 +87,29 @@ static Etcdserverpb__RangeRequest range_of_queue(const struct queue_place *p,
     return request;
 }
 
-void queue_ask_first(struct queue_place *p, bool (*fn)(void *owner, const ProtobufCMessage *answer))
+void queue_read_first(struct queue_waiter *p,
+                      bool (*fn)(void *owner, const ProtobufCMessage *response))
 {
     Etcdserverpb__RangeRequest request =
         range_of_queue(p, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND);
     inner_begin(&p->inner, RANGE, &request.base, fn);
 }
 
-/* ---- waiting: each for the one before it, so that a place that comes free wakes one ---- */
+/* ---- waiting: each waiter watches its predecessor, so a release wakes only one ---- */
 
-static void wait_for_older(struct queue_place *p);
+static void wait_for_older(struct queue_waiter *p);
 
-static bool on_watch(void *owner, const ProtobufCMessage *answer)
+static bool on_watch(void *owner, const ProtobufCMessage *response)
 {
-    struct queue_place *p = owner;
-    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)answer;
+    struct queue_waiter *p = owner;
+    const Etcdserverpb__WatchResponse *r = (const Etcdserverpb__WatchResponse *)response;
     if (r->n_events == 0 && !r->canceled)
         return true;
     wait_for_older(p);
     return false;
 }
 
-static void watch_older(struct queue_place *p, const Etcdserverpb__RangeResponse *r)
+static void watch_older(struct queue_waiter *p, const Etcdserverpb__RangeResponse *r)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     Etcdserverpb__WatchCreateRequest__FilterType filter =
@@ -123,10 +124,10 @@ static void watch_older(struct queue_place *p, const Etcdserverpb__RangeResponse
     inner_begin(&p->inner, "/etcdserverpb.Watch/Watch", &request.base, on_watch);
 }
 
-static bool on_older(void *owner, const ProtobufCMessage *answer)
+static bool on_older(void *owner, const ProtobufCMessage *response)
 {
-    struct queue_place *p = owner;
-    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)answer;
+    struct queue_waiter *p = owner;
+    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)response;
     if (r->n_kvs == 0)
         p->reached(p);
     else
@@ -134,7 +135,7 @@ static bool on_older(void *owner, const ProtobufCMessage *answer)
     return false;
 }
 
-static void wait_for_older(struct queue_place *p)
+static void wait_for_older(struct queue_waiter *p)
 {
     p->has_waited = true;
     Etcdserverpb__RangeRequest request =
@@ -145,10 +146,10 @@ static void wait_for_older(struct queue_place *p)
 
 /* ---- joining ---- */
 
-static bool on_value_put(void *owner, const ProtobufCMessage *answer)
+static bool on_value_put(void *owner, const ProtobufCMessage *response)
 {
-    struct queue_place *p = owner;
-    const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)answer;
+    struct queue_waiter *p = owner;
+    const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)response;
     if (!r->succeeded) {
         api_call_abort_unknown(p->inner.outer, "election: not leader");
         return false;
@@ -158,8 +159,8 @@ static bool on_value_put(void *owner, const ProtobufCMessage *answer)
     return false;
 }
 
-/* The lease already had a key in the queue, with another value. */
-static void value_put(struct queue_place *p)
+/* Updates the value of the key that the lease already had in the queue. */
+static void value_put(struct queue_waiter *p)
 {
     struct queue_txn txn;
     queue_txn_init(&txn, pb_of(p->key), p->revision);
@@ -167,10 +168,10 @@ static void value_put(struct queue_place *p)
     inner_begin(&p->inner, TXN, &txn.request.base, on_value_put);
 }
 
-static bool on_first(void *owner, const ProtobufCMessage *answer)
+static bool on_first(void *owner, const ProtobufCMessage *response)
 {
-    struct queue_place *p = owner;
-    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)answer;
+    struct queue_waiter *p = owner;
+    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)response;
     if (r->n_kvs > 0 && r->kvs[0]->create_revision == p->revision)
         p->reached(p);
     else
@@ -178,10 +179,10 @@ static bool on_first(void *owner, const ProtobufCMessage *answer)
     return false;
 }
 
-/* The transaction that put the key does not ask for the oldest one itself: all members would then
- * read the whole queue while they apply it. This member has applied it, so its own state will do.
- */
-static void ask_whether_first(struct queue_place *p)
+/* Checks whether our key is the oldest. This is separate from the transaction that put the key, or
+ * every member would read the whole queue during apply. This member has applied the put, so a
+ * serializable read is enough. */
+static void check_if_first(struct queue_waiter *p)
 {
     Etcdserverpb__RangeRequest request =
         range_of_queue(p, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND);
@@ -189,10 +190,10 @@ static void ask_whether_first(struct queue_place *p)
     inner_begin(&p->inner, RANGE, &request.base, on_first);
 }
 
-static bool on_joined(void *owner, const ProtobufCMessage *answer)
+static bool on_joined(void *owner, const ProtobufCMessage *response)
 {
-    struct queue_place *p = owner;
-    const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)answer;
+    struct queue_waiter *p = owner;
+    const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)response;
     if (p->inner.outer->user.size == 0)
         caller_note(p->inner.outer); /* a lagging member may not have known the login at first */
     p->header = *r->header;
@@ -207,13 +208,13 @@ static bool on_joined(void *owner, const ProtobufCMessage *answer)
             return false;
         }
     }
-    ask_whether_first(p);
+    check_if_first(p);
     return false;
 }
 
-static void join(struct queue_place *p)
+static void join(struct queue_waiter *p)
 {
-    /* Written as Go does, since etcd's clients make the same keys. */
+    /* Format the lease ID as Go does, so that the key matches those of etcd's clients. */
     bool is_negative = p->lease < 0;
     uint64_t number = is_negative ? -(uint64_t)p->lease : (uint64_t)p->lease;
     char *suffix = (char *)p->storage + p->end.size + p->prefix.size;
@@ -223,20 +224,20 @@ static void join(struct queue_place *p)
     struct queue_txn txn;
     queue_txn_init(&txn, pb_of(p->key), 0);
     queue_txn_put(&txn, pb_of(p->value), p->lease);
-    queue_txn_ask(&txn);
+    queue_txn_else_read(&txn);
     inner_begin(&p->inner, TXN, &txn.request.base, on_joined);
 }
 
-static bool on_granted(void *owner, const ProtobufCMessage *answer)
+static bool on_granted(void *owner, const ProtobufCMessage *response)
 {
-    struct queue_place *p = owner;
-    p->lease = ((const Etcdserverpb__LeaseGrantResponse *)answer)->id;
+    struct queue_waiter *p = owner;
+    p->lease = ((const Etcdserverpb__LeaseGrantResponse *)response)->id;
     join(p);
     return false;
 }
 
-void queue_join(struct queue_place *p, int64_t lease, ProtobufCBinaryData value,
-                void (*reached)(struct queue_place *place))
+void queue_join(struct queue_waiter *p, int64_t lease, ProtobufCBinaryData value,
+                void (*reached)(struct queue_waiter *waiter))
 {
     p->lease = lease;
     p->value = slice_of_pb(value);
@@ -250,30 +251,30 @@ void queue_join(struct queue_place *p, int64_t lease, ProtobufCBinaryData value,
     inner_begin(&p->inner, "/etcdserverpb.Lease/LeaseGrant", &request.base, on_granted);
 }
 
-/* ---- leaving ---- */
+/* ---- cleanup ---- */
 
-/* The deletion of a key whose call has ended. The caller chooses its size and its time, so it is
- * scheduled, charged, paced and audited like any other write of that caller. */
-struct departure {
+/* Deletes the key of a call that has ended. The caller controls its size and timing, so it is
+ * scheduled, charged, paced and audited like any other write by that caller. */
+struct cleanup {
     struct request request;
     struct queue_txn txn;
-    struct arena arena;  /* of the reply */
-    struct buffer bytes; /* the command, the key and the caller's names; exactly as large */
+    struct arena arena;            /* for the reply */
+    struct buffer bytes;           /* exactly sized for the command, the key and the user names */
     struct budget_detached charge; /* of BUDGET_WRITES */
     struct budget_detached memory; /* of BUDGET_REQUEST_BYTES */
     struct api_audit_detached audit;
 };
 
-/* The overdraft is bounded: the transaction and its command have three copies of the name, and the
- * call that is ending releases as many. */
-static void departure_charge_memory(struct departure *d, struct budget_account *account)
+/* This may exceed the budget, but only by a bounded amount: the transaction and its command hold
+ * three copies of the name, and the call that is ending releases as many. */
+static void cleanup_charge_memory(struct cleanup *d, struct budget_account *account)
 {
     uint64_t bytes = 0;
     budget_adjust(account, BUDGET_REQUEST_BYTES, &bytes, d->bytes.size);
     budget_detach(&d->memory, account, BUDGET_REQUEST_BYTES, bytes);
 }
 
-static void departure_free(struct departure *d)
+static void cleanup_free(struct cleanup *d)
 {
     budget_detached_release(&d->charge, 1);
     budget_detached_release(&d->memory, d->memory.amount);
@@ -282,23 +283,23 @@ static void departure_free(struct departure *d)
     free(d);
 }
 
-/* If this failed, the key is deleted with its lease. */
-static void on_departed(struct request *request)
+/* If the delete failed, the key expires with its lease. */
+static void on_cleaned_up(struct request *request)
 {
-    struct departure *d = LIST_ENTRY(request, struct departure, request);
+    struct cleanup *d = LIST_ENTRY(request, struct cleanup, request);
     const struct command_reply *reply = &request->reply;
     api_audit_detached_end(&d->audit, reply->error,
                            reply->error == ETCD_OK ? reply->txn->header->revision : 0);
-    departure_free(d);
+    cleanup_free(d);
 }
 
-void queue_done(struct queue_place *p)
+void queue_done(struct queue_waiter *p)
 {
     inner_close(&p->inner);
 }
 
-/* No permission is checked for this, so it must not delete anything that was written after the
- * caller's last write. */
+/* The cleanup skips the permission check, so it must not delete anything written after the caller's
+ * last write. */
 static void cleanup_txn_init(struct queue_txn *t, struct slice key, int64_t owned_revision)
 {
     queue_txn_init(t, pb_of(key), 0);
@@ -308,19 +309,18 @@ static void cleanup_txn_init(struct queue_txn *t, struct slice key, int64_t owne
     queue_txn_delete(t);
 }
 
-static struct slice departure_copy(struct departure *d, struct slice bytes)
+static struct slice cleanup_copy(struct cleanup *d, struct slice bytes)
 {
     ASSERT(buffer_add(&d->bytes, bytes));
     return slice_of(d->bytes.data + d->bytes.size - bytes.size, bytes.size);
 }
 
-/* False: memory is short, or the audit log has no space for the record. */
-static bool departure_prepare(struct departure *d, const struct queue_place *p,
-                              struct api_call *call)
+/* Returns false if memory is short or the audit log has no space for the record. */
+static bool cleanup_prepare(struct cleanup *d, const struct queue_waiter *p, struct api_call *call)
 {
     struct slice audited_user = api_call_user(call);
     caller_attribute(call, &d->request);
-    if (d->request.auth_epoch != 0) /* else it is the control socket's */
+    if (d->request.auth_epoch != 0) /* 0 is the control socket */
         d->request.auth_epoch = AUTH_EPOCH_EXEMPT;
     cleanup_txn_init(&d->txn, p->key, p->owned_revision);
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
@@ -333,21 +333,21 @@ static bool departure_prepare(struct departure *d, const struct queue_place *p,
         return false;
     holdfastpb__command__pack(&command, buffer_extend(&d->bytes, command_bytes));
     d->request.command = buffer_slice(&d->bytes);
-    d->request.user = departure_copy(d, d->request.user);
-    audited_user = departure_copy(d, audited_user);
-    cleanup_txn_init(&d->txn, departure_copy(d, p->key), p->owned_revision); /* for the audit log */
+    d->request.user = cleanup_copy(d, d->request.user);
+    audited_user = cleanup_copy(d, audited_user);
+    cleanup_txn_init(&d->txn, cleanup_copy(d, p->key), p->owned_revision); /* for the audit log */
     d->request.cost = keyspace_command_cost(&command);
     d->request.reply.arena = &d->arena;
-    d->request.done = on_departed;
+    d->request.done = on_cleaned_up;
     return api_audit_detach(&d->audit, call, audited_user, TXN, &d->txn.request.base);
 }
 
 static void on_gone(void *owner, struct api_call *call)
 {
-    struct queue_place *p = owner;
+    struct queue_waiter *p = owner;
     struct services *s = services_of(call);
     inner_close(&p->inner);
-    struct departure *d = p->owned_revision > 0 ? calloc(1, sizeof *d) : NULL;
+    struct cleanup *d = p->owned_revision > 0 ? calloc(1, sizeof *d) : NULL;
     if (!d)
         return;
     struct budget_account *account = api_call_account(call);
@@ -355,27 +355,27 @@ static void on_gone(void *owner, struct api_call *call)
     bool is_charged = budget_take(account, BUDGET_WRITES, 1);
     if (is_charged)
         budget_detach(&d->charge, account, BUDGET_WRITES, 1);
-    if (!is_charged || !departure_prepare(d, p, call)) {
+    if (!is_charged || !cleanup_prepare(d, p, call)) {
         s->lock_cleanups_refused++;
-        departure_free(d);
+        cleanup_free(d);
         return;
     }
-    departure_charge_memory(d, account);
+    cleanup_charge_memory(d, account);
     node_submit(s->api.options.node, &d->request);
 }
 
 /* ---- creation ---- */
 
-struct queue_place *queue_place_new(struct api_call *call, ProtobufCBinaryData name)
+struct queue_waiter *queue_waiter_new(struct api_call *call, ProtobufCBinaryData name)
 {
     size_t prefix_bytes = name.len + 1;
     size_t copied_bytes = 2 * prefix_bytes + LEASE_TEXT_BYTES;
-    struct queue_place *p = arena_alloc(call->arena, sizeof *p + copied_bytes);
+    struct queue_waiter *p = arena_alloc(call->arena, sizeof *p + copied_bytes);
     if (!p) {
         api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
         return NULL;
     }
-    *p = (struct queue_place){ .has_waited = false };
+    *p = (struct queue_waiter){ .has_waited = false };
     inner_init(&p->inner, call, p);
     uint8_t *end = p->storage;
     uint8_t *prefix = end + prefix_bytes;

@@ -1,56 +1,57 @@
-/* lock_queue.h: the keys below a prefix as a queue: the owner of the oldest key has the lock, or
- * leads.
+/* lock_queue.h: treats the keys under a prefix as a queue, in which the owner of the oldest key
+ * holds the lock or is the leader.
  *
- * Each key is attached to a lease, so that it is deleted when its owner is gone. The revision that
- * created the key grows from owner to owner, so it serves as the fencing token. Keys and steps are
- * those of etcd's client library (client/v3/concurrency), so that clients of both kinds can wait in
- * one queue.
+ * Each key is attached to a lease, so that it is deleted if its owner dies. The key's create
+ * revision increases from one owner to the next, so it serves as a fencing token. The keys and the
+ * protocol are those of etcd's client library (client/v3/concurrency), so both kinds of client can
+ * wait in the same queue.
  *
  * Owner:    the call, in its arena. If the call is lost or aborted, its key is deleted, provided
  *           that it has the call's lease and is unchanged since the call's last authorised write.
- *           That counts as a write of the caller; if it is refused, the key ends with its lease.
- * Thread:   the loop's. */
+ *           The delete counts as a write by the caller; if it is rejected, the key expires with its
+ *           lease.
+ * Thread:   the event loop. */
 #ifndef SERVER_SERVICES_LOCK_QUEUE_H
 #define SERVER_SERVICES_LOCK_QUEUE_H
 
 #include "rpc.pb-c.h"
 #include "server/services/inner_call.h"
 
-struct queue_place {
+struct queue_waiter {
     struct inner_call inner; /* must be first */
     struct slice prefix;     /* the queue's name and a slash */
     struct slice end;        /* end of the prefix's key range */
     struct slice key;
     struct slice value;
     int64_t lease;
-    int64_t revision;                    /* that created the key; 0: the key does not exist yet */
-    Etcdserverpb__ResponseHeader header; /* of the answer that contained this revision */
+    int64_t revision;                    /* create revision of the key; 0: not created yet */
+    Etcdserverpb__ResponseHeader header; /* of the response that returned this revision */
     /* The key's mod revision when a write of this call was last authorised and left it attached to
      * the call's lease; 0: never. The cleanup may delete only this version of the key. */
     int64_t owned_revision;
-    bool has_waited; /* for older keys; its own key may be gone since */
-    void (*reached)(struct queue_place *place);
+    bool has_waited; /* for older keys; its own key may have expired since */
+    void (*reached)(struct queue_waiter *waiter);
     uint8_t storage[]; /* `end`, then `key`, which begins with `prefix` */
 };
 
-/* Makes a place that can ask about the queue but has no key yet. Its copies of the name are
- * charged as request memory. NULL: the call was refused, and has ended. */
-struct queue_place *queue_place_new(struct api_call *call, ProtobufCBinaryData name);
+/* Creates a waiter that can query the queue but has no key yet. Its copies of the name are charged
+ * as request memory. On failure, ends the call and returns NULL. */
+struct queue_waiter *queue_waiter_new(struct api_call *call, ProtobufCBinaryData name);
 
-/* Puts a key for this lease, or uses the key that the lease has already. Lease 0 means a new lease
- * of one minute. `reached` runs when there is no older key. */
-void queue_join(struct queue_place *place, int64_t lease, ProtobufCBinaryData value,
-                void (*reached)(struct queue_place *place));
+/* Creates a key for this lease, or reuses its existing key. Lease 0 means a new one-minute lease.
+ * `reached` runs once there is no older key. */
+void queue_join(struct queue_waiter *waiter, int64_t lease, ProtobufCBinaryData value,
+                void (*reached)(struct queue_waiter *waiter));
 
-/* Asks for the oldest key. */
-void queue_ask_first(struct queue_place *place,
-                     bool (*fn)(void *owner, const ProtobufCMessage *answer));
+/* Reads the oldest key. */
+void queue_read_first(struct queue_waiter *waiter,
+                      bool (*fn)(void *owner, const ProtobufCMessage *response));
 
-/* Call when the call has been answered: the key stays. */
-void queue_done(struct queue_place *place);
+/* Call after responding, to keep the key. */
+void queue_done(struct queue_waiter *waiter);
 
-/* A transaction on one key. It takes effect only if this revision created the key, or, with
- * revision 0, if the key does not exist. */
+/* A transaction on one key. It takes effect only if the key has this create revision, where 0 means
+ * that it does not exist. */
 struct queue_txn {
     Etcdserverpb__TxnRequest request;
     Etcdserverpb__Compare compare;
@@ -65,7 +66,7 @@ struct queue_txn {
 void queue_txn_init(struct queue_txn *t, ProtobufCBinaryData key, int64_t revision);
 void queue_txn_put(struct queue_txn *t, ProtobufCBinaryData value, int64_t lease);
 void queue_txn_delete(struct queue_txn *t);
-/* If the comparison fails, the transaction returns the key as it is. */
-void queue_txn_ask(struct queue_txn *t);
+/* Makes the transaction return the key's current state if the compare fails. */
+void queue_txn_else_read(struct queue_txn *t);
 
 #endif

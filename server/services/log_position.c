@@ -1,24 +1,26 @@
-/* holdfastpb.Operations/LogPosition: the position that `holdfastctl backup mark` stores. */
+/* holdfastpb.Operations/LogPosition: the position that `holdfastctl backup mark` stores as a
+ * restore point. */
 #include "base/assert.h"
 #include "operations.pb-c.h"
 #include "server/services/handlers.h"
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct position_call {
     struct read read;
     struct api_call *call;
 };
 
-/* Trailing entries that only move a log slot are left out, since they are archived late. */
+/* Trailing entries that only advance a replication slot are excluded, since they are archived
+ * late. */
 static void reply(struct api_call *call)
 {
     const struct node *node = call->api->options.node;
-    struct node_digest mark;
+    struct node_digest digest;
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Holdfastpb__LogPositionResponse response = HOLDFASTPB__LOG_POSITION_RESPONSE__INIT;
     response.index = node_log_news(node).index;
-    if (node_digest_at(node, response.index, &mark))
-        header.revision = mark.revision;
+    if (node_digest_at(node, response.index, &digest))
+        header.revision = digest.revision;
     api_fill_header(call->api, &header);
     response.header = &header;
     api_call_reply(call, &response.base);

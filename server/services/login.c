@@ -1,9 +1,9 @@
-/* etcdserverpb.Auth/Authenticate: a name and a password for a token.
+/* etcdserverpb.Auth/Authenticate: exchanges a user name and password for a token.
  *
- * server/auth/verifier.h checks the password, and decides when. Simple tokens are signed with a key
- * that all members have (server/auth/token.h). When the newest key is too old, the login first
- * proposes another one. A JWT is signed in a job, for which users take turns: the verifier admits
- * any number of logins with a cached password. */
+ * server/auth/verifier.h schedules and performs the password check. Simple tokens are signed with a
+ * replicated key (server/auth/token.h); if the newest key is too old, the login first proposes a
+ * new one. JWTs are signed in jobs, which are shared round-robin among users, because the verifier
+ * admits any number of logins with a cached password. */
 #include <stdlib.h>
 
 #include "auth.pb-c.h"
@@ -16,22 +16,22 @@
 #include "server/api/slow.h"
 #include "server/services/handlers.h"
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct login {
     struct api_call *call;
-    const Etcdserverpb__AuthenticateRequest *asked;
+    const Etcdserverpb__AuthenticateRequest *credentials;
     struct read read;
     struct addr_source source;
     struct verifier_attempt attempt;
-    bool is_verifying;          /* the attempt is submitted and not done */
-    uint64_t password_revision; /* these two: as of when the stored hash was read */
+    bool is_verifying;          /* the attempt is in progress */
+    uint64_t password_revision; /* this and auth_revision: as of reading the stored hash */
     uint64_t auth_revision;
-    struct request key_request; /* for another token key */
-    struct signee *signee;      /* NULL: it does not wait for a signature */
+    struct request key_request; /* proposes a new token key */
+    struct signee *signee;      /* NULL: not waiting for a signature */
     struct list link;           /* in signee->logins */
 };
 
-/* A user with logins that wait for a signature. */
+/* A user whose logins are waiting for a signature. */
 struct signee {
     struct list link; /* in services->signature_waits */
     uint64_t key;     /* in services->signees */
@@ -71,7 +71,7 @@ static void simple_sign(struct login *l)
         .password_revision = l->password_revision,
         .key_age_s = sessions_key_age_s(&s->api.sessions, key),
         .random = (uint32_t)s->api.options.io->ops->random(s->api.options.io),
-        .user = slice_of_text(l->asked->name),
+        .user = slice_of_text(l->credentials->name),
     };
     size_t size = token_sign(&token, key, text);
     text[size] = '\0';
@@ -88,7 +88,7 @@ static void on_key(struct request *request)
     if (request->reply.error != ETCD_OK)
         api_call_finish(l->call, request->reply.error);
     else
-        simple_sign(l); /* with our key, or with that of another log-in, which was faster */
+        simple_sign(l); /* with our key, or that of a concurrent login */
 }
 
 static void key_propose(struct login *l)
@@ -113,7 +113,7 @@ static void key_propose(struct login *l)
     api_submit(l->call, &l->key_request);
 }
 
-static void simple_give(struct login *l)
+static void simple_issue(struct login *l)
 {
     struct services *s = services_of(l->call);
     if (sessions_need_key(&s->api.sessions, api_auth(&s->api)))
@@ -134,7 +134,7 @@ static void sign_run(struct api_job *base)
     job->token[job->token_bytes] = '\0';
 }
 
-static void sign_answer(struct sign_job *job, struct login *l)
+static void sign_respond(struct sign_job *job, struct login *l)
 {
     if (api_auth(l->call->api)->revision != job->auth_revision)
         login_begin(l); /* the token is already out of date */
@@ -148,7 +148,7 @@ static void sign_done(struct api_job *job)
 {
     struct services *s = services_of_api(job->api);
     if (job->call)
-        sign_answer((struct sign_job *)job, job->owner);
+        sign_respond((struct sign_job *)job, job->owner);
     s->signatures_running--;
     signatures_start(s);
 }
@@ -159,7 +159,7 @@ static void sign_start(struct login *l)
                                               .run = sign_run,
                                               .done = sign_done };
     struct services *s = services_of(l->call);
-    size_t name_bytes = strlen(l->asked->name) + 1;
+    size_t name_bytes = strlen(l->credentials->name) + 1;
     struct sign_job *job = api_job_new(&type, l->call, l, sizeof *job + name_bytes);
     if (!job) {
         api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
@@ -167,7 +167,7 @@ static void sign_start(struct login *l)
     }
     job->auth_revision = l->auth_revision;
     job->wall_ms = s->api.options.io->ops->wall_ms(s->api.options.io);
-    memcpy(job->name, l->asked->name, name_bytes);
+    memcpy(job->name, l->credentials->name, name_bytes);
     s->signatures_running++;
     api_job_start(&job->base);
 }
@@ -196,7 +196,7 @@ static void signatures_start(struct services *s)
     }
 }
 
-/* NULL: out of memory. */
+/* Finds or creates the user's queue. Returns NULL if out of memory. */
 static struct signee *signee_of(struct services *s, const char *name)
 {
     uint64_t key = map_key_of(&s->signees, slice_of_text(name));
@@ -214,10 +214,10 @@ static struct signee *signee_of(struct services *s, const char *name)
     return signee;
 }
 
-static void jwt_give(struct login *l)
+static void jwt_issue(struct login *l)
 {
     struct services *s = services_of(l->call);
-    l->signee = signee_of(s, l->asked->name);
+    l->signee = signee_of(s, l->credentials->name);
     if (!l->signee) {
         api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
         return;
@@ -233,15 +233,16 @@ static void failure_log(struct login *l)
     struct services *s = services_of(l->call);
     struct io_remote remote;
     char address[ADDR_TEXT_BYTES_MAX];
-    if (!log_limit_passes(&s->login_lines, l->attempt.user, io_now_ms(s->api.options.io)))
+    if (!log_limit_passes(&s->login_log_limit, l->attempt.user, io_now_ms(s->api.options.io)))
         return;
     grpc_call_remote(l->call->grpc, &remote);
     addr_format(&remote.addr, address);
     if (l->is_verifying)
-        LOG_WARNF("a login was cancelled before its password was verified",
-                  log_text("user", l->asked->name), log_text("from", address));
+        LOG_WARNF("login cancelled before the password was verified",
+                  log_text("user", l->credentials->name), log_text("from", address));
     else
-        LOG_WARNF("a login failed", log_text("user", l->asked->name), log_text("from", address));
+        LOG_WARNF("login failed", log_text("user", l->credentials->name),
+                  log_text("from", address));
 }
 
 static void on_verified(struct verifier_attempt *attempt, enum verifier_result result)
@@ -253,9 +254,9 @@ static void on_verified(struct verifier_attempt *attempt, enum verifier_result r
     switch (result) {
     case VERIFIER_CORRECT:
         if (s->api.options.jwt)
-            jwt_give(l);
+            jwt_issue(l);
         else
-            simple_give(l);
+            simple_issue(l);
         break;
     case VERIFIER_WRONG:
         s->logins_failed++;
@@ -273,8 +274,8 @@ static void on_verified(struct verifier_attempt *attempt, enum verifier_result r
     }
 }
 
-/* The user's hash, or nobody's: so it takes as long to find out that a name is wrong as that a
- * password is. */
+/* Reads the user's password hash, or supplies a dummy hash, so that a wrong name takes as long to
+ * reject as a wrong password. */
 static enum etcd_error hash_read(struct login *l, char hash[PASSWORD_HASH_BYTES + 1])
 {
     struct services *s = services_of(l->call);
@@ -282,7 +283,7 @@ static enum etcd_error hash_read(struct login *l, char hash[PASSWORD_HASH_BYTES 
     struct auth_reader reader = { 0 };
     Authpb__User *user = NULL;
     if (keyspace_read_begin(l->call->keyspace, NULL, &read) == KEYSPACE_READ_OK) {
-        read.err = auth_user_read(read.view, slice_of_text(l->asked->name), &reader, &user);
+        read.err = auth_user_read(read.view, slice_of_text(l->credentials->name), &reader, &user);
         kv_view_close(read.view);
     }
     enum etcd_error error = node_read_error(s->api.options.node, NULL, read.err);
@@ -303,8 +304,8 @@ static void login_begin(struct login *l)
     const struct auth_status *auth = api_auth(&s->api);
     l->attempt = (struct verifier_attempt){
         .source = slice_of(l->source.bytes, sizeof l->source.bytes),
-        .user = slice_of_text(l->asked->name),
-        .password = slice_of_text(l->asked->password),
+        .user = slice_of_text(l->credentials->name),
+        .password = slice_of_text(l->credentials->password),
         .deadline_ms = grpc_call_deadline_ms(l->call->grpc),
         .done = on_verified,
     };
@@ -342,7 +343,7 @@ static void on_gone(void *owner, struct api_call *call)
     node_cancel_read(call->api->options.node, &l->read);
     node_cancel(call->api->options.node, &l->key_request);
     if (l->is_verifying)
-        failure_log(l); /* or a client could guess without leaving a trace in the log */
+        failure_log(l); /* otherwise a client could guess passwords without being logged */
     verifier_cancel(&call->api->verifier, &l->attempt);
     if (l->signee)
         sign_wait_end(l);
@@ -365,7 +366,7 @@ void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *re
     l->source = addr_source_of(&remote);
     list_init(&l->link);
     l->call = call;
-    l->asked = (const Etcdserverpb__AuthenticateRequest *)request;
+    l->credentials = (const Etcdserverpb__AuthenticateRequest *)request;
     l->read.done = on_confirmed;
     l->read.may_overtake = read_needs_no_keys;
     api_call_on_gone(call, on_gone, l);

@@ -14,12 +14,12 @@ static char storage_version_before[] = SERVICE_STORAGE_VERSION_BEFORE;
 
 enum { STATUS_ERRORS_MAX = 1 + MACHINE_ALARMS_MAX, ALARM_TEXT_BYTES = 64 };
 
-/* As etcd prints them (prototext). */
+/* Formats an alarm as etcd does (prototext). */
 static void alarm_text(const struct machine_alarm *alarm, char text[ALARM_TEXT_BYTES])
 {
     IGNORE(snprintf(text, ALARM_TEXT_BYTES, "memberID:%llu alarm:%s ",
                     (unsigned long long)alarm->member, machine_alarm_name(alarm->type)) < 0,
-           "there is room for it");
+           "the buffer is large enough");
 }
 
 static bool is_learner(const struct node *node, uint64_t member_id)
@@ -63,7 +63,7 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
     response.errors = errors;
     response.n_errors = error_count;
     response.islearner = is_learner(api->options.node, status.member_id);
-    /* As in etcd, it is the older one until the upgrade is finished. */
+    /* As in etcd, report the older version until the upgrade is finished. */
     response.storageversion =
         node_level_is_known_before(api->options.node) ? storage_version_before : storage_version;
     api_call_reply(call, &response.base);
@@ -71,7 +71,7 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
 
 /* ---- leadership ---- */
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct move_call {
     struct read read;
     struct node_transfer transfer;
@@ -120,7 +120,8 @@ void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessa
     m->transfer.done = move_done;
     m->read = (struct read){ .done = move_on_confirmed, .may_overtake = read_needs_no_keys };
     api_call_on_gone(call, move_on_gone, m);
-    /* Even a leader may not have applied the latest change of users yet. Other members refuse. */
+    /* Even a leader may not have applied the latest auth change yet. Other members reject the
+     * transfer anyway. */
     struct node *node = call->api->options.node;
     if (node_status(node).raft.role == RAFT_LEADER && caller_identity(call).is_client)
         api_read(call, &m->read);
@@ -128,9 +129,9 @@ void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessa
         node_transfer(node, &m->transfer);
 }
 
-/* ---- free pages ---- */
+/* ---- Defragment ---- */
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct defragment_call {
     struct node_wait wait;
     struct api_call *call;
@@ -139,7 +140,7 @@ struct defragment_call {
 static void defragment_done(struct node_wait *wait)
 {
     struct defragment_call *d = LIST_ENTRY(wait, struct defragment_call, wait);
-    /* etcd answers this and MoveLeader without a header. */
+    /* etcd's responses to this and to MoveLeader have no header. */
     Etcdserverpb__DefragmentResponse response = ETCDSERVERPB__DEFRAGMENT_RESPONSE__INIT;
     api_call_reply(d->call, &response.base);
 }

@@ -1,4 +1,4 @@
-/* holdfastpb.Operations/MemberStats: the statistics of this member, or of another one. */
+/* holdfastpb.Operations/MemberStats: the statistics of this member or another one. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -7,12 +7,13 @@
 #include "server/cluster/leader_rpc.h"
 #include "server/services/handlers.h"
 
-enum { ANSWER_BYTES_MAX = 512 << 10 }; /* memory for an answer, while it is written */
+enum { RESPONSE_BYTES_MAX = 512 << 10 }; /* arena limit for building a response */
 
-/* Outlives a cancelled call, because the other member does the work anyway. */
-struct question {
-    struct node_rpc ask;
-    struct api_call *call; /* NULL: it is gone */
+/* A request to another member. It outlives a cancelled call, because that member does the work
+ * anyway. */
+struct stats_query {
+    struct node_rpc rpc;
+    struct api_call *call; /* NULL: it has ended */
     uint64_t member;
     struct budget_detached charge; /* of BUDGET_MEMBER_RPCS */
 };
@@ -29,7 +30,7 @@ static void reply_own(struct api_call *call, uint64_t after_ms)
 {
     struct arena a;
     Holdfastpb__MemberStatsResponse response = HOLDFASTPB__MEMBER_STATS_RESPONSE__INIT;
-    arena_init(&a, ANSWER_BYTES_MAX);
+    arena_init(&a, RESPONSE_BYTES_MAX);
     if (services_of(call)->fill_stats(services_of(call)->stats_owner, after_ms, &a, &response))
         reply(call, &response);
     else
@@ -40,7 +41,7 @@ static void reply_own(struct api_call *call, uint64_t after_ms)
 static void reply_bytes(struct api_call *call, struct slice bytes)
 {
     struct arena a;
-    arena_init(&a, ANSWER_BYTES_MAX);
+    arena_init(&a, RESPONSE_BYTES_MAX);
     Holdfastpb__MemberStatsResponse *response = (Holdfastpb__MemberStatsResponse *)pb_arena_unpack(
         &a, &holdfastpb__member_stats_response__descriptor, bytes);
     if (response)
@@ -50,7 +51,7 @@ static void reply_bytes(struct api_call *call, struct slice bytes)
     arena_done(&a);
 }
 
-static void reply_other(const struct question *q, enum etcd_error error, struct slice bytes)
+static void reply_other(const struct stats_query *q, enum etcd_error error, struct slice bytes)
 {
     Holdfastpb__MemberStatsResponse silent = HOLDFASTPB__MEMBER_STATS_RESPONSE__INIT;
     silent.id = q->member;
@@ -65,9 +66,9 @@ static void reply_other(const struct question *q, enum etcd_error error, struct 
         api_call_finish(q->call, error);
 }
 
-static void on_answered(struct node_rpc *ask, enum etcd_error error, struct slice bytes)
+static void on_response(struct node_rpc *rpc, enum etcd_error error, struct slice bytes)
 {
-    struct question *q = LIST_ENTRY(ask, struct question, ask);
+    struct stats_query *q = LIST_ENTRY(rpc, struct stats_query, rpc);
     budget_detached_release(&q->charge, 1);
     if (q->call)
         reply_other(q, error, bytes);
@@ -76,14 +77,14 @@ static void on_answered(struct node_rpc *ask, enum etcd_error error, struct slic
 
 static void on_gone(void *owner, struct api_call *call)
 {
-    struct question *q = owner;
+    struct stats_query *q = owner;
     ASSERT(q->call == call);
     q->call = NULL;
 }
 
-static void ask_other(struct api_call *call, const Holdfastpb__MemberStatsRequest *request)
+static void query_other(struct api_call *call, const Holdfastpb__MemberStatsRequest *request)
 {
-    /* A copy, so that a client cannot load the peer link with unknown fields. */
+    /* Copy the known fields, so that a client cannot flood the peer link with unknown ones. */
     Holdfastpb__MemberStatsRequest known = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
     known.id = request->id;
     known.after_ms = request->after_ms;
@@ -91,8 +92,8 @@ static void ask_other(struct api_call *call, const Holdfastpb__MemberStatsReques
     question.question_case = HOLDFASTPB__QUESTION__QUESTION_MEMBER_STATS;
     question.member_stats = &known;
     struct budget_account *account = api_call_account(call);
-    struct question *q = calloc(1, sizeof *q);
-    if (!q || !pb_arena_pack(call->arena, &question.base, &q->ask.question) ||
+    struct stats_query *q = calloc(1, sizeof *q);
+    if (!q || !pb_arena_pack(call->arena, &question.base, &q->rpc.question) ||
         !budget_take(account, BUDGET_MEMBER_RPCS, 1)) {
         free(q);
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
@@ -101,9 +102,9 @@ static void ask_other(struct api_call *call, const Holdfastpb__MemberStatsReques
     budget_detach(&q->charge, account, BUDGET_MEMBER_RPCS, 1);
     q->call = call;
     q->member = request->id;
-    q->ask.done = on_answered;
+    q->rpc.done = on_response;
     api_call_on_gone(call, on_gone, q);
-    node_call_member(call->api->options.node, request->id, &q->ask);
+    node_call_member(call->api->options.node, request->id, &q->rpc);
 }
 
 void service_operations_member_stats(struct api_call *call, const ProtobufCMessage *request)
@@ -113,7 +114,7 @@ void service_operations_member_stats(struct api_call *call, const ProtobufCMessa
     if (r->id != 0 && !membership_by_id(node_membership(api->options.node), r->id))
         api_call_finish(call, ETCD_E_MEMBER_NOT_FOUND);
     else if (r->id != 0 && r->id != node_status(api->options.node).member_id)
-        ask_other(call, r);
+        query_other(call, r);
     else
         reply_own(call, r->after_ms);
 }

@@ -1,6 +1,6 @@
-/* etcdserverpb.Cluster, the calls that change the members, and the state of the cluster
- * (holdfastpb.Operations). Any member accepts these calls; the leader carries them out
- * (node_call_leader), and authorises the caller again, because this member's state may be stale. */
+/* The membership changes of etcdserverpb.Cluster, and the cluster methods of holdfastpb.Operations.
+ * Any member accepts these calls and forwards them to the leader (node_call_leader), which
+ * authorises the caller again because this member's state may be stale. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -13,10 +13,10 @@
 
 enum { CHANGES_MAX = 2 };
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct change_call {
     struct api_call *call;
-    struct node_rpc ask;
+    struct node_rpc rpc;
     uint64_t new_id; /* of an added member */
     void (*reply)(struct change_call *c, Etcdserverpb__ResponseHeader *header,
                   Etcdserverpb__Member **members, size_t count);
@@ -26,12 +26,12 @@ static void on_gone(void *owner, struct api_call *call)
 {
     struct change_call *c = owner;
     ASSERT(c->call == call);
-    node_cancel_rpc(&c->ask);
+    node_cancel_rpc(&c->rpc);
 }
 
-/* False: the call has been refused. */
-static bool ask(struct change_call *c, const Holdfastpb__Question *question,
-                void (*done)(struct node_rpc *, enum etcd_error, struct slice))
+/* Sends the request to the leader. Returns false if the call was rejected. */
+static bool forward(struct change_call *c, const Holdfastpb__Question *question,
+                    void (*done)(struct node_rpc *, enum etcd_error, struct slice))
 {
     struct node_caller identity = caller_identity(c->call);
     Holdfastpb__Caller caller = HOLDFASTPB__CALLER__INIT;
@@ -40,13 +40,13 @@ static bool ask(struct change_call *c, const Holdfastpb__Question *question,
     caller.password_revision = identity.password_revision;
     Holdfastpb__Question sent = *question;
     sent.caller = identity.is_client ? &caller : NULL;
-    if (!pb_arena_pack(c->call->arena, &sent.base, &c->ask.question)) {
+    if (!pb_arena_pack(c->call->arena, &sent.base, &c->rpc.question)) {
         api_call_finish(c->call, ETCD_E_REQUEST_TOO_LARGE);
         return false;
     }
-    c->ask.done = done;
+    c->rpc.done = done;
     api_call_on_gone(c->call, on_gone, c);
-    node_call_leader(c->call->api->options.node, &c->ask);
+    node_call_leader(c->call->api->options.node, &c->rpc);
     return true;
 }
 
@@ -62,12 +62,12 @@ static struct change_call *change_call_new(struct api_call *call)
 
 /* ---- changes ---- */
 
-static void on_changed(struct node_rpc *asked, enum etcd_error error, struct slice answer)
+static void on_changed(struct node_rpc *rpc, enum etcd_error error, struct slice result)
 {
-    struct change_call *c = LIST_ENTRY(asked, struct change_call, ask);
+    struct change_call *c = LIST_ENTRY(rpc, struct change_call, rpc);
     Etcdserverpb__Member *members[RAFT_MEMBERS_MAX];
     size_t count = 0;
-    (void)answer;
+    (void)result;
     if (error == ETCD_OK && !service_members_fill(c->call, members, &count))
         error = ETCD_E_RESPONSE_TOO_LARGE;
     if (error != ETCD_OK) {
@@ -76,7 +76,7 @@ static void on_changed(struct node_rpc *asked, enum etcd_error error, struct sli
     }
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     api_fill_header(c->call->api, &header);
-    header.revision = 0; /* as in etcd's answers */
+    header.revision = 0; /* as in etcd's responses */
     c->reply(c, &header, members, count);
 }
 
@@ -92,7 +92,7 @@ static void change(struct change_call *c, Holdfastpb__MemberChange *changes, siz
     all.n_changes = count;
     question.question_case = HOLDFASTPB__QUESTION__QUESTION_CHANGE_MEMBERS;
     question.change_members = &all;
-    IGNORE(!ask(c, &question, on_changed), "refused already");
+    IGNORE(!forward(c, &question, on_changed), "the call has already been rejected");
 }
 
 static int compare_urls(const void *a, const void *b)
@@ -100,7 +100,7 @@ static int compare_urls(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* An added member's id is a hash of its URLs and a random number. etcd uses the time instead. */
+/* An added member's ID is a hash of its URLs and a random number; etcd uses the time instead. */
 static uint64_t choose_id(const struct change_call *c, char **urls, size_t count)
 {
     struct io *io = c->call->api->options.io;
@@ -110,7 +110,7 @@ static uint64_t choose_id(const struct change_call *c, char **urls, size_t count
     return membership_member_id(&peer, "", io->ops->random(io));
 }
 
-/* False: the call has been refused. */
+/* Sorts the URLs. If their number is invalid, rejects the call and returns false. */
 static bool urls_sort(struct api_call *call, char **urls, size_t count)
 {
     if (count == 0 || count > MEMBERSHIP_URLS_MAX) {
@@ -152,13 +152,14 @@ void service_cluster_member_add(struct api_call *call, const ProtobufCMessage *r
     change(c, &add, 1);
 }
 
-/* A member that was removed itself may not have applied that, and still has itself in its list. */
+/* If this member was the one removed, it may not have applied the change and may still list
+ * itself. */
 static void reply_remove(struct change_call *c, Etcdserverpb__ResponseHeader *header,
                          Etcdserverpb__Member **members, size_t count)
 {
     size_t left = 0;
     for (size_t i = 0; i < count; i++) {
-        if (members[i]->id != c->ask.removes)
+        if (members[i]->id != c->rpc.removes)
             members[left++] = members[i];
     }
     Etcdserverpb__MemberRemoveResponse response = ETCDSERVERPB__MEMBER_REMOVE_RESPONSE__INIT;
@@ -175,7 +176,7 @@ void service_cluster_member_remove(struct api_call *call, const ProtobufCMessage
     if (!c)
         return;
     c->reply = reply_remove;
-    c->ask.removes = r->id;
+    c->rpc.removes = r->id;
     Holdfastpb__MemberChange removal = HOLDFASTPB__MEMBER_CHANGE__INIT;
     removal.type = MEMBER_REMOVE;
     removal.id = r->id;
@@ -232,7 +233,7 @@ void service_cluster_member_promote(struct api_call *call, const ProtobufCMessag
     change(c, &promotion, 1);
 }
 
-/* ---- beyond etcd's ---- */
+/* ---- Holdfast extensions ---- */
 
 static void reply_replace(struct change_call *c, Etcdserverpb__ResponseHeader *header,
                           Etcdserverpb__Member **members, size_t count)
@@ -292,13 +293,13 @@ void service_operations_maintenance(struct api_call *call, const ProtobufCMessag
     change(c, &set, 1);
 }
 
-static void on_state(struct node_rpc *asked, enum etcd_error error, struct slice answer)
+static void on_state(struct node_rpc *rpc, enum etcd_error error, struct slice result)
 {
-    struct change_call *c = LIST_ENTRY(asked, struct change_call, ask);
+    struct change_call *c = LIST_ENTRY(rpc, struct change_call, rpc);
     Holdfastpb__ClusterStateResponse *response = NULL;
     if (error == ETCD_OK) {
         response = (Holdfastpb__ClusterStateResponse *)pb_arena_unpack(
-            c->call->arena, &holdfastpb__cluster_state_response__descriptor, answer);
+            c->call->arena, &holdfastpb__cluster_state_response__descriptor, result);
         error = response ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
     }
     if (error != ETCD_OK) {
@@ -320,15 +321,15 @@ void service_operations_cluster_state(struct api_call *call, const ProtobufCMess
     question.question_case = HOLDFASTPB__QUESTION__QUESTION_CLUSTER_STATE;
     question.cluster_state = &state;
     if (c)
-        IGNORE(!ask(c, &question, on_state), "refused already");
+        IGNORE(!forward(c, &question, on_state), "the call has already been rejected");
 }
 
-static void on_upgrade_finished(struct node_rpc *asked, enum etcd_error error, struct slice answer)
+static void on_upgrade_finished(struct node_rpc *rpc, enum etcd_error error, struct slice result)
 {
-    struct change_call *c = LIST_ENTRY(asked, struct change_call, ask);
+    struct change_call *c = LIST_ENTRY(rpc, struct change_call, rpc);
     Holdfastpb__FinishUpgradeResponse response = HOLDFASTPB__FINISH_UPGRADE_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    (void)answer;
+    (void)result;
     if (error != ETCD_OK) {
         api_call_finish(c->call, error);
         return;
@@ -345,5 +346,5 @@ void service_operations_finish_upgrade(struct api_call *call, const ProtobufCMes
     question.question_case = HOLDFASTPB__QUESTION__QUESTION_FINISH_UPGRADE;
     question.finish_upgrade = (Holdfastpb__FinishUpgradeRequest *)(uintptr_t)request;
     if (c)
-        IGNORE(!ask(c, &question, on_upgrade_finished), "refused already");
+        IGNORE(!forward(c, &question, on_upgrade_finished), "the call has already been rejected");
 }

@@ -173,7 +173,8 @@ static const struct api_method methods[] = {
 };
 /* clang-format on */
 
-_Static_assert(sizeof methods / sizeof methods[0] <= API_METHODS_MAX, "room in struct api");
+_Static_assert(sizeof methods / sizeof methods[0] <= API_METHODS_MAX,
+               "API_METHODS_MAX is too small");
 
 const struct api_method *service_methods(size_t *ret_count)
 {

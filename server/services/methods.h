@@ -5,7 +5,7 @@
 
 #include "server/api/method.h"
 
-/* Static, and sorted by gRPC path (strcmp). */
+/* Returns the static method table, sorted by gRPC path (strcmp). */
 const struct api_method *service_methods(size_t *ret_count);
 
 #endif

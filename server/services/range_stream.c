@@ -1,9 +1,10 @@
-/* etcdserverpb.KV/RangeStream: a range in chunks, all as of one revision.
+/* etcdserverpb.KV/RangeStream: streams a range in chunks, all at one revision.
  *
- * A chunk is made when the client has taken the previous one, so a range of any size needs the
- * memory of one chunk. The first chunk is small and made on the loop, unless the store is cold or
- * the connection is congested; the others are made by jobs. Nothing is pinned between two chunks:
- * when the revision is compacted meanwhile, the stream ends with that error, as in etcd. */
+ * A chunk is built once the client has received the previous one, so a range of any size needs
+ * memory for only one chunk. The first chunk is small and built on the loop, unless the store is
+ * cold or the connection is congested; the rest are built by jobs. Nothing is pinned between
+ * chunks, so if the revision is compacted in the meantime, the stream fails with that error, as in
+ * etcd. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -18,16 +19,16 @@
 #include "server/services/handlers.h"
 
 enum {
-    KEYS_FIRST = 10, /* in the first chunk, whose keys may be of any size */
+    KEYS_FIRST = 10, /* in the first chunk, when key sizes are unknown */
     KEYS_GROWTH = 16,
     LOOP_STEPS_MAX = 64,
-    CHUNK_BYTES = 512 << 10,    /* about */
-    CHUNK_BYTES_MAX = 16 << 20, /* a larger chunk is cut, unless it is a single key */
+    CHUNK_BYTES = 512 << 10,    /* target size */
+    CHUNK_BYTES_MAX = 16 << 20, /* a larger chunk is split, unless it is a single key */
     SMALL_KEY_BYTES = 1024,     /* not charged, like a request of this size */
     STREAM_RESPONSE_RANGE = 1,  /* a field of RangeStreamResponse */
 };
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct range_stream {
     struct read read;
     struct short_read first; /* the first chunk */
@@ -37,7 +38,7 @@ struct range_stream {
     uint64_t key_charged_bytes;         /* as BUDGET_REQUEST_BYTES */
     int64_t left;                       /* keys left of the client's limit */
     int64_t sent;                       /* keys sent so far */
-    int64_t revision;                   /* newest when the first chunk was made; 0: no chunk yet */
+    int64_t revision;                   /* as of the first chunk; 0: no chunk yet */
     struct long_read long_read;
 };
 
@@ -55,7 +56,7 @@ struct chunk {
     struct slice last_key;
 };
 
-/* ---- making a chunk: on any thread ---- */
+/* ---- building a chunk (any thread) ---- */
 
 static enum range_outcome chunk_pack(struct chunk *c, const Etcdserverpb__RangeResponse *response)
 {
@@ -72,9 +73,8 @@ static enum range_outcome chunk_pack(struct chunk *c, const Etcdserverpb__RangeR
     return RANGE_DONE;
 }
 
-/* Only the last chunk says how many keys there are, whether more follow, and which member
- * answers. */
-static enum range_outcome chunk_make(struct chunk *c)
+/* Only the last chunk carries the count, the `more` flag and the header. */
+static enum range_outcome chunk_build(struct chunk *c)
 {
     static const int64_t not_counted = 0;
     Etcdserverpb__RangeResponse *response;
@@ -103,10 +103,10 @@ static enum range_outcome chunk_make(struct chunk *c)
 static void chunk_run(struct api_job *job)
 {
     struct chunk *c = (struct chunk *)job;
-    c->outcome = chunk_make(c);
+    c->outcome = chunk_build(c);
 }
 
-/* ---- from chunk to chunk ---- */
+/* ---- advancing the stream ---- */
 
 static void key_free(struct range_stream *s)
 {
@@ -128,9 +128,9 @@ static void on_drained(void *owner, struct api_call *call)
     long_read_begin(&s->long_read);
 }
 
-/* Moves on to the keys after the last one sent. The next chunk asks for as many keys as should fill
- * it, judging by the size of these. */
-static bool stream_move(struct range_stream *s, const struct chunk *c)
+/* Advances past the last key sent, and sets the next chunk's limit from the size of this chunk's
+ * keys. */
+static bool stream_advance(struct range_stream *s, const struct chunk *c)
 {
     size_t charge = c->last_key.size > SMALL_KEY_BYTES ? c->last_key.size : 0;
     if (!budget_resize(api_call_account(s->call), BUDGET_REQUEST_BYTES, &s->key_charged_bytes,
@@ -155,7 +155,7 @@ static bool stream_move(struct range_stream *s, const struct chunk *c)
 static void stream_on_chunk(struct range_stream *s, struct chunk *c)
 {
     bool is_last = c->is_last;
-    if (!is_last && !stream_move(s, c)) {
+    if (!is_last && !stream_advance(s, c)) {
         stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
@@ -189,7 +189,7 @@ static void chunk_done(struct api_job *job)
     }
 }
 
-/* NULL: no memory, or all views are in use. */
+/* Returns NULL if out of memory or all views are in use. */
 static struct chunk *chunk_new(struct range_stream *s)
 {
     static const struct api_job_type type = {
@@ -215,7 +215,7 @@ static struct chunk *chunk_new(struct range_stream *s)
     c->request.range_end.data = (uint8_t *)(uintptr_t)end.data;
     c->context = (struct range_context){ .view = job->view,
                                          .arena = &job->arena,
-                                         .is_given_up = &job->is_cancelled,
+                                         .is_cancelled = &job->is_cancelled,
                                          .revision = job->revision,
                                          .compact_revision = job->compact_revision,
                                          .steps_max = UINT64_MAX };
@@ -229,8 +229,9 @@ static bool may_overtake(const struct read *read)
     return !keyspace_read_must_wait(s->call->keyspace, &s->request.base);
 }
 
-/* All chunks are read at the revision that is the newest when the view of the first one opens,
- * unless the client asked for another one. False: the stream begins again after a long delete. */
+/* Pins the stream to the revision that is current when the first chunk's view opens; a revision in
+ * the request takes precedence. Returns false if the stream must first wait for a background
+ * delete. */
 static bool revision_pin(struct range_stream *s)
 {
     if (!may_overtake(&s->read)) {
@@ -241,7 +242,7 @@ static bool revision_pin(struct range_stream *s)
     return true;
 }
 
-/* NULL: the stream has ended, or waits for a long delete. */
+/* Returns NULL if the stream has ended or is waiting for a background delete. */
 static struct chunk *chunk_next(struct range_stream *s)
 {
     if (!s->key && !revision_pin(s))
@@ -258,7 +259,7 @@ static struct chunk *chunk_next(struct range_stream *s)
     return c;
 }
 
-/* Returns the steps that it took (short_reads.h). */
+/* Returns the steps taken (short_reads.h). */
 static uint64_t chunk_try_on_loop(struct range_stream *s)
 {
     enum etcd_error error = caller_check_again(s->call);
@@ -271,7 +272,7 @@ static uint64_t chunk_try_on_loop(struct range_stream *s)
         return 0;
     c->context.on_loop = true;
     c->context.steps_max = LOOP_STEPS_MAX;
-    c->outcome = chunk_make(c);
+    c->outcome = chunk_build(c);
     uint64_t steps = LOOP_STEPS_MAX - c->context.steps_max + c->context.steps_over +
                      c->base.response_bytes / SHORT_READ_STEP_BYTES;
     bool needs_job = c->outcome == RANGE_TOO_LONG;

@@ -1,6 +1,6 @@
-/* Reading: Range, read-only Txn, and hashes of all keys. Small reads are answered on the loop.
- * Longer ones run as a job over the same kind of view. The request and the answer are then in the
- * job's own memory, because the call may be gone before the job ends (I10). */
+/* Range, read-only Txn, Hash and HashKV. Short reads run on the event loop, and longer ones as jobs
+ * (I10). A job keeps the request and the response in its own memory, because it may outlive the
+ * call. */
 #include "base/assert.h"
 #include "proto/pb_arena.h"
 #include "server/api/caller.h"
@@ -16,24 +16,24 @@
 enum {
     LOOP_STEPS_MAX = 256, /* keys visited on the loop, about a quarter of a millisecond */
     LOOP_RESPONSE_BYTES_MAX = 512 << 10,
-    COLD_ARENA_BYTES = 1 << 20, /* beside the request; a read that needs more is a long one */
+    COLD_ARENA_BYTES = 1 << 20, /* excluding the request; more makes it a long read */
 };
 
 enum read_kind {
     READ_RANGE,
     READ_TXN,
     READ_HASH,
-    READ_DEFERRED, /* what the response to a write lacks (server/keyspace/deferred.h) */
+    READ_DEFERRED, /* the deferred results of a write (server/keyspace/deferred.h) */
 };
 
-/* One read in its call's arena. */
+/* One read, allocated in its call's arena. */
 struct read_call {
     struct read read;
     struct api_call *call;
     enum read_kind kind;
     const ProtobufCMessage *request;
-    const ProtobufCMessageDescriptor *begun_type;
-    struct slice begun; /* READ_DEFERRED: its response so far, packed */
+    const ProtobufCMessageDescriptor *partial_type;
+    struct slice partial; /* READ_DEFERRED: the packed partial response */
     struct deferred_ops deferred;
     struct short_read short_read;
     struct long_read long_read;
@@ -44,9 +44,9 @@ struct read_job {
     enum read_kind kind;
     bool is_cold; /* a short read, run as a job because its pages may be on disk */
     const ProtobufCMessageDescriptor *request_type;
-    const ProtobufCMessageDescriptor *begun_type;
+    const ProtobufCMessageDescriptor *partial_type;
     struct slice request; /* packed */
-    struct slice begun;   /* packed, too */
+    struct slice partial; /* packed */
     struct deferred_ops deferred;
     int64_t count_ahead; /* -1: no count */
     /* The outcome. */
@@ -84,25 +84,25 @@ static enum range_outcome execute(enum read_kind kind, struct range_context *con
     return outcome;
 }
 
-/* For slow.h; 0 for others than ranges. */
+/* Returns the key count for slow.h; 0 unless it is a range. */
 static uint64_t keys_of(enum read_kind kind, const ProtobufCMessage *response)
 {
     return kind == READ_RANGE ? ((const Etcdserverpb__RangeResponse *)response)->n_kvs : 0;
 }
 
 static void header_identify(Etcdserverpb__ResponseHeader *header,
-                            const Etcdserverpb__ResponseHeader *who)
+                            const Etcdserverpb__ResponseHeader *identity)
 {
-    header->cluster_id = who->cluster_id;
-    header->member_id = who->member_id;
-    header->raft_term = who->raft_term;
+    header->cluster_id = identity->cluster_id;
+    header->member_id = identity->member_id;
+    header->raft_term = identity->raft_term;
 }
 
-/* Whether the read has to wait for the end of a long delete. No member's answers go back to an
- * earlier revision, so a serializable read waits, too. */
+/* Whether the read must wait for a background delete. A member's responses never go back to an
+ * earlier revision, so serializable reads wait too. */
 static bool must_wait(const struct read_call *r)
 {
-    /* The revision of a write was readable when it was applied. */
+    /* A write's revision was already readable when it was applied. */
     return r->kind != READ_DEFERRED && keyspace_read_must_wait(r->call->keyspace, r->request);
 }
 
@@ -111,7 +111,7 @@ static bool may_overtake(const struct read *read)
     return !must_wait(LIST_ENTRY(read, struct read_call, read));
 }
 
-/* It begins again when the delete has taken effect. */
+/* Restarts the read once the delete has taken effect. */
 static void read_after_delete(struct read_call *r)
 {
     api_read_after_delete(r->call, &r->read);
@@ -119,13 +119,14 @@ static void read_after_delete(struct read_call *r)
 
 /* ---- as a job ---- */
 
-/* The write has taken effect. If its revision was compacted since, the client has to look. */
+/* The write has taken effect. If its revision has been compacted since, report a timeout, so that
+ * the client checks the outcome. */
 static enum range_outcome execute_deferred(struct read_job *job, struct range_context *context,
                                            const ProtobufCMessage *request,
                                            ProtobufCMessage **ret_response,
                                            Etcdserverpb__ResponseHeader **ret_header)
 {
-    *ret_response = pb_arena_unpack(&job->base.arena, job->begun_type, job->begun);
+    *ret_response = pb_arena_unpack(&job->base.arena, job->partial_type, job->partial);
     if (!*ret_response)
         return RANGE_TOO_LARGE;
     enum range_outcome outcome = deferred_complete(context, &job->deferred, request, *ret_response,
@@ -147,7 +148,7 @@ static enum range_outcome job_execute(struct read_job *job)
         .revision = job->base.revision,
         .compact_revision = job->base.compact_revision,
         .steps_max = job->is_cold ? LOOP_STEPS_MAX : UINT64_MAX,
-        .is_given_up = &job->base.is_cancelled,
+        .is_cancelled = &job->base.is_cancelled,
         .count_ahead = job->count_ahead >= 0 ? &job->count_ahead : NULL,
     };
     ProtobufCMessage *response;
@@ -174,8 +175,8 @@ static void job_run(struct api_job *base)
         base->error = job->outcome == RANGE_FAILED ? ETCD_E_STOPPED : ETCD_OK;
 }
 
-/* A long read waits without a view, so it pins nothing. It sees the state at the time when it
- * begins, which is no older than was asked for. */
+/* A long read waits without a view, so it pins nothing. It sees the state as of its start, which is
+ * at least as recent as required. */
 static void read_long(struct read_call *r)
 {
     if (must_wait(r))
@@ -245,11 +246,11 @@ static bool job_copy_request(struct read_job *job, const struct read_call *r)
                                    : r->call->api->options.response_bytes_max);
     job->kind = r->kind;
     job->request_type = r->request->descriptor;
-    job->begun_type = r->begun_type;
+    job->partial_type = r->partial_type;
     job->deferred = r->deferred;
     return pb_arena_pack(arena, r->request, &job->request) &&
            deferred_move(&job->deferred, arena) &&
-           (r->kind != READ_DEFERRED || arena_copy(arena, r->begun, &job->begun));
+           (r->kind != READ_DEFERRED || arena_copy(arena, r->partial, &job->partial));
 }
 
 static void refuse_without_view(struct read_call *r)
@@ -258,7 +259,7 @@ static void refuse_without_view(struct read_call *r)
     api_call_finish(r->call, ETCD_E_TOO_MANY_REQUESTS);
 }
 
-/* NULL: the call was refused. */
+/* Returns NULL if the call was rejected. */
 static struct api_job *job_new(struct read_call *r, bool is_cold)
 {
     struct api_job *base =
@@ -289,7 +290,7 @@ static struct api_job *long_prepare(struct long_read *read)
     return NULL;
 }
 
-/* The pages may have to be read from disk: beside other reads, not on the loop (I10). */
+/* Runs a short read as a job, because its pages may have to be read from disk (I10). */
 static void read_cold(struct read_call *r)
 {
     struct api_job *job = job_new(r, true);
@@ -302,7 +303,7 @@ static void read_cold(struct read_call *r)
 
 /* ---- on the loop ---- */
 
-/* Takes over the view. Returns the steps that it took (short_reads.h). */
+/* Takes ownership of the view. Returns the steps taken (short_reads.h). */
 static uint64_t read_on_loop(struct read_call *r, const struct keyspace_read *at)
 {
     struct api *api = r->call->api;
@@ -399,7 +400,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
     if (error != ETCD_OK)
         api_call_finish(r->call, error);
     else if (r->kind == READ_HASH)
-        read_long_again(r); /* a long delete has held it */
+        read_long_again(r); /* it was waiting for a background delete */
     else
         read_short(r);
 }
@@ -413,7 +414,7 @@ static void on_gone(void *owner, struct api_call *call)
     long_read_cancel(&r->long_read);
 }
 
-/* NULL: the call is finished, since its arena is full. */
+/* Fails the call and returns NULL if its arena is full. */
 static struct read_call *read_new(struct api_call *call, enum read_kind kind,
                                   const ProtobufCMessage *request)
 {
@@ -469,8 +470,8 @@ void service_complete_write(struct api_call *call, const ProtobufCMessageDescrip
     struct read_call *r = read_new(call, READ_DEFERRED, call->request);
     if (!r)
         return;
-    r->begun_type = type;
-    r->begun = response;
+    r->partial_type = type;
+    r->partial = response;
     r->deferred = deferred;
     read_long(r);
 }

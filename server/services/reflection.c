@@ -1,9 +1,9 @@
-/* grpc.reflection.v1.ServerReflection, and v1alpha, which is the same: tools such as grpcurl ask
- * which services exist, and what their messages look like.
+/* grpc.reflection.v1.ServerReflection and the identical v1alpha, through which tools such as
+ * grpcurl discover services and their messages.
  *
- * Messages are described by the descriptor set that protoc writes at build time. The .proto files
- * declare no services, since the method table does that, so one more file is generated from the
- * table for each service. */
+ * Messages are described by the descriptor set that protoc writes at build time. Services are
+ * declared in the method table rather than in the .proto files, so an extra file is generated from
+ * the table for each service. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -16,7 +16,7 @@ enum {
     FILES_MAX = 64,
     NAME_BYTES_MAX = 160,
     INDEX_BYTES_MAX = 4 << 20,
-    WAITING_BYTES_MAX = 1 << 20, /* of responses that the client has not taken yet */
+    WAITING_BYTES_MAX = 1 << 20, /* of responses queued for the client */
 };
 
 /* The assembler finds the file on the include path (tools/make/build.mk). */
@@ -30,7 +30,7 @@ struct file {
     ProtobufCBinaryData packed;
 };
 
-/* Built on first use. Anyone may ask, so nothing is computed twice. */
+/* Built on first use and cached, since any client may call this. */
 struct reflection {
     struct arena arena;
     size_t file_count;
@@ -128,7 +128,7 @@ static char *type_use(struct reflection *r, struct service_file *f,
                       const ProtobufCMessageDescriptor *type, char name[NAME_BYTES_MAX])
 {
     const struct file *file = file_with_symbol(r, type->name);
-    ASSERT(file); /* else API_PROTOS in build.mk lacks it */
+    ASSERT(file); /* else it is missing from API_PROTOS in build.mk */
     size_t i = 0;
     while (i < f->file.n_dependency && f->dependencies[i] != file->descriptor->name)
         i++;

@@ -1,10 +1,9 @@
-/* holdfastpb.Operations/Replay: changes of another cluster, with its revisions. `holdfastctl
- * migrate` follows a cluster with it.
+/* holdfastpb.Operations/Replay: applies another cluster's changes at their original revisions, for
+ * `holdfastctl migrate`.
  *
- * Each change is a log entry of its own, which takes effect only as the next revision
- * (machine_apply_replay). All are submitted at once, so they share journal writes and messages. If
- * the leader changes meanwhile, they may arrive in another order: then some are refused, and the
- * caller sends the rest again. */
+ * Each change is a separate log entry, which takes effect only if it is the next revision
+ * (keyspace_apply_replay). All are submitted together, so they share journal writes and messages. A
+ * leader change may reorder them; some are then rejected, and the client resends the rest. */
 #include "base/assert.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
@@ -16,16 +15,16 @@ enum { CHANGES_MAX = 1024 };
 
 struct replay_change {
     struct request request;
-    struct replay_call *of;
+    struct replay_call *parent;
     bool is_waiting;
 };
 
-/* In its call's arena. */
+/* Allocated in the call's arena. */
 struct replay_call {
     struct api_call *call;
     size_t count;
     size_t waiting;
-    enum etcd_error error; /* the first one */
+    enum etcd_error error; /* the first error */
     struct replay_change changes[];
 };
 
@@ -54,8 +53,8 @@ static void finish(struct replay_call *r)
 static void on_done(struct request *request)
 {
     struct replay_change *change = LIST_ENTRY(request, struct replay_change, request);
-    struct replay_call *r = change->of;
-    /* Nobody reads the answer of the transaction, so it may be larger than its room. */
+    struct replay_call *r = change->parent;
+    /* The transaction's response is not used, so it does not matter if it was too large. */
     if (request->reply.error != ETCD_OK && request->reply.error != ETCD_E_RESPONSE_TOO_LARGE &&
         r->error == ETCD_OK)
         r->error = request->reply.error;
@@ -81,8 +80,8 @@ static enum etcd_error change_prepare(struct replay_change *change, Holdfastpb__
 
 void service_operations_replay(struct api_call *call, const ProtobufCMessage *request)
 {
-    const Holdfastpb__ReplayRequest *asked = (const Holdfastpb__ReplayRequest *)request;
-    size_t count = asked->n_changes;
+    const Holdfastpb__ReplayRequest *replay_request = (const Holdfastpb__ReplayRequest *)request;
+    size_t count = replay_request->n_changes;
     struct replay_call *r = NULL;
     enum etcd_error error = ETCD_OK;
     if (count > 0 && count <= CHANGES_MAX)
@@ -93,7 +92,7 @@ void service_operations_replay(struct api_call *call, const ProtobufCMessage *re
     }
     r->call = call;
     for (size_t i = 0; i < count && error == ETCD_OK; i++)
-        error = change_prepare(&r->changes[i], asked->changes[i], call->arena);
+        error = change_prepare(&r->changes[i], replay_request->changes[i], call->arena);
     if (error != ETCD_OK) {
         api_call_finish(call, error);
         return;
@@ -106,11 +105,11 @@ void service_operations_replay(struct api_call *call, const ProtobufCMessage *re
     r->count = r->waiting = count;
     call->audit.was_proposed = true;
     for (size_t i = 0; i < count; i++) {
-        r->changes[i].of = r;
+        r->changes[i].parent = r;
         r->changes[i].is_waiting = true;
         caller_attribute(call, &r->changes[i].request);
     }
-    /* A refused request is done at once; the call may end with the last one. */
+    /* A rejected request completes immediately, so the last submission may end the call. */
     struct node *node = call->api->options.node;
     for (size_t i = 0; i < count; i++)
         node_submit(node, &r->changes[i].request);

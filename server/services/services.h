@@ -2,7 +2,7 @@
  * individual services keep between calls.
  *
  * Owner:    the daemon. The struct must not move while it is open.
- * Thread:   the loop's.
+ * Thread:   the event loop.
  * Bounds:   the constants below, and those of api.h. */
 #ifndef SERVER_SERVICES_SERVICES_H
 #define SERVER_SERVICES_SERVICES_H
@@ -13,17 +13,17 @@
 #include "server/services/methods.h"
 #include "server/services/watch.h"
 
-/* The API and storage version that clients are told. Clients test it before they use a feature. */
+/* The API and storage version reported to clients, which check it before using a feature. */
 #define SERVICE_STORAGE_VERSION        "3.7.0"
 #define SERVICE_STORAGE_VERSION_BEFORE "3.6.0" /* a cluster that can still be downgraded */
 
 enum {
     SERVICE_SNAPSHOTS_MAX = 4,
     SERVICE_LEASE_CHECKS_MAX = 8, /* jobs that check whether a user may renew a lease */
-    /* Two threads hash them in a few seconds; clients wait no longer. */
+    /* Two threads hash this many in a few seconds, which is as long as clients wait. */
     SERVICE_HASHES_MAX = 128,
     SERVICE_HASHES_RESERVED = 8, /* in addition, for the control socket */
-    /* Together they take about as long as one bcrypt hash, with which they share threads. */
+    /* This many take about as long as one bcrypt hash, with which they share threads. */
     SERVICE_SIGNATURES_MAX = 32,
 };
 
@@ -34,25 +34,25 @@ struct services {
     uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */
     uint32_t signatures_running; /* of JWTs; at most SERVICE_SIGNATURES_MAX */
     struct watches watches;
-    struct list signature_waits; /* struct signee (login.c), in the order of their turns */
+    struct list signature_waits; /* struct signee (login.c), in round-robin order */
     struct map signees;          /* the same, by name */
     uint64_t passwords_refused;
     uint64_t logins_failed;
     uint64_t logins_refused; /* by a rate limit */
-    struct log_limit login_lines;
+    struct log_limit login_log_limit;
     uint32_t lease_checks_running; /* jobs of keep_alive.c */
     uint32_t lease_check_wait_count;
-    struct budget *lease_check_budget; /* holds the queue of those that wait */
+    struct budget *lease_check_budget; /* holds the queue of waiting checks */
     struct list health_watches;
-    struct list health_watches_due; /* those that may not have been sent health_status yet */
+    struct list health_watches_due; /* watches that may not have been sent health_status */
     int health_status;              /* as of the last turn with a watch */
     struct list snapshots;          /* struct snapshot_call, oldest first */
     uint32_t snapshot_count;
     uint64_t snapshots_refused;     /* by SERVICE_SNAPSHOTS_MAX */
     uint64_t lock_cleanups_refused; /* by BUDGET_WRITES */
-    struct reflection *reflection;  /* NULL: not asked for yet */
-    /* Fills in this member's statistics for MemberStats. False: the arena is full. The monitoring
-     * endpoints set it before the first call. */
+    struct reflection *reflection;  /* NULL: not built yet */
+    /* Fills in this member's statistics for MemberStats; returns false if the arena is full. The
+     * monitoring endpoints set it before the first call. */
     bool (*fill_stats)(void *owner, uint64_t after_ms, struct arena *arena,
                        Holdfastpb__MemberStatsResponse *response);
     void *stats_owner;
@@ -68,17 +68,17 @@ static inline struct services *services_of(const struct api_call *call)
     return services_of_api(call->api);
 }
 
-/* False: out of memory. The component must be closed even then. */
+/* Returns false if out of memory. The component must be closed in either case. */
 bool services_open(struct services *s, const struct api_options *options);
-extern const struct component_ops services_component; /* close it when no call is left */
+extern const struct component_ops services_component; /* close it after the last call */
 
-/* Call at shutdown. Ends the streams, which would otherwise never end; other calls complete. */
+/* Closes all streams at shutdown, since they would never finish otherwise. Other calls run to
+ * completion. */
 void services_end_streams(struct services *s);
 
 void services_turn_end(struct services *s, struct grpc_server *grpc);
 
-/* Ends the clients' snapshots that a compaction waits for. Call it while the disk is nearly full.
- */
+/* Aborts the client snapshots that delay a compaction. Call it while the disk is nearly full. */
 void services_abort_snapshots(struct services *s);
 
 #endif

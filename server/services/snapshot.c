@@ -1,8 +1,8 @@
-/* etcdserverpb.Maintenance/Snapshot: a snapshot file, sent piece by piece, as fast as the client
- * takes it and the rate limit allows.
+/* etcdserverpb.Maintenance/Snapshot: streams a snapshot file in chunks, as fast as the client and
+ * the rate limit allow.
  *
- * A client that asked for this may lose its connection and continue where it was. The file is kept
- * for it for RETURN_MS, and delays compaction meanwhile. */
+ * A client that requested a resumable download may reconnect and continue where it left off. The
+ * file is kept for RESUME_MS after a disconnect, and delays compaction in the meantime. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -12,15 +12,15 @@
 #include "server/services/handlers.h"
 
 enum {
-    WAITING_BYTES_MAX = 1 << 20, /* on their way to the client */
-    RETURN_MS = 60000,
-    TELL_MS = 1000,              /* interval of messages while there is no data to send yet */
-    HOLD_MS = RETURN_MS + 60000, /* a stalled client is disconnected before that (grpc_options) */
+    WAITING_BYTES_MAX = 1 << 20, /* queued for the client */
+    RESUME_MS = 60000,
+    HEARTBEAT_MS = 1000,         /* between empty messages while no data is ready */
+    HOLD_MS = RESUME_MS + 60000, /* a stalled client is disconnected sooner (grpc_options) */
 };
 
 struct snapshot_call {
     struct services *services;
-    struct api_call *call; /* NULL: the call is gone */
+    struct api_call *call; /* NULL: the call has ended */
     struct list link;      /* in services.snapshots */
     uint64_t id;
     bool is_resumable;
@@ -28,16 +28,16 @@ struct snapshot_call {
     bool is_reading;
     uint64_t offset;      /* of the data that the client needs next */
     uint64_t read_offset; /* of the data that is being read */
-    uint64_t told_ms;     /* when something was last sent */
-    uint64_t pace_ms;     /* the rate limit allows no piece before this time */
-    struct timer timer;   /* for the rate; without a call: gives up the client */
+    uint64_t sent_ms;     /* when the last message was sent */
+    uint64_t pace_ms;     /* the rate limit allows no chunk before this time */
+    struct timer timer;   /* paces sending; without a call, expires the snapshot */
     struct node_export source;
     struct snapshot_export_read read;
 };
 
 static void snapshot_pump(struct snapshot_call *c);
 
-/* ---- the end ---- */
+/* ---- teardown ---- */
 
 static void snapshot_free(struct snapshot_call *c)
 {
@@ -50,7 +50,7 @@ static void snapshot_free(struct snapshot_call *c)
     free(c);
 }
 
-/* Without a call, the snapshot is freed as soon as no read is under way. */
+/* Frees a snapshot that has no call, as soon as no read is in progress. */
 static void snapshot_drop(struct snapshot_call *c)
 {
     c->is_resumable = false;
@@ -85,7 +85,7 @@ static enum etcd_error error_of(enum snapshot_err err)
 static void snapshot_end(struct snapshot_call *c, enum snapshot_err err)
 {
     if (err != SNAPSHOT_OK)
-        LOG_WARNF("a snapshot was not sent to a client", log_text("why", snapshot_strerror(err)));
+        LOG_WARNF("could not send snapshot to client", log_text("why", snapshot_strerror(err)));
     api_call_finish(c->call, error_of(err));
     c->call = NULL;
     snapshot_drop(c);
@@ -97,8 +97,8 @@ static void on_gone(void *owner, struct api_call *call)
     struct io *io = c->services->api.options.io;
     ASSERT(c->call == call);
     c->call = NULL;
-    if (!c->is_resumable || !c->is_ready || c->services->api.is_ending ||
-        !io_timer_set(io, &c->timer, io_now_ms(io) + RETURN_MS))
+    if (!c->is_resumable || !c->is_ready || c->services->api.is_stopping ||
+        !io_timer_set(io, &c->timer, io_now_ms(io) + RESUME_MS))
         snapshot_drop(c);
 }
 
@@ -111,9 +111,9 @@ static void on_timer(void *owner)
         snapshot_drop(c);
 }
 
-/* ---- pieces ---- */
+/* ---- chunks ---- */
 
-static bool piece_send(struct snapshot_call *c, const struct snapshot_export_read *read)
+static bool chunk_send(struct snapshot_call *c, const struct snapshot_export_read *read)
 {
     char version[] = SERVICE_STORAGE_VERSION;
     Etcdserverpb__SnapshotResponse response = ETCDSERVERPB__SNAPSHOT_RESPONSE__INIT;
@@ -126,7 +126,7 @@ static bool piece_send(struct snapshot_call *c, const struct snapshot_export_rea
     return api_call_send(c->call, &response.base);
 }
 
-static void on_piece(struct snapshot_call *c, const struct snapshot_export_read *read)
+static void on_chunk(struct snapshot_call *c, const struct snapshot_export_read *read)
 {
     struct services *s = c->services;
     if (read->err == SNAPSHOT_E_CORRUPT) {
@@ -139,7 +139,8 @@ static void on_piece(struct snapshot_call *c, const struct snapshot_export_read 
         snapshot_end(c, read->err);
         return;
     }
-    /* The file may hold changes from after the request, such as the one that forbids it. */
+    /* The file may contain changes made after the request, including one that revoked the caller's
+     * permission. */
     enum etcd_error denial = caller_check_again(c->call);
     if (denial != ETCD_OK) {
         api_call_finish(c->call, denial);
@@ -147,16 +148,15 @@ static void on_piece(struct snapshot_call *c, const struct snapshot_export_read 
         snapshot_drop(c);
         return;
     }
-    /* Measuring a large store takes time, so a resumable client is sent messages without data
-     * meanwhile. Other clients may mistake a response that says that nothing remains for the
-     * end. */
+    /* Measuring a large store takes time, so send heartbeats to a resumable client meanwhile. Other
+     * clients could mistake their remaining_bytes of 0 for the end of the file. */
     uint64_t now_ms = io_now_ms(s->api.options.io);
-    bool tells = read->bytes.size > 0 || (c->is_resumable && now_ms - c->told_ms >= TELL_MS);
-    if (tells && !piece_send(c, read)) {
+    bool sends = read->bytes.size > 0 || (c->is_resumable && now_ms - c->sent_ms >= HEARTBEAT_MS);
+    if (sends && !chunk_send(c, read)) {
         snapshot_end(c, SNAPSHOT_E_NOMEM);
         return;
     }
-    c->told_ms = tells ? now_ms : c->told_ms;
+    c->sent_ms = sends ? now_ms : c->sent_ms;
     c->offset += read->bytes.size;
     c->pace_ms = now_ms + read->bytes.size * 1000 / s->api.options.snapshot_bytes_per_s;
     if (read->last)
@@ -165,7 +165,7 @@ static void on_piece(struct snapshot_call *c, const struct snapshot_export_read 
         snapshot_pump(c);
 }
 
-/* Data that was read for a lost call may not be the data that the next call continues with. */
+/* If the read was started for a lost call, the resumed call may need a different offset. */
 static void on_read(struct snapshot_export_read *read)
 {
     struct snapshot_call *c = read->owner;
@@ -175,7 +175,7 @@ static void on_read(struct snapshot_export_read *read)
     else if (c->call != NULL && c->offset != c->read_offset)
         snapshot_pump(c);
     else if (c->call != NULL)
-        on_piece(c, read);
+        on_chunk(c, read);
 }
 
 static void on_drained(void *owner, struct api_call *call)
@@ -184,23 +184,23 @@ static void on_drained(void *owner, struct api_call *call)
     snapshot_pump(owner);
 }
 
-/* On a busy disk the flush before a snapshot takes long, and so does each read. A client that hears
- * nothing meanwhile gives up. */
+/* Sends heartbeats to a resumable client. On a busy disk the flush before a snapshot is slow, as is
+ * each read, and a client that receives nothing times out. */
 static void snapshot_wait(struct snapshot_call *c)
 {
-    static const struct snapshot_export_read nothing;
+    static const struct snapshot_export_read empty;
     struct io *io = c->services->api.options.io;
     uint64_t now_ms = io_now_ms(io);
     if (!c->is_resumable)
         return;
-    if (now_ms - c->told_ms >= TELL_MS) {
-        c->told_ms = now_ms;
-        if (!piece_send(c, &nothing)) {
+    if (now_ms - c->sent_ms >= HEARTBEAT_MS) {
+        c->sent_ms = now_ms;
+        if (!chunk_send(c, &empty)) {
             snapshot_end(c, SNAPSHOT_E_NOMEM);
             return;
         }
     }
-    IGNORE(!io_timer_set(io, &c->timer, c->told_ms + TELL_MS), "then it may give up");
+    IGNORE(!io_timer_set(io, &c->timer, c->sent_ms + HEARTBEAT_MS), "the client may then time out");
 }
 
 static void snapshot_pump(struct snapshot_call *c)
@@ -229,7 +229,7 @@ static void snapshot_pump(struct snapshot_call *c)
     snapshot_wait(c);
 }
 
-/* ---- the beginning ---- */
+/* ---- setup ---- */
 
 static void on_ready(struct node_export *source)
 {
@@ -239,14 +239,15 @@ static void on_ready(struct node_export *source)
         return;
     }
     c->is_ready = true;
-    LOG_INFOF("sending a snapshot to a client",
+    LOG_INFOF("sending snapshot to client",
               log_number("revision",
                          (uint64_t)keyspace_history(c->services->api.options.keyspace)->revision));
     snapshot_pump(c);
 }
 
-/* Makes room for a client that is here, by dropping a snapshot whose client may not come back. */
-static bool room_make(struct services *s)
+/* Frees a slot, if necessary, by evicting a snapshot whose client has disconnected. Returns whether
+ * one is free. */
+static bool slot_make_free(struct services *s)
 {
     for (struct list *at = s->snapshots.next;
          s->snapshot_count == SERVICE_SNAPSHOTS_MAX && at != &s->snapshots; at = at->next) {
@@ -271,12 +272,12 @@ static struct snapshot_call *snapshot_find(struct services *s, uint64_t id)
 
 static struct snapshot_call *snapshot_new(struct services *s)
 {
-    struct snapshot_call *c = room_make(s) ? calloc(1, sizeof *c) : NULL;
+    struct snapshot_call *c = slot_make_free(s) ? calloc(1, sizeof *c) : NULL;
     if (c == NULL)
         return NULL;
     c->services = s;
     c->id = s->api.options.io->ops->random(s->api.options.io) | 1; /* not 0 */
-    c->told_ms = io_now_ms(s->api.options.io);
+    c->sent_ms = io_now_ms(s->api.options.io);
     c->source.ready = on_ready;
     timer_init(&c->timer, on_timer, c);
     list_push_back(&s->snapshots, &c->link);
@@ -327,7 +328,7 @@ void services_abort_snapshots(struct services *s)
         if (!c->is_ready || c->source.state.compact_revision >= compact_revision)
             continue;
         if (c->call != NULL) {
-            LOG_WARNF("the disk is nearly full: aborted a snapshot that delayed compaction",
+            LOG_WARNF("disk is nearly full: aborted a snapshot that delayed compaction",
                       log_number("compact-revision", (uint64_t)compact_revision));
             api_call_finish(c->call, ETCD_E_NO_SPACE);
             c->call = NULL;

@@ -1,6 +1,5 @@
-/* holdfastpb.Operations/Standby: how a standby does, and its promotion
- * (server/backup/standby/standby.h).
- */
+/* holdfastpb.Operations/Standby: the status and promotion of a standby
+ * (server/backup/standby/standby.h). */
 #include "server/backup/standby/standby.h"
 
 #include "operations.pb-c.h"
@@ -36,7 +35,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.has_read_all = status.quiet_ms != UINT64_MAX;
         response.quiet_ms = response.has_read_all ? status.quiet_ms : 0;
         response.wall_ms = status.wall_ms;
-        response.trouble = (char *)(uintptr_t)status.trouble; /* packing only reads the texts */
+        /* packing does not modify the strings */
+        response.trouble = (char *)(uintptr_t)status.trouble;
         response.member = (char *)(uintptr_t)status.member;
         response.members_trouble = (char *)(uintptr_t)status.members_trouble;
         response.refusal = (char *)(uintptr_t)status.refusal;

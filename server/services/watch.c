@@ -1,7 +1,7 @@
-/* etcdserverpb.Watch: streams of watches, each of which follows the feed.
+/* etcdserverpb.Watch: streams of watches, which receive their events from the hub (server/watch).
  *
- * Responses wait in their call until the client takes them. A stream gets new events only while
- * little data waits. So a stalled client costs little memory, and does not hold up other
+ * Responses are queued in their call until the client reads them, and a stream gets new events only
+ * while its queue is short. A stalled client therefore costs little memory and does not delay other
  * streams. */
 #include "server/services/watch.h"
 
@@ -16,11 +16,11 @@
 #include "server/services/handlers.h"
 
 enum {
-    /* A client that takes much data may have more on the way than watches_options.waiting_bytes. */
+    /* A client that has read a lot may have more queued than watches_options.waiting_bytes. */
     WAITING_BYTES_MAX = 512 << 10,
     TAKEN_PER_WAITING = 8,
-    /* Answers to the requests of a client that sends requests but does not take the answers. */
-    ANSWER_BYTES_MAX = 1 << 20,
+    /* Limits the responses queued for a client that sends requests but does not read. */
+    QUEUED_BYTES_MAX = 1 << 20,
     GRPC_OVERHEAD_BYTES = 512 << 10, /* etcd: grpcOverheadBytes, on top of --max-request-bytes */
     SLICE_US = 250,                  /* for removing watches, and again for notifying them */
     STEPS_BETWEEN_CLOCKS = 32,
@@ -39,7 +39,7 @@ struct watch {
     int64_t id;
     int64_t start_revision;
     uint64_t key_bytes;
-    bool is_lost; /* to a compaction; the id stays taken until cancelled, as in etcd */
+    bool is_lost; /* compacted; the ID stays in use until cancelled, as in etcd */
     bool fragments;
     bool notifies;
     bool was_quiet;        /* no event since the last notification was due */
@@ -48,26 +48,26 @@ struct watch {
     struct list inactive;  /* likewise */
 };
 
-/* It outlives its call until its watches are removed. */
+/* Outlives its call until its watches are removed. */
 struct watch_stream {
     struct hub_client client; /* must be first */
     struct watches *watches;
-    struct api_call *call; /* NULL: it is gone */
+    struct api_call *call; /* NULL: the stream is closed */
     struct list link;      /* in watches->due or watches->gone */
     struct large_map by_id;
     struct list all; /* in order of creation; the order of by_id would reveal its hashes */
     int64_t id_next;
     uint64_t sent_bytes;
-    uint64_t charged_count; /* to the connection's account, until the call is gone */
+    uint64_t charged_count; /* to the connection's account, until the call ends */
     uint64_t charged_key_bytes;
     struct budget_detached gone_count; /* from then on, until the watches are removed */
     struct budget_detached gone_key_bytes;
     bool awaits_drained;
-    bool is_failed; /* no room for a response: the stream ends with the turn */
+    bool is_failed; /* a response did not fit; abort at the end of the turn */
     bool owes_progress;
-    int64_t newest_revision; /* that a watch has been sent, or was created after */
-    struct list inactive;    /* watches that are lost, or may begin after hub_revision */
-    struct list forbidden;   /* watches whose permission is gone; they are about to end */
+    int64_t newest_revision; /* that a watch has been sent, or was created at */
+    struct list inactive;    /* watches that are lost, or may start after hub_revision */
+    struct list forbidden;   /* watches whose permission was revoked, to be cancelled */
     struct timer notify;
     struct list unvisited;   /* watches that this round of notifications has not reached yet */
     struct list notify_link; /* in watches->notifying */
@@ -95,8 +95,8 @@ static void stream_fail(struct watch_stream *s)
     stream_is_due(s);
 }
 
-static void answer(struct watch_stream *s, const Etcdserverpb__WatchResponse *without_header,
-                   int64_t revision)
+static void respond(struct watch_stream *s, const Etcdserverpb__WatchResponse *without_header,
+                    int64_t revision)
 {
     Etcdserverpb__ResponseHeader header;
     header_fill(s, &header, revision);
@@ -104,7 +104,7 @@ static void answer(struct watch_stream *s, const Etcdserverpb__WatchResponse *wi
     response.header = &header;
     if (s->is_failed)
         return;
-    if (api_call_waiting_bytes(s->call) > ANSWER_BYTES_MAX ||
+    if (api_call_waiting_bytes(s->call) > QUEUED_BYTES_MAX ||
         !api_call_send(s->call, &response.base))
         stream_fail(s);
 }
@@ -139,12 +139,12 @@ static bool send_revisions(struct watch *w, struct hub_event *const *events, siz
     return true;
 }
 
-/* ---- from the feed ---- */
+/* ---- events from the hub ---- */
 
-static size_t room_for(const struct watch_stream *s)
+static size_t space_left(const struct watch_stream *s)
 {
     size_t waiting = api_call_waiting_bytes(s->call);
-    /* `waiting` also counts framing and responses without events, so it can be the larger. */
+    /* `waiting` also counts framing and responses without events, so it can exceed sent_bytes. */
     uint64_t taken = s->sent_bytes > waiting ? s->sent_bytes - waiting : 0;
     uint64_t most = taken / TAKEN_PER_WAITING;
     if (most < s->watches->waiting_bytes || api_call_is_congested(s->call))
@@ -154,18 +154,18 @@ static size_t room_for(const struct watch_stream *s)
     return waiting < most ? (size_t)most - waiting : 0;
 }
 
-/* How many events have room. Only whole revisions are counted. When nothing waits, one revision of
- * any size has room. */
+/* Returns how many events fit in the queue, counting only whole revisions. An empty queue accepts
+ * one revision of any size. */
 static size_t count_fitting(const struct watch_stream *s, const struct hub_events *events)
 {
-    size_t room = room_for(s);
+    size_t space = space_left(s);
     size_t bytes = 0;
     size_t whole = 0;
     for (size_t i = 0; i < events->count; i++) {
         bytes += events->events[i]->bytes.size;
         if (i > 0 && events->events[i]->revision != events->events[i - 1]->revision)
             whole = i;
-        if (bytes > room && (whole > 0 || api_call_waiting_bytes(s->call) > 0))
+        if (bytes > space && (whole > 0 || api_call_waiting_bytes(s->call) > 0))
             return whole;
     }
     return events->count;
@@ -244,7 +244,7 @@ static void on_lost(struct watcher *watcher, int64_t compact_revision)
     response.watch_id = w->id;
     response.canceled = true;
     response.compact_revision = compact_revision;
-    answer(w->stream, &response, 0);
+    respond(w->stream, &response, 0);
 }
 
 /* ---- progress ---- */
@@ -253,18 +253,19 @@ static void progress_send(struct watch_stream *s, int64_t id)
 {
     Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
     response.watch_id = id;
-    answer(s, &response, hub_revision(s->watches->hub));
+    respond(s, &response, hub_revision(s->watches->hub));
 }
 
-/* Whether the watch has been sent everything up to hub_revision, and nothing newer. With newer
- * events sent, the notification would take the client back. */
+/* Whether the watch has been sent everything up to hub_revision and nothing newer. After newer
+ * events, a notification would move the client backwards. */
 static bool watch_is_current(const struct watch *w)
 {
     return !w->is_lost && list_is_empty(&w->forbidden) && w->watcher.is_live &&
            w->watcher.next_revision <= hub_revision(w->stream->watches->hub) + 1;
 }
 
-/* Takes amortised constant time: a client can ask in every turn, and have a million watches. */
+/* Takes amortised constant time: a client with a million watches may request progress every
+ * turn. */
 static bool has_inactive_watch(struct watch_stream *s, int64_t revision)
 {
     while (!list_is_empty(&s->inactive)) {
@@ -276,18 +277,18 @@ static bool has_inactive_watch(struct watch_stream *s, int64_t revision)
     return false;
 }
 
-/* Sends a progress notification for the whole stream, once all events were sent. Sends none when a
- * watch is lost or begins later (etcd: progressIfSync). */
+/* Sends a progress notification for the whole stream once all events have been sent, unless a watch
+ * is lost or starts in the future (etcd: progressIfSync). */
 static void progress_settle(struct watch_stream *s)
 {
     if (!s->owes_progress || s->client.behind_count > 0)
         return;
     int64_t revision = hub_revision(s->watches->hub);
-    bool is_answered = s->by_id.count > 0 && !has_inactive_watch(s, revision);
-    if (is_answered && s->newest_revision > revision)
+    bool may_notify = s->by_id.count > 0 && !has_inactive_watch(s, revision);
+    if (may_notify && s->newest_revision > revision)
         return;
     s->owes_progress = false;
-    if (is_answered)
+    if (may_notify)
         progress_send(s, WATCH_ID_INVALID);
 }
 
@@ -299,11 +300,11 @@ static void on_notify(void *owner)
         list_push_back(&s->watches->notifying, &s->notify_link);
     struct io *io = s->call->api->options.io;
     IGNORE(io_timer_set(io, &s->notify, io_now_ms(io) + s->watches->notify_ms),
-           "it has just had a place");
+           "its timer slot was just freed");
 }
 
-/* A stream may have a million watches, so streams take turns in slices (I10). False: there are
- * more. */
+/* Sends one slice of notifications, round-robin over the streams, since each may have a million
+ * watches (I10). Returns false if more remain. */
 static bool notify_advance(struct watches *watches, struct io *io)
 {
     struct list *node;
@@ -325,15 +326,15 @@ static bool notify_advance(struct watches *watches, struct io *io)
     return list_is_empty(&watches->notifying);
 }
 
-/* Starts the timer for the next notification. As in etcd, up to a tenth is added at random, so that
- * streams that began together do not stay in step. */
+/* Starts the notification timer. As in etcd, up to 10% of jitter is added, so that streams that
+ * started together do not stay synchronised. */
 static bool notify_begin(struct watch_stream *s)
 {
     struct io *io = s->call->api->options.io;
     uint64_t interval_ms = s->watches->notify_ms;
-    uint64_t chance_ms = io->ops->random(io) % (interval_ms / 10 + 1);
+    uint64_t jitter_ms = io->ops->random(io) % (interval_ms / 10 + 1);
     return s->notify.heap_i != 0 ||
-           io_timer_set(io, &s->notify, io_now_ms(io) + interval_ms + chance_ms);
+           io_timer_set(io, &s->notify, io_now_ms(io) + interval_ms + jitter_ms);
 }
 
 /* ---- requests ---- */
@@ -344,29 +345,29 @@ static void watches_refresh(struct watches *watches, const struct api *api)
     api_fill_header(api, &watches->header);
 }
 
-static void answer_created(struct watch_stream *s, int64_t id, const char *refusal)
+static void respond_created(struct watch_stream *s, int64_t id, const char *refusal)
 {
     Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
     response.watch_id = refusal ? WATCH_ID_INVALID : id;
     response.created = true;
     response.canceled = refusal != NULL;
     response.cancel_reason = (char *)(refusal ? refusal : "");
-    answer(s, &response, revision_now(s));
+    respond(s, &response, revision_now(s));
 }
 
-/* The text that grpc-go makes of a status. Clients compare all of it to find out whether they
- * should log in again. */
+/* Formats a status as grpc-go does. Clients compare the whole text to decide whether to log in
+ * again. */
 static void refusal_print(char text[REFUSAL_BYTES], enum etcd_error error)
 {
     snprintf(text, REFUSAL_BYTES, "rpc error: code = %s desc = %s",
              grpc_status_name(etcd_error_status(error)), etcd_error_text(error));
 }
 
-static void answer_forbidden(struct watch_stream *s, enum etcd_error error)
+static void respond_forbidden(struct watch_stream *s, enum etcd_error error)
 {
     char text[REFUSAL_BYTES];
     refusal_print(text, error);
-    answer_created(s, 0, text);
+    respond_created(s, 0, text);
 }
 
 static uint32_t kind_of(const Etcdserverpb__WatchCreateRequest *r)
@@ -381,8 +382,8 @@ static uint32_t kind_of(const Etcdserverpb__WatchCreateRequest *r)
     return kind;
 }
 
-/* Takes the next free ID, as etcd does. But the client may have chosen the next million itself, so
- * a long search continues at a random place. */
+/* Takes the next free ID, as etcd does. The client may have chosen the next million IDs itself, so
+ * a long search jumps to a random ID. */
 static int64_t id_choose(struct watch_stream *s, int64_t wanted)
 {
     struct io *io = s->call->api->options.io;
@@ -407,7 +408,7 @@ static void stream_charge(struct watch_stream *s, uint64_t count, uint64_t key_b
     budget_adjust(account, BUDGET_WATCH_KEY_BYTES, &s->charged_key_bytes, key_bytes);
 }
 
-/* Returns NULL, or the reason for refusing the watch. */
+/* Creates the watch. Returns NULL, or the reason for rejecting it. */
 static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__WatchCreateRequest *r,
                                const struct key_range *range, int64_t id)
 {
@@ -425,8 +426,8 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
     w->auth_epoch = s->call->auth_epoch;
     list_init(&w->forbidden);
     list_init(&w->inactive);
-    bool has_place = !r->progress_notify || notify_begin(s);
-    if (!has_place || !large_map_put(&s->by_id, (uint64_t)id, w)) {
+    bool has_timer = !r->progress_notify || notify_begin(s);
+    if (!has_timer || !large_map_put(&s->by_id, (uint64_t)id, w)) {
         free(w);
         return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
     }
@@ -447,27 +448,27 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
 static void on_create(struct watch_stream *s, const Etcdserverpb__WatchCreateRequest *r)
 {
     if (r->start_revision < 0) {
-        answer_created(s, 0, etcd_error_text(ETCD_E_COMPACTED));
+        respond_created(s, 0, etcd_error_text(ETCD_E_COMPACTED));
         return;
     }
     struct key_range range = key_range_of_watch(r->key, r->range_end);
     enum etcd_error error = caller_check(s->call, ACCESS_KEYS, &r->base);
     if (error != ETCD_OK) {
         api_audit_denial(s->call, AUDIT_REFUSED, &r->base, error);
-        answer_forbidden(s, error);
+        respond_forbidden(s, error);
         return;
     }
     if (key_range_is_empty(&range)) {
-        answer_created(s, 0, "mvcc: watcher range is empty");
+        respond_created(s, 0, "mvcc: watcher range is empty");
         return;
     }
     int64_t id = id_choose(s, r->watch_id);
     if (large_map_get(&s->by_id, (uint64_t)id)) {
-        answer_created(s, 0, "mvcc: duplicate watch ID provided on the WatchStream");
+        respond_created(s, 0, "mvcc: duplicate watch ID provided on the WatchStream");
         return;
     }
     const char *refusal = watch_begin(s, r, &range, id);
-    answer_created(s, id, refusal);
+    respond_created(s, id, refusal);
 }
 
 static void watch_free(struct watch_stream *s, struct watch *w)
@@ -495,10 +496,10 @@ static void on_cancel(struct watch_stream *s, int64_t id)
     Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
     response.watch_id = id;
     response.canceled = true;
-    answer(s, &response, revision_now(s));
+    respond(s, &response, revision_now(s));
 }
 
-/* The time for removing watches in one turn. It covers all streams, since each may have few. */
+/* The time budget for removing watches in one turn, shared by all streams. */
 struct removal_slice {
     struct io *io;
     uint64_t end_us;
@@ -521,7 +522,7 @@ static void watch_free_in(struct removal_slice *slice, struct watch_stream *s, s
     slice->is_over = slice->io->ops->now_us(slice->io) >= slice->end_us;
 }
 
-/* Ends the watches whose permission was taken away. False: there are more. */
+/* Cancels the watches whose permission was revoked. Returns false if more remain. */
 static bool forbidden_cancel(struct watch_stream *s, struct removal_slice *slice)
 {
     char text[REFUSAL_BYTES];
@@ -535,15 +536,15 @@ static bool forbidden_cancel(struct watch_stream *s, struct removal_slice *slice
         response.cancel_reason = text;
         large_map_remove(&s->by_id, (uint64_t)w->id);
         watch_free_in(slice, s, w);
-        answer(s, &response, revision_now(s));
+        respond(s, &response, revision_now(s));
     }
     return list_is_empty(&s->forbidden);
 }
 
 /* ---- streams ---- */
 
-/* A million clients' watches may go at once, with a load balancer. So they are removed in slices
- * (I10). False: there are more. */
+/* Removes the watches of closed streams in slices (I10), since losing a load balancer can close a
+ * million at once. Returns false if more remain. */
 static bool gone_remove(struct watches *watches, struct removal_slice slice)
 {
     struct list *node;
@@ -585,7 +586,7 @@ static void on_gone(void *owner, struct api_call *call)
     list_remove(&s->notify_link);
     list_remove(&s->link);
     list_push_back(&s->watches->gone, &s->link);
-    if (call->api->is_ending)
+    if (call->api->is_stopping)
         watches_end(s->watches, call->api);
 }
 
@@ -635,7 +636,7 @@ void service_watch_watch(struct api_call *call, const ProtobufCMessage *request)
     }
 }
 
-/* ---- all of them ---- */
+/* ---- open, close ---- */
 
 bool watches_open(struct watches *watches, const struct watches_options *options)
 {

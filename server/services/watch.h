@@ -1,8 +1,8 @@
-/* watch.h: the state that all streams of watches share (watch.c has the method).
+/* watch.h: the state shared by all watch streams (the handler is in watch.c).
  *
  * Owner:    struct services.
- * Thread:   the loop's.
- * Bounds:   watches_max; a stream whose client takes nothing holds less than 64 KiB. */
+ * Thread:   the event loop.
+ * Bounds:   watches_max; a stream whose client does not read holds less than 64 KiB. */
 #ifndef SERVER_SERVICES_WATCH_H
 #define SERVER_SERVICES_WATCH_H
 
@@ -16,7 +16,7 @@ struct watches_options {
     struct node *node;
     const struct keyspace *keyspace;
     uint32_t watches_max;
-    uint32_t waiting_bytes;     /* limit for a client that has taken little so far */
+    uint32_t waiting_bytes;     /* queue limit for a client that has read little so far */
     uint32_t request_bytes_max; /* a fragment is a little larger */
     size_t memory_max;          /* for the events of one revision */
     uint64_t notify_ms;         /* --watch-progress-notify-interval */
@@ -27,22 +27,22 @@ struct watches {
     uint64_t notify_ms;
     uint32_t waiting_bytes;
     size_t fragment_bytes;
-    struct list due;        /* struct watch_stream: those with work left to do */
-    struct list gone;       /* those whose watches are being removed */
-    struct list notifying;  /* those with a round of progress notifications under way */
-    struct watch_copy copy; /* the feed is paused while it is under way */
-    Etcdserverpb__ResponseHeader header; /* which member answers, as of this turn */
+    struct list due;                     /* struct watch_stream: streams with pending work */
+    struct list gone;                    /* closed streams whose watches are being removed */
+    struct list notifying;               /* streams in a round of progress notifications */
+    struct watch_copy copy;              /* the hub is paused while a copy is in progress */
+    Etcdserverpb__ResponseHeader header; /* this member's identity, as of this turn */
 };
 
-/* False: no memory. */
+/* Returns false if out of memory. */
 bool watches_open(struct watches *watches, const struct watches_options *options);
-void watches_close(struct watches *watches); /* call when no stream is left */
+void watches_close(struct watches *watches); /* all streams must be closed */
 
-/* The server ends: removes all watches whose streams are gone, and from now on at once, since the
- * node closes next. */
+/* Removes all watches of closed streams at shutdown. From then on, watches are removed immediately,
+ * since the node closes next. */
 void watches_end(struct watches *watches, const struct api *api);
 
-/* Sends the events that were applied, and removes some of the watches whose streams are gone. */
+/* Sends the newly applied events, and removes a slice of the watches of closed streams. */
 void watches_turn_end(struct watches *watches, const struct api *api);
 
 #endif

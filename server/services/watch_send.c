@@ -12,7 +12,7 @@ struct fragment {
     size_t bytes;
 };
 
-/* Takes as many events as one of etcd's responses would hold, and at least one. */
+/* Fills a fragment with as many events as etcd would put in one response, but at least one. */
 static void fragment_at(const struct watch_response *b, size_t first, struct fragment *f)
 {
     f->bytes = b->events[first]->bytes.size;
@@ -57,7 +57,7 @@ size_t watch_send(const struct watch_response *batch, struct watch_copy *copy)
     fragment_at(batch, 0, &f);
     if (f.end < batch->count || f.bytes > SLICE_BYTES)
         return copy_begin(batch, &f, copy);
-    uint8_t *to = api_call_room(batch->call, f.bytes);
+    uint8_t *to = api_call_reserve(batch->call, f.bytes);
     if (!to)
         return 0;
     to += watch_head_pack(&f.head, to);

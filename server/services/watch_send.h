@@ -1,8 +1,9 @@
-/* watch_send.h: puts the events for one watch into responses.
+/* watch_send.h: packs the events for one watch into responses.
  *
  * One revision can have hundreds of MiB of events, which take several turns to copy (I10).
- * Owner:    the caller. The call and the events must stay valid while a copy is under way.
- * Thread:   the loop's. */
+ *
+ * Owner:    the caller. The call and the events must stay valid while a copy is in progress.
+ * Thread:   the event loop. */
 #ifndef SERVER_SERVICES_WATCH_SEND_H
 #define SERVER_SERVICES_WATCH_SEND_H
 
@@ -19,17 +20,17 @@ struct watch_response {
 };
 
 struct watch_copy {
-    struct watch_response batch; /* call is NULL while no copy is under way */
-    size_t next;                 /* event */
+    struct watch_response batch; /* call is NULL unless a copy is in progress */
+    size_t next;                 /* index of the next event */
     size_t fragment_end;         /* the first event of the next response */
     size_t written_bytes;
 };
 
-/* Sends the batch, or begins a copy if it is large. No copy may be under way. Returns the size of
- * the responses, or 0 if there is no room for them. */
+/* Sends the batch, or starts a copy if it is large. No copy may be in progress. Returns the size of
+ * the responses, or 0 if they do not fit. */
 size_t watch_send(const struct watch_response *batch, struct watch_copy *copy);
 
-/* Copies one slice. True: the copy is complete, and the responses are on their way. */
+/* Copies one slice. Returns true once the copy is complete and the responses are queued. */
 bool watch_copy_advance(struct watch_copy *copy);
 
 #endif

@@ -144,7 +144,7 @@ def test_a_slow_request_is_explained():
         with node.log_grew:
             assert node.log_grew.wait_for(lambda: '"slow key"' in node.log, WAIT_S)
         line = next(json.loads(x) for x in node.log.splitlines() if '"slow key"' in x)
-    assert line["msg"] == "a request took long"
+    assert line["msg"] == "slow request"
     assert line["method"] == "/etcdserverpb.KV/Put"
     assert 0 < line["waited_for_members_ms"] <= line["took_ms"] + 1
     assert line["own_disk_ms"] <= line["took_ms"] + 1
@@ -160,7 +160,7 @@ def test_work_on_a_request_is_explained():
             client.prefix(b"much/")
         node.wait_for('"method":"/etcdserverpb.KV/Range"')
         line = next(json.loads(x) for x in node.log.splitlines() if "KV/Range" in x)
-    assert (line["msg"], line["key"], line["keys"]) == ("a request took long", "much/", 200)
+    assert (line["msg"], line["key"], line["keys"]) == ("slow request", "much/", 200)
 
 
 @pytest.mark.skipif(not shutil.which("promtool"), reason="comes with the package prometheus")

@@ -113,7 +113,7 @@ def test_a_member_without_its_disk_begins_anew(trio):
     lost.kill()
     shutil.rmtree(lost.data_dir)
     assert lost.start().wait_exit() == EXIT_BLANK_DISK
-    assert "`holdfastctl member replace NAME` says how" in lost.log
+    assert "replace the member with `holdfastctl member replace NAME`" in lost.log
     said = ctl(trio, "member", "replace", "n1")
     join = re.search(r"--join (\S+)", said)[1]
     assert join in (other.peer_url, trio.nodes[2].peer_url)

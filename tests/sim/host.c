@@ -296,8 +296,8 @@ static uint64_t pick(struct prng *chance, uint64_t a, uint64_t b, uint64_t c)
 static struct keyspace_slices slices_any(struct prng *chance)
 {
     return (struct keyspace_slices){ .delete_keys = (uint32_t)pick(chance, 1, 1, 500),
-                                     .long_keys_min = pick(chance, 1, 1, 50000),
-                                     .apart_ms = (uint32_t)pick(chance, 0, 20, 200) };
+                                     .background_keys_min = pick(chance, 1, 1, 50000),
+                                     .pause_ms = (uint32_t)pick(chance, 0, 20, 200) };
 }
 
 static struct daemon_sizes sizes_small(const struct sim_host *h)

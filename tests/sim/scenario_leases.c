@@ -133,8 +133,9 @@ static void play_slow_apply(struct scenario_run *s)
         scenario_run_host(s, i)->memtable_bytes_max = 4 << 20;
         scenario_run_host(s, i)->lease_checkpoint_ms =
             60 * 1000; /* a renewal would wait to clear one */
-        scenario_run_host(s, i)->slices =
-            (struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 10, .apart_ms = APART_MS };
+        scenario_run_host(s, i)->slices = (struct keyspace_slices){ .delete_keys = 1,
+                                                                    .background_keys_min = 10,
+                                                                    .pause_ms = APART_MS };
     }
     scenario_run_start(s);
     scenario_enable_auth(s);
@@ -148,7 +149,7 @@ static void play_slow_apply(struct scenario_run *s)
         scenario_run_put(s, leader, (char[]){ 'k', (char)('0' + i), '\0' }, "value");
     lock_take(s, leader, LEASE, TTL_S, "lock");
     lock_take(s, leader, LEASE + 1, 100 * TTL_S, "revoked");
-    struct scenario_run_op *long_delete = scenario_run_begin_delete(s, leader, "k", "l");
+    struct scenario_run_op *background_delete = scenario_run_begin_delete(s, leader, "k", "l");
     scenario_run_run(s, 3 * APART_MS);
     struct scenario_run_op *held = scenario_run_begin_put(s, leader, "kP", "value");
     Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
@@ -165,7 +166,7 @@ static void play_slow_apply(struct scenario_run *s)
     scenario_run_run(s, 10 * APART_MS);
     struct scenario_run_op *too_late = renewal_begin(s, leader, LEASE + 1);
     scenario_run_expect(s, !held->is_done, "the renewal has waited for apply");
-    while (!long_delete->is_done && !scenario_run_has_failed(s)) {
+    while (!background_delete->is_done && !scenario_run_has_failed(s)) {
         renewal_expect(s, renewal_begin(s, leader, LEASE), TTL_S);
         scenario_run_run(s, 5 * APART_MS);
     }

@@ -501,8 +501,8 @@ static void start_for_long(struct scenario_run *s, uint32_t apart_ms)
     bool is_flushed_in_parts = prng_below(&s->chance, 2) == 0;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
         scenario_run_host(s, i)->slices = (struct keyspace_slices){ .delete_keys = 50,
-                                                                    .long_keys_min = 100,
-                                                                    .apart_ms = apart_ms };
+                                                                    .background_keys_min = 100,
+                                                                    .pause_ms = apart_ms };
         scenario_run_host(s, i)->memtable_bytes_max = is_flushed_in_parts ? 64 << 10 : 4 << 20;
     }
     scenario_run_start(s);

@@ -107,7 +107,7 @@ static enum bolt_err keys_attach(struct parts *p)
         struct attached_key attached;
         struct slice row_key = attached_key_make(&attached, key.lease, key.key);
         if (!row_add(p, KEYSPACE_TABLE_LEASE_KEYS, row_key,
-                     attached.is_cut ? key.key : slice_of(NULL, 0)))
+                     attached.is_truncated ? key.key : slice_of(NULL, 0)))
             return BOLT_E_NOMEM;
     }
     return BOLT_OK;

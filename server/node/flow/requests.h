@@ -95,8 +95,8 @@ void requests_on_impossible(struct requests *set, uint64_t id, uint64_t term,
 /* The request that waits for this entry; NULL: none on this node. */
 struct request *requests_find(const struct requests *set, uint64_t id);
 
-/* Its entry is applied, but takes effect later, and others pass it (server/keyspace/long_delete.h).
- * So it is not lost, whatever is applied next. */
+/* Its entry is applied, but takes effect later, and others pass it
+ * (server/keyspace/background_delete.h). So it is not lost, whatever is applied next. */
 void requests_on_detached(struct requests *set, struct request *request);
 
 /* Removes the request and runs its `done`; reply.error is set. */

@@ -125,8 +125,8 @@ void node_apply_compare(struct node *node, uint64_t member, struct raft_state_ha
 uint64_t node_odd_member(const struct node *node)
 {
     return node->is_corrupt && node->status.role == RAFT_LEADER
-               ? agreement_odd_one(&node->apply->agreement, &node->membership,
-                                   node->identity.member_id)
+               ? agreement_diverged_member(&node->apply->agreement, &node->membership,
+                                           node->identity.member_id)
                : 0;
 }
 
@@ -321,7 +321,7 @@ static bool waits_for_flush(const struct node *node)
  * this turn, it can no longer be detached. */
 static void delete_detach(struct node *node)
 {
-    if (!machine_detach_delete(node->machine))
+    if (!machine_start_background_delete(node->machine))
         return;
     struct entry_header header;
     uint64_t index = machine_newest(node->machine)->applied.index;
@@ -336,7 +336,7 @@ static void delete_detach(struct node *node)
 
 static bool delete_may_continue(const struct node *node)
 {
-    return machine_has_detached_delete(node->machine) &&
+    return machine_has_background_delete(node->machine) &&
            io_now_ms(node->io) >= node->apply->next_slice_ms &&
            kv_next_bytes(node->kv) < node->options.memtable_bytes_max;
 }
@@ -356,7 +356,7 @@ static void long_delete_end(struct node *node)
 
 static void delete_schedule(struct node *node)
 {
-    node->apply->next_slice_ms = io_now_ms(node->io) + node->options.slices.apart_ms;
+    node->apply->next_slice_ms = io_now_ms(node->io) + node->options.slices.pause_ms;
     io_wake_at(node->io, node->apply->next_slice_ms);
 }
 
@@ -365,7 +365,8 @@ static void delete_continue(struct node *node)
     struct entry_header header;
     open_entry(node, node->apply->long_index, &header);
     struct request *request = requests_find(&node->requests, header.request_id);
-    enum machine_err err = machine_continue_delete(node->machine, request ? &request->reply : NULL);
+    enum machine_err err =
+        machine_continue_background_delete(node->machine, request ? &request->reply : NULL);
     if (err == MACHINE_OK)
         long_delete_end(node);
     else if (err == MACHINE_MORE)

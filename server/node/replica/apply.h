@@ -33,7 +33,7 @@ void node_apply_on_flushed(struct node *node);
 
 /* How many memtables an incomplete entry may fill before it spills (machine.h). All other entries
  * then wait for two flushes. So it is two, unless another flush uses that memory, or the other
- * entries overtake it (server/keyspace/long_delete.h). */
+ * entries overtake it (server/keyspace/background_delete.h). */
 uint32_t node_apply_spill_memtables(const struct node *node);
 
 /* The time that this member has spent on the user's writes: on all of them while it leads, and

@@ -17,7 +17,7 @@ static size_t voters_left(const struct cluster *c, uint32_t lost)
 {
     size_t left = 0;
     for (size_t i = 0; i < c->count; i++)
-        left += c->members[i].votes && c->members[i].is_well && !(lost >> i & 1);
+        left += c->members[i].votes && c->members[i].is_healthy && !(lost >> i & 1);
     return left;
 }
 

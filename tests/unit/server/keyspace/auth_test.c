@@ -351,7 +351,7 @@ Test(keyspace_auth, a_token_is_checked_again_after_a_password_change)
 
 static bool accepts_token(uint64_t revision)
 {
-    const struct access_who who = { slice_of_text("ann"), UINT64_MAX, revision };
+    const struct access_identity who = { slice_of_text("ann"), UINT64_MAX, revision };
     enum etcd_error error;
     cr_assert_eq(access_check(keyspace_users(rig.keyspace), NULL, &who, ACCESS_USER, NULL, &error),
                  KV_OK);
@@ -386,7 +386,7 @@ Test(keyspace_auth, a_token_from_another_history_is_refused)
 
 static enum etcd_error asks(const char *user, const ProtobufCMessage *request)
 {
-    const struct access_who who = { slice_of_text(user), status()->revision, UINT64_MAX };
+    const struct access_identity who = { slice_of_text(user), status()->revision, UINT64_MAX };
     enum etcd_error error;
     cr_assert_eq(
         access_check(keyspace_users(rig.keyspace), NULL, &who, ACCESS_KEYS, request, &error),

@@ -61,15 +61,15 @@ Test(hidden_keys, a_delete_does_not_count_all_deleted_keys_at_once)
 {
     delete_all();
     keyspace_set_slices(rig.keyspace,
-                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 1 });
+                        &(struct keyspace_slices){ .delete_keys = 1, .background_keys_min = 1 });
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE;
     command.delete_range = make_delete(a, "h", "i");
     cr_assert_eq(machine_rig_slice(&rig, &command, NULL), MACHINE_MORE);
-    cr_assert_not(keyspace_delete_is_long(rig.keyspace));
-    while (!keyspace_delete_is_long(rig.keyspace))
+    cr_assert_not(keyspace_background_is_eligible(rig.keyspace));
+    while (!keyspace_background_is_eligible(rig.keyspace))
         cr_assert_eq(machine_rig_slice(&rig, &command, NULL), MACHINE_MORE);
-    cr_assert_eq(rig.keyspace->long_delete.total, 1);
+    cr_assert_eq(rig.keyspace->background_delete.total, 1);
 }
 
 static enum range_outcome read_at_revision_1(const char *key, const char *end)

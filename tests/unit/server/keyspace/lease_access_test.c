@@ -54,8 +54,8 @@ static void put(const char *key, int64_t lease)
 /* With one step per slice, the check resumes after every key. */
 static bool is_allowed(void)
 {
-    struct permits *permits = permits_make(&role);
-    struct lease_access access = { .kind = PERMIT_WRITE, .permits = permits };
+    struct permissions *permissions = permissions_of_role(&role);
+    struct lease_access access = { .kind = PERMISSION_WRITE, .permissions = permissions };
     struct kv_view *view;
     enum keyspace_err err;
     bool allowed;
@@ -65,7 +65,7 @@ static bool is_allowed(void)
     while (err == KEYSPACE_MORE);
     cr_assert_eq(err, KEYSPACE_OK);
     kv_view_close(view);
-    permits_unref(permits);
+    permissions_unref(permissions);
     return allowed;
 }
 

@@ -68,8 +68,8 @@ Test(lease_rows, a_key_is_found_in_its_row_however_long)
         struct slice found;
         int64_t id;
         cr_assert_leq(row_key.size, KEYSPACE_ROW_KEY_BYTES_MAX);
-        cr_assert(
-            attached_key_read(row_key, attached.is_cut ? key : slice_of(NULL, 0), &id, &found));
+        cr_assert(attached_key_read(row_key, attached.is_truncated ? key : slice_of(NULL, 0), &id,
+                                    &found));
         cr_assert_eq(id, 5);
         cr_assert(slice_equal(found, key));
     }

@@ -144,8 +144,8 @@ Test(long_keys, each_takes_a_slice_whether_live_or_deleted)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE;
     command.delete_range = make_delete(a, "k", "l");
-    keyspace_set_slices(rig.keyspace,
-                        &(struct keyspace_slices){ .delete_keys = 500, .long_keys_min = 1000 });
+    keyspace_set_slices(
+        rig.keyspace, &(struct keyspace_slices){ .delete_keys = 500, .background_keys_min = 1000 });
     for (int deleted = 0; deleted < 2; deleted++) {
         machine_rig_flush(&rig);
         cr_assert_geq(slices_of_txn(compares(1, "k", "l"), ETCD_OK), 4);

@@ -593,14 +593,14 @@ Test(keyspace_txn, a_compare_ends_when_its_client_has_left)
 {
     make_txn *txn = make_txn_empty(a);
     make_if(a, txn, "a", MOD, NOT_EQUAL)->range_end = make_bytes(MAKE_OPEN);
-    const atomic_bool is_given_up = true;
+    const atomic_bool is_cancelled = true;
     struct kv_view *view;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
     struct range_context context = { .view = view,
                                      .arena = a,
                                      .revision = revision(),
                                      .steps_max = UINT64_MAX,
-                                     .is_given_up = &is_given_up };
+                                     .is_cancelled = &is_cancelled };
     Etcdserverpb__TxnResponse *response;
     enum etcd_error error;
     enum kv_err kv_err;

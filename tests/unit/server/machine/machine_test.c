@@ -521,7 +521,7 @@ Test(machine, reopening_keeps_the_keyspace_address_and_replaces_its_contents)
     machine_rig_flush(&other);
     cr_assert_eq(put("old", "v"), ETCD_OK);
     keyspace_set_slices(rig.keyspace,
-                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 9 });
+                        &(struct keyspace_slices){ .delete_keys = 1, .background_keys_min = 9 });
     cr_assert_eq(machine_reopen(rig.machine, other.kv, machine_state(other.machine)), MACHINE_OK);
     cr_assert_eq(machine_keyspace(rig.machine), rig.keyspace);
     cr_assert_eq(keyspace_state(rig.keyspace)->revision, 4);

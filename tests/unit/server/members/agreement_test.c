@@ -48,7 +48,7 @@ Test(agreement, the_odd_one_has_a_majority_against_it)
         for (size_t k = 0; k < 5 && cases[i].heard[k].member != 0; k++)
             agreement_note(&a, cases[i].heard[k].member, cases[i].heard[k].index,
                            cases[i].heard[k].differs);
-        cr_assert_eq(agreement_odd_one(&a, &m, SELF), cases[i].odd, "%s", cases[i].rule);
+        cr_assert_eq(agreement_diverged_member(&a, &m, SELF), cases[i].odd, "%s", cases[i].rule);
         membership_done(&m);
     }
 }

@@ -230,10 +230,10 @@ Test(formation, a_wiped_disk_under_an_old_name_is_fatal)
     opened(&f, 1, disk_new, 3, (struct slice){ 0 });
     meet(&f, 2, disk_b);
     struct formation_effects e = told(&f, 2, abc(bytes, true));
-    cr_assert_str_eq(
-        e.fatal, "member n1 (1): this data directory is blank, but the cluster formed with "
-                 "another disk for this member; use the old data directory, or if that is lost, "
-                 "begin anew: `holdfastctl member replace NAME` says how");
+    cr_assert_str_eq(e.fatal,
+                     "member n1 (1): this data directory is blank, but the cluster formed with "
+                     "another disk for this member; use the old data directory or, if it is lost, "
+                     "replace the member with `holdfastctl member replace NAME`");
     cr_assert_not(e.save);
     formation_on_refused(&f, 2, false, &e);
     cr_assert_null(e.fatal, "a refusal that may pass");

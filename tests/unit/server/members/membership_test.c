@@ -46,7 +46,7 @@ static const struct {
     { "n1", MEMBERSHIP_E_TEXT, "empty URL given for \"n1\"" },
     { "n1=", MEMBERSHIP_E_TEXT, "empty URL given for \"n1\"" },
     { "n1=http://a:1,n2= ", MEMBERSHIP_E_TEXT, "empty URL given for \"n2\"" },
-    { "=http://a:1", MEMBERSHIP_E_TEXT, "a member without a name" },
+    { "=http://a:1", MEMBERSHIP_E_TEXT, "empty member name" },
     { "n1=ftp://a:1", MEMBERSHIP_E_TEXT, "invalid URL ftp://a:1: " },
     { "n1=http://a", MEMBERSHIP_E_TEXT, "invalid URL http://a: " },
     { "n1=http://a:1,n2=http://a:1", MEMBERSHIP_E_TEXT,

@@ -9,7 +9,7 @@ Test(queue, joining_names_no_key_but_its_own)
     struct queue_txn txn;
     queue_txn_init(&txn, key, 0);
     queue_txn_put(&txn, key, 7);
-    queue_txn_ask(&txn);
+    queue_txn_else_read(&txn);
     cr_assert_eq(txn.request.n_success, 1);
     cr_assert_eq(txn.request.success[0]->request_case,
                  ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT);

@@ -19,7 +19,7 @@ static void setup(void)
     machine_rig_init(&plain);
     machine_rig_flush(&rig); /* so that a crash does not take back the feature level */
     keyspace_set_slices(rig.keyspace,
-                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 1 });
+                        &(struct keyspace_slices){ .delete_keys = 1, .background_keys_min = 1 });
 }
 
 static void done(void)
@@ -28,7 +28,7 @@ static void done(void)
     machine_rig_done(&plain);
 }
 
-TestSuite(long_delete, .init = setup, .fini = done);
+TestSuite(background_delete, .init = setup, .fini = done);
 
 /* ---- commands ---- */
 
@@ -155,7 +155,7 @@ static Holdfastpb__Command *any_command(struct arena *a, struct prng *chance, in
 static enum machine_err delete_on(struct command_reply *reply)
 {
     cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
-    enum machine_err err = machine_continue_delete(rig.machine, reply);
+    enum machine_err err = machine_continue_background_delete(rig.machine, reply);
     machine_batch_end(rig.machine);
     return err;
 }
@@ -174,8 +174,8 @@ static void end_delete(void)
 static void begin_delete(const char *key, const char *end)
 {
     cr_assert_eq(machine_rig_slice(&rig, delete_of(&rig.arena, key, end), NULL), MACHINE_MORE);
-    cr_assert(machine_detach_delete(rig.machine));
-    cr_assert(machine_has_detached_delete(rig.machine));
+    cr_assert(machine_start_background_delete(rig.machine));
+    cr_assert(machine_has_background_delete(rig.machine));
 }
 
 static uint64_t keys_hash(struct machine_rig *r, const struct machine_state *at)
@@ -197,7 +197,7 @@ static void fill(struct machine_rig *r, int count)
 
 /* ---- one delete ---- */
 
-Test(long_delete, is_seen_when_it_is_complete)
+Test(background_delete, is_seen_when_it_is_complete)
 {
     fill(&rig, 5);
     int64_t before = machine_state(rig.machine)->revision;
@@ -218,7 +218,7 @@ Test(long_delete, is_seen_when_it_is_complete)
     cr_assert_str_eq(machine_rig_value(&rig, "other"), "v");
 }
 
-Test(long_delete, that_was_flushed_in_parts_is_seen_after_a_flush)
+Test(background_delete, that_was_flushed_in_parts_is_seen_after_a_flush)
 {
     fill(&rig, 5);
     int64_t before = machine_state(rig.machine)->revision;
@@ -237,25 +237,25 @@ Test(long_delete, that_was_flushed_in_parts_is_seen_after_a_flush)
                  "what has passed it is not flushed with it");
 }
 
-Test(long_delete, is_not_passed_when_it_is_short)
+Test(background_delete, is_not_passed_when_it_is_short)
 {
     keyspace_set_slices(rig.keyspace,
-                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 5 });
+                        &(struct keyspace_slices){ .delete_keys = 1, .background_keys_min = 5 });
     fill(&rig, 5);
     cr_assert_eq(machine_rig_slice(&rig, delete_of(&rig.arena, "k00", "k05"), NULL), MACHINE_MORE);
-    cr_assert_not(machine_detach_delete(rig.machine));
+    cr_assert_not(machine_start_background_delete(rig.machine));
 }
 
 /* Many deleted keys take long, too. */
-Test(long_delete, is_passed_when_it_takes_many_slices)
+Test(background_delete, is_passed_when_it_takes_many_slices)
 {
     keyspace_set_slices(rig.keyspace,
-                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 1000 });
+                        &(struct keyspace_slices){ .delete_keys = 1, .background_keys_min = 1000 });
     fill(&rig, 24);
     const Holdfastpb__Command *command = delete_of(&rig.arena, "k00", "k24");
     int slices = 1;
     cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
-    for (; !machine_detach_delete(rig.machine); slices++)
+    for (; !machine_start_background_delete(rig.machine); slices++)
         cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
     cr_assert_eq(slices, 16);
     end_delete();
@@ -263,24 +263,24 @@ Test(long_delete, is_passed_when_it_takes_many_slices)
 }
 
 /* There is one long delete at a time. The next one is passed as soon as the first has ended. */
-Test(long_delete, is_passed_after_another_one)
+Test(background_delete, is_passed_after_another_one)
 {
     fill(&rig, 40);
     begin_delete("k00", "k05");
     const Holdfastpb__Command *next = delete_of(&rig.arena, "k05", "k40");
     for (int slices = 0; slices < 20; slices++) {
         cr_assert_eq(machine_rig_slice(&rig, next, NULL), MACHINE_MORE);
-        cr_assert_not(machine_detach_delete(rig.machine));
+        cr_assert_not(machine_start_background_delete(rig.machine));
     }
     end_delete();
     machine_rig_flush(&rig);
     cr_assert_eq(machine_rig_slice(&rig, next, NULL), MACHINE_MORE);
-    cr_assert(machine_detach_delete(rig.machine));
+    cr_assert(machine_start_background_delete(rig.machine));
     end_delete();
     cr_assert_null(machine_rig_value(&rig, "k39"));
 }
 
-Test(long_delete, ends_when_only_deleted_keys_are_left)
+Test(background_delete, ends_when_only_deleted_keys_are_left)
 {
     enum { KEYS_EACH = 100 };
     for (int i = 0; i < KEYS_EACH; i++)
@@ -289,7 +289,7 @@ Test(long_delete, ends_when_only_deleted_keys_are_left)
             ETCD_OK);
     int64_t deleted;
     keyspace_set_slices(rig.keyspace,
-                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 1000 });
+                        &(struct keyspace_slices){ .delete_keys = 1, .background_keys_min = 1000 });
     cr_assert_eq(machine_rig_delete(&rig, make_delete(&rig.arena, "k01", "l"), &deleted), ETCD_OK);
     const Holdfastpb__Command *command = delete_of(&rig.arena, "k", "l");
     cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
@@ -297,15 +297,15 @@ Test(long_delete, ends_when_only_deleted_keys_are_left)
 }
 
 /* The cluster takes out the one member whose hash differs, and no member ends by itself. */
-Test(long_delete, of_another_number_than_was_counted_shows_in_the_hash)
+Test(background_delete, of_another_number_than_was_counted_shows_in_the_hash)
 {
     fill(&rig, 5);
     fill(&plain, 5);
     const Holdfastpb__Command *command = delete_of(&rig.arena, "k00", "k05");
     cr_assert_eq(machine_rig_apply(&plain, command, NULL), MACHINE_OK);
     cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
-    rig.keyspace->long_delete.total++;
-    cr_assert(machine_detach_delete(rig.machine));
+    rig.keyspace->background_delete.total++;
+    cr_assert(machine_start_background_delete(rig.machine));
     end_delete();
     cr_assert_null(machine_rig_value(&rig, "k04"));
     cr_assert_neq(machine_state(rig.machine)->state_hash, machine_state(plain.machine)->state_hash);
@@ -313,7 +313,7 @@ Test(long_delete, of_another_number_than_was_counted_shows_in_the_hash)
 
 /* ---- who waits ---- */
 
-Test(long_delete, holds_whatever_it_may_change)
+Test(background_delete, holds_whatever_it_may_change)
 {
     struct arena *a = &rig.arena;
     make_txn *compares = make_txn_empty(a);
@@ -369,7 +369,7 @@ Test(long_delete, holds_whatever_it_may_change)
 
 /* Between two slices, a flush brings back what was deleted so far: the store does not publish it
  * yet. The lease must not delete such a key once more. */
-Test(long_delete, is_passed_by_the_end_of_a_lease_in_several_slices)
+Test(background_delete, is_passed_by_the_end_of_a_lease_in_several_slices)
 {
     enum { ATTACHED = 2 * KEYSPACE_REVOKE_SLICE_KEYS };
     struct machine_rig *rigs[] = { &rig, &plain };
@@ -395,7 +395,7 @@ Test(long_delete, is_passed_by_the_end_of_a_lease_in_several_slices)
 }
 
 /* A flush publishes the state before the delete, so it needs the members of then. */
-Test(long_delete, is_flushed_with_the_members_before_it)
+Test(background_delete, is_flushed_with_the_members_before_it)
 {
     struct membership_member added = { .id = 7, .name = "late", .roles = RAFT_VOTER };
     struct slice before, later;
@@ -441,7 +441,7 @@ static bool hides(const char *key, const char *end, int64_t revision)
     return must_wait(&r->base);
 }
 
-Test(long_delete, hides_its_keys_from_reads_of_newer_revisions)
+Test(background_delete, hides_its_keys_from_reads_of_newer_revisions)
 {
     fill(&rig, 6);
     int64_t before = machine_state(rig.machine)->revision;
@@ -483,7 +483,7 @@ static void crash(void)
 {
     machine_rig_crash(&rig);
     keyspace_set_slices(rig.keyspace,
-                        &(struct keyspace_slices){ .delete_keys = 1, .long_keys_min = 1 });
+                        &(struct keyspace_slices){ .delete_keys = 1, .background_keys_min = 1 });
 }
 
 static bool may_flush(void)
@@ -498,10 +498,10 @@ static void apply_next(struct prng *chance)
     enum machine_err err = machine_rig_slice(&rig, entries[index].command, NULL);
     if (err == MACHINE_MORE) {
         if (prng_below(chance, 4) != 0)
-            IGNORE(machine_detach_delete(rig.machine), "it may be no delete");
+            IGNORE(machine_start_background_delete(rig.machine), "it may be no delete");
         return;
     }
-    if (err == MACHINE_WAITS && !machine_has_detached_delete(rig.machine))
+    if (err == MACHINE_WAITS && !machine_has_background_delete(rig.machine))
         machine_rig_flush(&rig);
     if (err == MACHINE_FLUSH)
         machine_rig_flush(&rig);
@@ -546,7 +546,7 @@ static void run(uint64_t seed)
     arena_init(&commands, 64 << 20);
     entries_make(&commands, &chance);
     for (int crashes = 6; machine_state(rig.machine)->applied.index < ENTRIES;) {
-        bool deletes = machine_has_detached_delete(rig.machine);
+        bool deletes = machine_has_background_delete(rig.machine);
         bool is_next = machine_newest(rig.machine)->applied.index < ENTRIES;
         if (deletes && (!is_next || prng_below(&chance, 3) == 0))
             IGNORE(delete_on(NULL), "its end is seen in the state");
@@ -571,7 +571,7 @@ static void run(uint64_t seed)
     arena_done(&commands);
 }
 
-Test(long_delete, slow_leaves_the_same_state_whatever_passes_it)
+Test(background_delete, slow_leaves_the_same_state_whatever_passes_it)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         run(seed);

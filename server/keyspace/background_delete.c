@@ -1,13 +1,13 @@
-#include "server/keyspace/long_delete.h"
+#include "server/keyspace/background_delete.h"
 
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "maintenance.pb-c.h"
 #include "server/keyspace/internal.h"
 
-/* ---- its beginning ---- */
+/* ---- starting ---- */
 
-static bool bytes_keep(struct arena *keep, ProtobufCBinaryData *bytes)
+static bool bytes_copy(struct arena *keep, ProtobufCBinaryData *bytes)
 {
     struct slice copy;
     if (!arena_copy(keep, slice_of_pb(*bytes), &copy))
@@ -16,8 +16,8 @@ static bool bytes_keep(struct arena *keep, ProtobufCBinaryData *bytes)
     return true;
 }
 
-/* A count cannot pause, and is slow among many deleted or very long keys. So it gives up after a
- * few milliseconds (I10), and is tried again further on. */
+/* A count cannot pause, and is slow over many tombstones or very long keys. It therefore gives up
+ * after a few milliseconds (I10) and is retried in a later slice. */
 enum { COUNT_STEPS_MAX = 1 << 15 };
 
 static enum keyspace_err count_left(struct keyspace_write *w, const struct key_range *keys,
@@ -29,19 +29,19 @@ static enum keyspace_err count_left(struct keyspace_write *w, const struct key_r
     return keyspace_err_of_kv(kv_view_count(w->ks->view, &range, &counting, ret_count, ret_known));
 }
 
-/* Slices of a delete that later entries need not overtake. One of few keys can take more: there may
- * be millions of deleted ones among them, which are not compacted yet. */
-enum { SHORT_MAX = 16 };
+/* Slices that a delete may take in the foreground. Even a delete of few keys can exceed this, since
+ * its range may hold millions of uncompacted tombstones. */
+enum { FOREGROUND_SLICES_MAX = 16 };
 
-enum keyspace_err long_delete_find(struct keyspace_write *w,
-                                   const Etcdserverpb__DeleteRangeRequest *r)
+enum keyspace_err background_delete_consider(struct keyspace_write *w,
+                                             const Etcdserverpb__DeleteRangeRequest *r)
 {
     struct keyspace *ks = w->ks;
-    struct long_delete *d = &ks->long_delete;
-    if (d->is_found || !w->may_detach)
+    struct background_delete *d = &ks->background_delete;
+    if (d->is_eligible || !w->allows_background)
         return KEYSPACE_MORE;
     uint32_t slices = ++ks->slice.slices;
-    if (slices != 1 && slices % SHORT_MAX != 0)
+    if (slices != 1 && slices % FOREGROUND_SLICES_MAX != 0)
         return KEYSPACE_MORE;
     struct key_range keys = key_range_of(r->key, r->range_end);
     uint64_t left = 0;
@@ -51,40 +51,40 @@ enum keyspace_err long_delete_find(struct keyspace_write *w,
         return err;
     if (!is_known)
         return KEYSPACE_MORE;
-    ks->slice.is_over = left == 0;
-    if (left == 0 || (left < ks->slices.long_keys_min && slices < SHORT_MAX))
+    ks->slice.is_exhausted = left == 0;
+    if (left == 0 || (left < ks->slices.background_keys_min && slices < FOREGROUND_SLICES_MAX))
         return KEYSPACE_MORE;
     arena_reset(&d->kept);
     d->request = *r;
-    if (!bytes_keep(&d->kept, &d->request.key) || !bytes_keep(&d->kept, &d->request.range_end))
+    if (!bytes_copy(&d->kept, &d->request.key) || !bytes_copy(&d->kept, &d->request.range_end))
         return KEYSPACE_E_NOMEM;
     d->total = (uint64_t)ks->slice.deleted + left;
-    d->is_found = true;
+    d->is_eligible = true;
     return KEYSPACE_MORE;
 }
 
-bool keyspace_delete_is_long(const struct keyspace *ks)
+bool keyspace_background_is_eligible(const struct keyspace *ks)
 {
-    return ks->long_delete.is_found;
+    return ks->background_delete.is_eligible;
 }
 
-bool keyspace_delete_detach(struct keyspace *ks, struct raft_pos pos)
+bool keyspace_background_start(struct keyspace *ks, struct raft_pos pos)
 {
-    struct long_delete *d = &ks->long_delete;
-    ASSERT(!ks->view && d->is_found && !d->is_detached);
+    struct background_delete *d = &ks->background_delete;
+    ASSERT(!ks->view && d->is_eligible && !d->is_active);
     if (!kv_split(ks->kv))
         return false;
-    d->is_found = false;
-    d->is_detached = true;
+    d->is_eligible = false;
+    d->is_active = true;
     d->before = ks->state;
     d->pos = pos;
     ks->next.revision++;
-    /* If this member's counts are damaged, its hash shows that to the others. So the number is not
-     * compared with the keys that are deleted: an error in the counts of all members would end all
-     * of them, again at each start. */
+    /* If this member's counts are corrupt, the hash exposes that to the other members. The total is
+     * deliberately not checked against the keys actually deleted: a counting bug shared by all
+     * members would then crash all of them, again at every restart. */
     ks->next.hash = checksum_u64(ks->next.hash, d->total);
     d->slice = ks->slice;
-    /* Its next key stays where it is; later entries use the other arena. */
+    /* Swap the arenas, so that the resume key stays valid while later entries use the other one. */
     struct arena resume = d->resume;
     d->resume = ks->resume;
     ks->resume = resume;
@@ -94,19 +94,19 @@ bool keyspace_delete_detach(struct keyspace *ks, struct raft_pos pos)
     return true;
 }
 
-/* ---- its slices ---- */
+/* ---- running ---- */
 
-enum keyspace_err keyspace_delete_continue(struct keyspace *ks, struct command_reply *reply)
+enum keyspace_err keyspace_background_continue(struct keyspace *ks, struct command_reply *reply)
 {
-    struct long_delete *d = &ks->long_delete;
+    struct background_delete *d = &ks->background_delete;
     ASSERT(ks->view);
-    ASSERT(d->is_detached);
+    ASSERT(d->is_active);
     struct keyspace_write w = {
         .ks = ks,
         .revision = d->before.revision + 1,
         .sub = (uint32_t)d->slice.deleted,
         .pos = d->pos,
-        .is_detached = true,
+        .is_background = true,
         .is_counted = true,
     };
     enum keyspace_err err =
@@ -121,22 +121,22 @@ enum keyspace_err keyspace_delete_continue(struct keyspace *ks, struct command_r
     return KEYSPACE_OK;
 }
 
-void keyspace_delete_end(struct keyspace *ks)
+void keyspace_background_end(struct keyspace *ks)
 {
-    ks->long_delete.is_detached = false;
+    ks->background_delete.is_active = false;
 }
 
-/* ---- who waits ---- */
+/* ---- conflicting entries ---- */
 
 static struct key_range deleted_keys(const struct keyspace *ks)
 {
-    const Etcdserverpb__DeleteRangeRequest *r = &ks->long_delete.request;
+    const Etcdserverpb__DeleteRangeRequest *r = &ks->background_delete.request;
     return key_range_of(r->key, r->range_end);
 }
 
-bool long_delete_has_deleted(const struct keyspace *ks, struct slice key)
+bool background_delete_covers(const struct keyspace *ks, struct slice key)
 {
-    if (!ks->long_delete.is_detached)
+    if (!ks->background_delete.is_active)
         return false;
     struct key_range deleted = deleted_keys(ks);
     return key_range_has(&deleted, key);
@@ -146,7 +146,7 @@ static bool keys_are_disjoint(const struct key_range *deleted, ProtobufCBinaryDa
                               ProtobufCBinaryData range_end)
 {
     struct key_range keys = key_range_of(key, range_end);
-    return !key_ranges_meet(&keys, deleted);
+    return !key_ranges_overlap(&keys, deleted);
 }
 
 static bool txn_is_disjoint(const struct key_range *deleted, const Etcdserverpb__TxnRequest *r);
@@ -180,7 +180,7 @@ static bool ops_are_disjoint(const struct key_range *deleted, Etcdserverpb__Requ
     return true;
 }
 
-/* Looks at both branches: which one is taken is not known yet. */
+/* Checks both branches, since it is not yet known which one will be taken. */
 static bool txn_is_disjoint(const struct key_range *deleted, const Etcdserverpb__TxnRequest *r)
 {
     for (size_t i = 0; i < r->n_compare; i++) {
@@ -203,10 +203,10 @@ static bool command_may_overtake(const struct keyspace *ks, const Holdfastpb__Co
         return keys_are_disjoint(&deleted, command->delete_range->key,
                                  command->delete_range->range_end);
     case HOLDFASTPB__COMMAND__COMMAND_COMPACTION:
-        /* A newer one would end the watches, which have not got these revisions yet. */
-        return command->compaction->revision <= ks->long_delete.before.revision;
+        /* A later compaction would cancel watches that have not received these revisions yet. */
+        return command->compaction->revision <= ks->background_delete.before.revision;
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT:
-    case HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE: /* see long_delete_has_deleted */
+    case HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE: /* see background_delete_covers */
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT:
     case HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT:
     case HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES:
@@ -226,20 +226,20 @@ static bool command_may_overtake(const struct keyspace *ks, const Holdfastpb__Co
 
 bool keyspace_command_must_wait(const struct keyspace *ks, const Holdfastpb__Command *command)
 {
-    return ks->long_delete.is_detached && !command_may_overtake(ks, command);
+    return ks->background_delete.is_active && !command_may_overtake(ks, command);
 }
 
-/* ---- reads ---- */
+/* ---- conflicting reads ---- */
 
-/* Whether the delete changes the state at this revision; 0 stands for the newest. */
+/* Whether the delete affects the state at this revision; 0 means the current revision. */
 static bool revision_is_affected(const struct keyspace *ks, int64_t revision)
 {
-    return revision <= 0 || revision > ks->long_delete.before.revision;
+    return revision <= 0 || revision > ks->background_delete.before.revision;
 }
 
 bool keyspace_read_must_wait(const struct keyspace *ks, const ProtobufCMessage *request)
 {
-    if (!ks->long_delete.is_detached || !request)
+    if (!ks->background_delete.is_active || !request)
         return false;
     struct key_range deleted = deleted_keys(ks);
     if (request->descriptor == &etcdserverpb__range_request__descriptor) {

@@ -1,4 +1,4 @@
-#include "server/keyspace/permits.h"
+#include "server/keyspace/permissions.h"
 
 #include <criterion/criterion.h>
 
@@ -23,22 +23,22 @@ static ProtobufCBinaryData pb(const char *text)
                    : (ProtobufCBinaryData){ 1, open_end };
 }
 
-static struct permits *make(const struct given *given)
+static struct permissions *make(const struct given *given)
 {
-    Authpb__Permission permissions[PERMISSIONS_MAX];
+    Authpb__Permission grants[PERMISSIONS_MAX];
     Authpb__Permission *pointers[PERMISSIONS_MAX];
     Authpb__Role role = AUTHPB__ROLE__INIT;
     role.keypermission = pointers;
     for (; role.n_keypermission < PERMISSIONS_MAX && given[role.n_keypermission].key;
          role.n_keypermission++) {
         size_t i = role.n_keypermission;
-        permissions[i] = (Authpb__Permission)AUTHPB__PERMISSION__INIT;
-        permissions[i].permtype = given[i].type;
-        permissions[i].key = pb(given[i].key);
-        permissions[i].range_end = pb(given[i].end);
-        pointers[i] = &permissions[i];
+        grants[i] = (Authpb__Permission)AUTHPB__PERMISSION__INIT;
+        grants[i].permtype = given[i].type;
+        grants[i].key = pb(given[i].key);
+        grants[i].range_end = pb(given[i].end);
+        pointers[i] = &grants[i];
     }
-    struct permits *p = permits_make(&role);
+    struct permissions *p = permissions_of_role(&role);
     cr_assert(p);
     return p;
 }
@@ -48,132 +48,144 @@ static const struct {
     const char *rule;
     struct given first[PERMISSIONS_MAX];
     struct given second[PERMISSIONS_MAX];
-    enum permit_kind kind;
+    enum permission_kind kind;
     const char *key;
     const char *end;
     bool is_allowed;
 } rows[] = {
-    { "no permission, no key", { { 0 } }, { { 0 } }, PERMIT_READ, "a", NULL, false },
-    { "the key itself", { { READ, "a", NULL } }, { { 0 } }, PERMIT_READ, "a", NULL, true },
+    { "no permission, no key", { { 0 } }, { { 0 } }, PERMISSION_READ, "a", NULL, false },
+    { "the key itself", { { READ, "a", NULL } }, { { 0 } }, PERMISSION_READ, "a", NULL, true },
     { "reading is not writing",
       { { READ, "a", NULL } },
       { { 0 } },
-      PERMIT_WRITE,
+      PERMISSION_WRITE,
       "a",
       NULL,
       false },
     { "writing is not reading",
       { { WRITE, "a", NULL } },
       { { 0 } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "a",
       NULL,
       false },
-    { "both", { { READWRITE, "a", NULL } }, { { 0 } }, PERMIT_WRITE, "a", NULL, true },
+    { "both", { { READWRITE, "a", NULL } }, { { 0 } }, PERMISSION_WRITE, "a", NULL, true },
     { "a key is not what begins like it",
       { { READ, "a", NULL } },
       { { 0 } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "aa",
       NULL,
       false },
     { "a key is not the range from it",
       { { READ, "a", NULL } },
       { { 0 } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "a",
       "",
       false },
     { "a key is not the range up to the next",
       { { READ, "a", NULL } },
       { { 0 } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "a",
       "b",
       false },
     { "a range has its first key",
       { { READ, "b", "d" } },
       { { 0 } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "b",
       NULL,
       true },
-    { "and not its end", { { READ, "b", "d" } }, { { 0 } }, PERMIT_READ, "d", NULL, false },
-    { "and nothing before", { { READ, "b", "d" } }, { { 0 } }, PERMIT_READ, "a", NULL, false },
-    { "a range in a range", { { READ, "b", "d" } }, { { 0 } }, PERMIT_READ, "b", "d", true },
-    { "one key too many", { { READ, "b", "d" } }, { { 0 } }, PERMIT_READ, "b", "da", false },
-    { "an open range has no end", { { READ, "b", "" } }, { { 0 } }, PERMIT_READ, "c", "", true },
-    { "a closed one has", { { READ, "b", "z" } }, { { 0 } }, PERMIT_READ, "c", "", false },
+    { "and not its end", { { READ, "b", "d" } }, { { 0 } }, PERMISSION_READ, "d", NULL, false },
+    { "and nothing before", { { READ, "b", "d" } }, { { 0 } }, PERMISSION_READ, "a", NULL, false },
+    { "a range in a range", { { READ, "b", "d" } }, { { 0 } }, PERMISSION_READ, "b", "d", true },
+    { "one key too many", { { READ, "b", "d" } }, { { 0 } }, PERMISSION_READ, "b", "da", false },
+    { "an open range has no end",
+      { { READ, "b", "" } },
+      { { 0 } },
+      PERMISSION_READ,
+      "c",
+      "",
+      true },
+    { "a closed one has", { { READ, "b", "z" } }, { { 0 } }, PERMISSION_READ, "c", "", false },
     { "two that touch",
       { { READ, "c", "e" }, { READ, "a", "c" } },
       { { 0 } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "a",
       "e",
       true },
     { "two with a gap",
       { { READ, "c1", "e" }, { READ, "a", "c" } },
       { { 0 } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "a",
       "e",
       false },
     { "one within the other",
       { { READ, "a", "z" }, { READ, "b", "c" } },
       { { 0 } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "b",
       "y",
       true },
     { "an open one swallows the rest",
       { { READ, "a", "" }, { READ, "b", "c" } },
       { { 0 } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "x",
       "",
       true },
     { "two roles that touch",
       { { READ, "a", "c" }, { READ, "e", "g" } },
       { { READ, "c", "e" } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "a",
       "g",
       true },
     { "two roles with a gap",
       { { READ, "a", "c" } },
       { { READ, "d", "g" } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "a",
       "g",
       false },
     { "two roles up to the end",
       { { READ, "a", "c" } },
       { { READ, "b", "" } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "a",
       "",
       true },
     { "an empty range needs its first key",
       { { READ, "a", "c" } },
       { { 0 } },
-      PERMIT_READ,
+      PERMISSION_READ,
       "b",
       "a",
       true },
-    { "which may be missing", { { READ, "a", "c" } }, { { 0 } }, PERMIT_READ, "d", "a", false },
-    { "a permission for no key", { { READ, "c", "a" } }, { { 0 } }, PERMIT_READ, "c", NULL, false },
+    { "which may be missing", { { READ, "a", "c" } }, { { 0 } }, PERMISSION_READ, "d", "a", false },
+    { "a permission for no key",
+      { { READ, "c", "a" } },
+      { { 0 } },
+      PERMISSION_READ,
+      "c",
+      NULL,
+      false },
 };
 
-Test(permits, what_roles_allow)
+Test(permissions, what_roles_allow)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct permits *sets[] = { make(rows[i].first), make(rows[i].second) };
+        struct permissions *sets[] = { make(rows[i].first), make(rows[i].second) };
         struct key_range range = key_range_of(pb(rows[i].key), pb(rows[i].end));
-        struct permits *both = permits_unite(sets, 2);
-        permits_unref(sets[0]);
-        permits_unref(sets[1]);
-        cr_expect_eq(permits_allow(both, rows[i].kind, &range), rows[i].is_allowed, "%s",
+        struct permissions *both = permissions_union(sets, 2);
+        permissions_unref(sets[0]);
+        permissions_unref(sets[1]);
+        cr_expect_eq(permissions_allow(both, rows[i].kind, &range), rows[i].is_allowed, "%s",
                      rows[i].rule);
-        permits_unref(both);
+        permissions_unref(both);
     }
 }
