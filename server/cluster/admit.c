@@ -9,15 +9,15 @@
 #include "server/cluster/leader_rpc.h"
 #include "server/node/replica/state.h"
 
-enum { QUESTION_BYTES_MAX = 64 << 10 };
+enum { RPC_BYTES_MAX = 64 << 10 };
 
-/* Asks the leader one question at a time. A process that comes in the meantime asks again. */
+/* Only one leader RPC is in flight at a time. Other joining processes have to retry. */
 struct node_admit {
     struct node_call call;
     struct node_rpc ask;
     struct arena arena;
-    uint64_t id;         /* the id that the new member will have */
-    uint64_t refused_id; /* the last one that the leader refused, and why */
+    uint64_t id;         /* ID that the new member will have */
+    uint64_t refused_id; /* the last ID that the leader rejected, and why */
     enum etcd_error error;
 };
 
@@ -39,21 +39,21 @@ static const struct membership_member *member_of(const struct membership *m,
     return NULL;
 }
 
-/* Only another flag can help. */
+/* Whether a retry with the same flags would fail again. */
 static bool is_final(enum etcd_error error)
 {
     return error == ETCD_E_MEMBER_BAD_URLS || error == ETCD_E_PEER_URL_EXIST ||
            error == ETCD_E_MEMBER_EXIST || error == ETCD_E_TOO_MANY_MEMBERS;
 }
 
-/* ---- asking the leader ---- */
+/* ---- leader RPCs ---- */
 
-static void on_answered(struct node_rpc *ask, enum etcd_error error, struct slice answer)
+static void on_rpc_done(struct node_rpc *ask, enum etcd_error error, struct slice answer)
 {
     struct node_admit *a = LIST_ENTRY(ask, struct node_admit, ask);
     (void)answer;
     if (error != ETCD_OK)
-        LOG_WARNF("a new member cannot join yet", log_text("why", etcd_error_text(error)));
+        LOG_WARNF("cannot add a joining member yet", log_text("why", etcd_error_text(error)));
     if (is_final(error)) {
         a->refused_id = a->id;
         a->error = error;
@@ -62,7 +62,7 @@ static void on_answered(struct node_rpc *ask, enum etcd_error error, struct slic
     a->id = 0;
 }
 
-/* The same URLs give the same id, so a process is added once, however often it asks. */
+/* The same URLs yield the same ID, so a process is added only once, however often it retries. */
 static uint64_t id_for(const struct node *node, const struct peer_join_query *query)
 {
     struct membership_urls peer = { .count = query->peer_url_count };
@@ -77,14 +77,14 @@ static uint64_t id_for(const struct node *node, const struct peer_join_query *qu
 static void ask(struct node *node, const Holdfastpb__Question *question, uint64_t id)
 {
     struct node_admit *a = node->admit;
-    arena_init(&a->arena, QUESTION_BYTES_MAX);
+    arena_init(&a->arena, RPC_BYTES_MAX);
     if (!pb_arena_pack(&a->arena, &question->base, &a->ask.question)) {
         arena_done(&a->arena);
-        return; /* the process asks again */
+        return; /* the joining process retries */
     }
     a->id = id;
     a->refused_id = 0;
-    a->ask.done = on_answered;
+    a->ask.done = on_rpc_done;
     node_call_leader(node, &a->ask);
 }
 
@@ -120,7 +120,7 @@ static void offer(struct node *node, const struct peer_join_query *query, uint64
     ask(node, &question, id);
 }
 
-/* ---- answering ---- */
+/* ---- join responses ---- */
 
 static void refuse(struct peer_join_response *answer, const char *format, const char *a,
                    const char *b) PRINTF_FORMAT(2, 0);
@@ -131,15 +131,15 @@ static void refuse(struct peer_join_response *answer, const char *format, const 
     snprintf(answer->refusal, sizeof answer->refusal, format, a, b);
 }
 
-/* The membership of a standby, or of a founder whose cluster does not exist yet, is only what a
- * repository has shown it. */
-static bool may_confirm_place(const struct node *node)
+/* A standby, or an initial member of a cluster that has not formed yet, only knows the membership
+ * that it read from a repository. */
+static bool may_confirm_member(const struct node *node)
 {
     return node->is_serving && !node_is_read_only(node) && !node->is_forced;
 }
 
-static void answer_stranger(struct node *node, const struct peer_join_query *query,
-                            struct peer_join_response *answer)
+static void handle_unknown_peer(struct node *node, const struct peer_join_query *query,
+                                struct peer_join_response *answer)
 {
     uint64_t id = id_for(node, query);
     if (query->wish == PEER_WISH_KNOWN)
@@ -148,21 +148,22 @@ static void answer_stranger(struct node *node, const struct peer_join_query *que
                "add %.60s --peer-urls=URL",
                query->peer_urls[0], query->name);
     else if (node->admit->refused_id == id)
-        refuse(answer, "%s%s", "the cluster refuses it: ", etcd_error_text(node->admit->error));
+        refuse(answer, "%s%s",
+               "the cluster rejected the new member: ", etcd_error_text(node->admit->error));
     else if (node->admit->id == 0 && query->wish == PEER_WISH_SPARE)
         offer(node, query, id);
     else if (node->admit->id == 0)
         add(node, query, id);
 }
 
-/* The standbys of a group name each other in --initial-cluster. If this one is a member by now, it
- * tells the other its place, which may be in another cluster than the one that that wants to found.
- */
-static void answer_initial_member(struct node *node, const struct peer_join_query *query,
-                                  struct peer_join_response *answer)
+/* Handles an invitation from a promoted standby in the same group (--initial-cluster). If this node
+ * is already a member, it responds with the sender's member ID, which may belong to a different
+ * cluster from the one that the sender is trying to form. */
+static void handle_invitation(struct node *node, const struct peer_join_query *query,
+                              struct peer_join_response *answer)
 {
     const struct membership_member *member = member_of(&node->membership, query);
-    if (may_confirm_place(node) && member && !member->has_incarnation)
+    if (may_confirm_member(node) && member && !member->has_incarnation)
         answer->member_id = member->id;
     bool is_initial_member = node->is_forced && node_promoted_group(node);
     if (!(node->options.start.kind == START_STANDBY || is_initial_member) ||
@@ -186,24 +187,24 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     struct node *node = owner;
     ret_answer->cluster_id = node->identity.cluster_id;
     if (query->wish >= PEER_WISH_FOUND) {
-        answer_initial_member(node, query, ret_answer);
+        handle_invitation(node, query, ret_answer);
         return;
     }
     if (!node->is_serving || node->is_leaving)
-        return; /* not now: the process asks again */
+        return; /* the joining process retries */
     const struct membership_member *member = member_of(&node->membership, query);
     if (member && member->has_incarnation)
         refuse(ret_answer,
-               "the member at %.150s was started with another data directory; start it with that, "
-               "or replace the member%s",
+               "the member at %.150s was already started with a different data directory; use that "
+               "directory, or replace the member%s",
                query->peer_urls[0], "");
     else if (member)
-        ret_answer->member_id = may_confirm_place(node) ? member->id : 0;
+        ret_answer->member_id = may_confirm_member(node) ? member->id : 0;
     else
-        answer_stranger(node, query, ret_answer);
+        handle_unknown_peer(node, query, ret_answer);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static bool admit_open(struct node *node)
 {

@@ -1,5 +1,5 @@
-/* admit.h: answers processes that are not members yet and ask which member they are to be
- * (rpc/peer/join.h). */
+/* admit.h: handles join requests, in which a process that is not yet a member asks for its member
+ * ID (rpc/peer/join.h). */
 #ifndef SERVER_CLUSTER_ADMIT_H
 #define SERVER_CLUSTER_ADMIT_H
 
@@ -10,13 +10,13 @@
 void node_on_join(void *owner, const struct peer_join_query *query,
                   struct peer_join_response *ret_answer);
 
-/* Another standby of this group founds a cluster, and calls this one to it. */
+/* An invitation from another standby in this group to join the cluster that it is forming. */
 struct node_call {
-    uint64_t first_term; /* 0: nobody has called */
+    uint64_t first_term; /* 0: no invitation */
     struct promotion_point point;
-    bool raises; /* revisions begin higher */
+    bool raises; /* the new cluster bumps its revision */
 };
-const struct node_call *node_call(const struct node *node); /* that with the highest term */
+const struct node_call *node_call(const struct node *node); /* the one with the highest term */
 
 extern const struct node_module node_admit_module;
 

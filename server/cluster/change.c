@@ -1,13 +1,13 @@
-/* Changes of the membership: one at a time, by the leader.
+/* Membership changes, which the leader makes one at a time.
  *
- * A configuration entry contains the whole membership, based on what the state machine has right
- * before it. So proposals wait until all of the log is applied, which takes about a round trip.
- * Otherwise an entry in which a member reports something about itself could fall between the
- * membership that was read and the one that is written:
- *   1. entry 7 records which disk member 4 has (I7a), and is not applied yet;
- *   2. entry 8 changes the members, based on the state at entry 6;
- *   3. a member that begins with entry 8 would not know that member 4 has a disk, and would accept
- *      another one. */
+ * A configuration entry contains the whole membership, derived from the state just before that
+ * entry. Proposals are therefore held until the whole log is applied, which takes about one round
+ * trip. Otherwise a member's attributes could change between reading the membership and writing the
+ * new one:
+ *   1. entry 7 records the incarnation of member 4 (I7a), but is not applied yet;
+ *   2. entry 8 changes the membership, based on the state at entry 6;
+ *   3. a member that starts from entry 8 does not know member 4's incarnation, and would accept a
+ *      different one. */
 #include "server/cluster/change.h"
 
 #include <stdlib.h>
@@ -18,50 +18,50 @@
 #include "server/node/replica/propose.h"
 #include "server/node/replica/state.h"
 
-enum { QUEUE_MAX = 64, ANSWER_APART_MS = 5 };
+enum { QUEUE_MAX = 64, RESPONSE_MARGIN_MS = 5 };
 
 enum change_state {
     CHANGE_NONE,
-    CHANGE_WAITS, /* waits until all of the log is applied */
+    CHANGE_WAITS, /* waiting for the whole log to be applied */
     CHANGE_PROPOSED,
-    CHANGE_LEAVES, /* the joint configuration is applied */
+    CHANGE_LEAVES, /* the joint configuration has been applied */
 };
 
-/* The change under way, and those that wait. */
+/* The change in progress, and the queue behind it. */
 struct node_change {
     enum change_state state;
-    struct member_change_request *request; /* NULL: nobody waits any more */
+    struct member_change_request *request; /* NULL: the caller has cancelled */
     struct raft_pos pos;                   /* position of the proposed entry */
-    uint64_t asked_ms;                     /* when it began to wait */
+    uint64_t requested_ms;                 /* when the change started waiting */
     struct timer timer;
-    struct list queue; /* struct member_change_request: those that wait for their turn */
+    struct list queue; /* of struct member_change_request */
     uint32_t queued;
 };
 
-/* ---- whether it may be ----
+/* ---- safety checks ----
  *
- * A change that counts on members that are just dying could stop the cluster for good, and a kernel
- * may take a while to close a dead process's connections. So each member that is counted on has to
- * be heard of after the change was asked for, which takes a heartbeat. Otherwise:
+ * A change that relies on a member that has just died could lose quorum permanently, and the kernel
+ * may take a while to close a dead process's connections. Every member that the change relies on
+ * must therefore respond after the change was requested, which takes one heartbeat. Otherwise:
  *   1. member 3 of three is killed;
- *   2. member 2 is to be removed, and member 3 still looks well;
- *   3. from now on members 1 and 3 have to decide, and member 3 is dead.
+ *   2. member 2 is removed while member 3 still looks healthy;
+ *   3. a quorum now needs members 1 and 3, but member 3 is dead.
  *
- * A member that has just started, or that is busy, may take longer. So the change waits for it, and
- * is refused only when the member has been silent for two election time-outs. */
+ * A busy or newly started member may take longer to respond, so the change is rejected only after
+ * two election timeouts of silence. */
 
-/* A message that was sent before the request, and is read only now, does not count. */
-static bool has_answered(const struct node *node, const struct raft_member_progress *progress)
+/* The margin excludes a message that was sent before the request but read after it. */
+static bool has_responded(const struct node *node, const struct raft_member_progress *progress)
 {
-    return progress->heard_ms > node->change->asked_ms + ANSWER_APART_MS;
+    return progress->heard_ms > node->change->requested_ms + RESPONSE_MARGIN_MS;
 }
 
-/* Whether what speaks against the change may end by itself. */
-static bool may_pass(const struct node *node, enum etcd_error error)
+/* Whether the error is transient, and there is still time to wait for it to clear. */
+static bool should_retry(const struct node *node, enum etcd_error error)
 {
-    uint64_t patience_ms = 2ull * node->options.election_timeout_ms;
+    uint64_t wait_max_ms = 2ull * node->options.election_timeout_ms;
     return (error == ETCD_E_UNHEALTHY || error == ETCD_E_NOT_ENOUGH_STARTED) &&
-           io_now_ms(node->io) <= node->change->asked_ms + patience_ms;
+           io_now_ms(node->io) <= node->change->requested_ms + wait_max_ms;
 }
 
 static bool is_active(void *owner, uint64_t id)
@@ -72,10 +72,10 @@ static bool is_active(void *owner, uint64_t id)
         return true;
     return peer_net_is_up(node->peers, id) && raft_member_progress(node->raft, id, &progress) &&
            progress.active && !progress.repairing &&
-           (node->change->state != CHANGE_WAITS || has_answered(node, &progress));
+           (node->change->state != CHANGE_WAITS || has_responded(node, &progress));
 }
 
-/* The learner has nine tenths of the log, as in etcd (isLearnerReady). */
+/* As in etcd (isLearnerReady), a learner is ready once it has 90% of the log. */
 static bool learner_is_ready(struct node *node, uint64_t id)
 {
     struct raft_member_progress progress;
@@ -84,8 +84,9 @@ static bool learner_is_ready(struct node *node, uint64_t id)
            progress.match >= last - last / 10;
 }
 
-static enum etcd_error next_of(struct node *node, const struct member_change_request *request,
-                               struct membership *ret_next)
+static enum etcd_error next_membership(struct node *node,
+                                       const struct member_change_request *request,
+                                       struct membership *ret_next)
 {
     enum etcd_error error =
         membership_change(&node->membership, request->changes, request->change_count,
@@ -100,7 +101,7 @@ static enum etcd_error next_of(struct node *node, const struct member_change_req
     return error;
 }
 
-/* As in etcd, a member's id is a hash of its URLs and the time. */
+/* As in etcd, a member ID is a hash of the member's URLs and a nonce. */
 static void choose_ids(struct node *node, struct member_change_request *request)
 {
     for (size_t i = 0; i < request->change_count; i++) {
@@ -117,7 +118,7 @@ static bool is_busy(const struct node *node)
            membership_is_joint(node_config_in_force(node));
 }
 
-/* ---- the request ---- */
+/* ---- requests ---- */
 
 static void finish(struct node *node, enum etcd_error error)
 {
@@ -135,12 +136,13 @@ static void on_timeout(void *owner)
     finish(node, node->requests.leader_was_lost ? ETCD_E_TIMEOUT_LEADER : ETCD_E_TIMEOUT);
 }
 
-/* What speaks against the change now. */
-static enum etcd_error objection(struct node *node, const struct member_change_request *request)
+/* Returns the error that would reject the change now, or ETCD_OK. */
+static enum etcd_error validate_change(struct node *node,
+                                       const struct member_change_request *request)
 {
     struct membership next;
     membership_init(&next);
-    enum etcd_error error = next_of(node, request, &next);
+    enum etcd_error error = next_membership(node, request, &next);
     membership_done(&next);
     return error;
 }
@@ -148,9 +150,9 @@ static enum etcd_error objection(struct node *node, const struct member_change_r
 static enum etcd_error begin(struct node *node, struct member_change_request *request)
 {
     choose_ids(node, request);
-    node->change->asked_ms = io_now_ms(node->io);
-    enum etcd_error error = objection(node, request);
-    if (may_pass(node, error))
+    node->change->requested_ms = io_now_ms(node->io);
+    enum etcd_error error = validate_change(node, request);
+    if (should_retry(node, error))
         error = ETCD_OK;
     if (error == ETCD_OK && !io_timer_set(node->io, &node->change->timer, request->deadline_ms))
         error = ETCD_E_TOO_MANY_REQUESTS;
@@ -207,7 +209,7 @@ void node_cancel_change(struct node *node, struct member_change_request *request
         node->change->queued--;
     }
     if (node->change->request == request)
-        node->change->request = NULL; /* a change that was proposed goes on */
+        node->change->request = NULL; /* a proposed change continues regardless */
     if (node->change->state == CHANGE_WAITS && !node->change->request)
         finish(node, ETCD_OK);
 }
@@ -227,19 +229,20 @@ static void change_fail(struct node *node, enum etcd_error error)
 
 /* ---- proposing ---- */
 
-/* All of the log is applied, so the caller is authorised exactly where the change takes effect. */
+/* The whole log is applied, so the caller is authorised against exactly the state in which the
+ * change takes effect. */
 static void propose_change(struct node *node)
 {
     struct membership next;
     membership_init(&next);
     enum etcd_error error = node_authorise_admin(node, &node->change->request->caller);
     if (error == ETCD_OK)
-        error = next_of(node, node->change->request, &next);
+        error = next_membership(node, node->change->request, &next);
     if (error == ETCD_OK) {
         node->change->pos = raft_next_pos(node->raft);
         node->change->state = CHANGE_PROPOSED;
         if (!node_propose_config(node, &next))
-            error = ETCD_E_TOO_MANY_REQUESTS; /* a transfer is under way, or the window is full */
+            error = ETCD_E_TOO_MANY_REQUESTS; /* a transfer is in progress, or the window is full */
     }
     membership_done(&next);
     if (error != ETCD_OK)
@@ -251,21 +254,22 @@ static void propose_leaving(struct node *node)
     struct membership next;
     membership_init(&next);
     if (membership_leave_joint(&node->membership, &next) != MEMBERSHIP_OK)
-        node_fail(node, EXIT_CODE_FAILURE, "the membership cannot be changed", "out of memory");
+        node_fail(node, EXIT_CODE_FAILURE, "cannot change the membership", "out of memory");
     else
-        IGNORE(!node_propose_config(node, &next), "still due: in a later turn");
+        IGNORE(!node_propose_config(node, &next), "retried in a later turn");
     membership_done(&next);
 }
 
-/* Called in each turn, before proposals. When it is possible, a leader proposes the change, or the
- * end of a joint configuration. True: proposals wait for that. */
+/* Runs before proposals in every turn. On a leader, proposes the waiting change or leaves the joint
+ * configuration once that is possible. Returns true if other proposals must wait. */
 static bool change_advance(struct node *node)
 {
     bool waits = node->change->state == CHANGE_WAITS;
     if (node->status.role != RAFT_LEADER || (!waits && !node->leave_joint_due))
         return false;
-    if (!node->leave_joint_due && may_pass(node, objection(node, node->change->request))) {
-        node_want_turn_in(node, ANSWER_APART_MS);
+    if (!node->leave_joint_due &&
+        should_retry(node, validate_change(node, node->change->request))) {
+        node_want_turn_in(node, RESPONSE_MARGIN_MS);
         return false;
     }
     if (!node_propose_has_begun(node) ||
@@ -278,7 +282,7 @@ static bool change_advance(struct node *node)
     return false;
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static void change_on_status(struct node *node, const struct raft_status *before)
 {
@@ -295,7 +299,7 @@ static void change_on_config(struct node *node, struct raft_pos pos)
     struct node_change *change = node->change;
     if (change->state == CHANGE_PROPOSED && pos.index >= change->pos.index) {
         if (pos.index != change->pos.index || pos.term != change->pos.term) {
-            finish(node, ETCD_E_LEADER_CHANGED); /* another entry took its position */
+            finish(node, ETCD_E_LEADER_CHANGED); /* another entry replaced it */
             return;
         }
         change->state = CHANGE_LEAVES;
@@ -308,7 +312,7 @@ static void change_on_turn(struct node *node)
 {
     uint64_t applied = machine_newest(node->machine)->applied.index;
     if (node->change->state == CHANGE_PROPOSED && applied >= node->change->pos.index)
-        finish(node, ETCD_E_LEADER_CHANGED); /* the entry at its position was no configuration */
+        finish(node, ETCD_E_LEADER_CHANGED); /* replaced by an entry that is not a configuration */
     if (node->change->queued == 0 || is_busy(node))
         return;
     struct member_change_request *next = dequeue(node);

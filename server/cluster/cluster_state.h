@@ -1,4 +1,4 @@
-/* cluster_state.h: the state of all members, as their leader sees it. */
+/* cluster_state.h: the state of all members, as seen by the leader. */
 #ifndef SERVER_CLUSTER_CLUSTER_STATE_H
 #define SERVER_CLUSTER_CLUSTER_STATE_H
 
@@ -6,8 +6,8 @@
 
 struct node;
 
-/* Leader only: packs a holdfastpb.ClusterStateResponse, without its header, into the arena. False:
- * the arena is full. */
+/* Packs a holdfastpb.ClusterStateResponse, without its header, into the arena. Leader only. Returns
+ * false if the arena is full. */
 bool node_cluster_state_pack(const struct node *node, struct arena *a, struct slice *ret_bytes);
 
 #endif

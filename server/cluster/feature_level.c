@@ -1,14 +1,16 @@
-/* The feature level of the cluster (server/machine/machine.h): which member raises it, and when.
+/* Decides when to raise the cluster's feature level (server/machine/machine.h).
  *
- * A member's Hello says which level it knows at most. The leader proposes only a level that is
- * known to all members that it has heard of, since an older version would stop at the entry.
+ * Each member reports the highest level that it supports in its Hello. The leader only proposes a
+ * level that every member it has heard from supports, because an older version would stop at that
+ * entry.
  *
- * A cluster in which no key was ever written begins at the newest level by itself. Its first leader
- * raises the level before it takes a write, so that no client meets a new cluster at an old level.
+ * A cluster in which no key has ever been written moves to the newest level automatically. Its
+ * first leader raises the level before accepting writes, so clients never see a new cluster at an
+ * old level.
  *
- * In any other cluster, the version before can come back as long as the level stays. So the level
- * rises when an operator says that the upgrade is finished, or when all members have known the
- * newer one for a day. */
+ * Any other cluster can be downgraded as long as its level is unchanged. Its level is therefore
+ * raised only when an operator finishes the upgrade, or after all members have supported the newer
+ * level for a day. */
 #include "server/cluster/feature_level.h"
 
 #include <stdlib.h>
@@ -17,16 +19,16 @@
 #include "server/node/replica/propose.h"
 #include "server/node/replica/state.h"
 
-enum { WAY_BACK_MS = 24 * 3600 * 1000 };
+enum { DOWNGRADE_WINDOW_MS = 24 * 3600 * 1000 };
 
 struct node_level {
     struct {
         uint64_t member;
         uint32_t level_max;
-    } met[NODE_LINKS_MAX]; /* from their Hello */
-    uint32_t met_count;
-    uint64_t settled_term; /* term in which we lead and need not raise it any more */
-    uint64_t upgraded_ms;  /* since when all members know a newer level; 0: they do not */
+    } seen[NODE_LINKS_MAX]; /* from each member's Hello */
+    uint32_t seen_count;
+    uint64_t settled_term; /* term in which this leader finished its initial check */
+    uint64_t upgraded_ms;  /* since when all members support a newer level, or 0 */
     bool is_upgrade_finished;
 };
 
@@ -34,16 +36,16 @@ static void level_on_hello(struct node *node, const struct peer_hello *hello)
 {
     struct node_level *l = node->level;
     uint32_t i = 0;
-    while (i < l->met_count && l->met[i].member != hello->member_id)
+    while (i < l->seen_count && l->seen[i].member != hello->member_id)
         i++;
-    if (i == NODE_LINKS_MAX) { /* replaces the oldest */
+    if (i == NODE_LINKS_MAX) { /* evict the oldest */
         i--;
-        memmove(&l->met[0], &l->met[1], i * sizeof l->met[0]);
-    } else if (i == l->met_count) {
-        l->met_count++;
+        memmove(&l->seen[0], &l->seen[1], i * sizeof l->seen[0]);
+    } else if (i == l->seen_count) {
+        l->seen_count++;
     }
-    l->met[i].member = hello->member_id;
-    l->met[i].level_max = hello->feature_level_max;
+    l->seen[i].member = hello->member_id;
+    l->seen[i].level_max = hello->feature_level_max;
 }
 
 uint32_t node_level_known_by(const struct node *node, uint64_t member)
@@ -51,14 +53,15 @@ uint32_t node_level_known_by(const struct node *node, uint64_t member)
     const struct node_level *l = node->level;
     if (member == node->identity.member_id)
         return machine_level_max();
-    for (uint32_t i = 0; i < l->met_count; i++) {
-        if (l->met[i].member == member)
-            return l->met[i].level_max;
+    for (uint32_t i = 0; i < l->seen_count; i++) {
+        if (l->seen[i].member == member)
+            return l->seen[i].level_max;
     }
     return 0;
 }
 
-/* The newest level that all members know. `skips_unknown`: as far as we have heard of them. */
+/* Returns the highest level that all members support. `skips_unknown` ignores members that we have
+ * not heard from. */
 static uint32_t common_level(const struct node *node, bool skips_unknown)
 {
     uint32_t level = machine_level_max();
@@ -70,7 +73,7 @@ static uint32_t common_level(const struct node *node, bool skips_unknown)
     return level;
 }
 
-/* Somebody may have gone back to the old version on a member that is down. */
+/* A member that is down may have been downgraded since its last Hello. */
 static bool all_are_up(const struct node *node)
 {
     for (uint32_t i = 0; i < node->membership.member_count; i++) {
@@ -90,7 +93,7 @@ bool node_level_finish_upgrade(struct node *node)
     return true;
 }
 
-/* A cluster with keys: raises the level when nobody needs the way back. */
+/* Raises the level of a cluster that has keys, once a downgrade is no longer expected. */
 static void upgrade_advance(struct node *node)
 {
     struct node_level *l = node->level;
@@ -103,22 +106,22 @@ static void upgrade_advance(struct node *node)
     }
     if (l->upgraded_ms == 0) {
         l->upgraded_ms = now_ms;
-        LOG_INFOF("all members know a newer feature level; `holdfastctl upgrade finish` or a day "
-                  "raises the cluster to it, and then the version before cannot come back",
+        LOG_INFOF("all members support a newer feature level; it is enabled after a day or by "
+                  "`holdfastctl upgrade finish`, after which downgrading is not possible",
                   log_number("feature-level", level));
     }
-    bool is_due = l->is_upgrade_finished || now_ms - l->upgraded_ms >= WAY_BACK_MS;
+    bool is_due = l->is_upgrade_finished || now_ms - l->upgraded_ms >= DOWNGRADE_WINDOW_MS;
     if (!is_due || !all_are_up(node))
         return;
     if (node_propose_level(node, level)) {
-        LOG_INFOF("the upgrade is finished", log_number("feature-level", level));
+        LOG_INFOF("upgrade finished", log_number("feature-level", level));
         l->is_upgrade_finished = false;
-        l->upgraded_ms = now_ms; /* again in a day, if the entry is lost with this leader */
+        l->upgraded_ms = now_ms; /* retry in a day if the entry is lost */
     }
 }
 
-/* Called in each turn, before proposals: a leader raises the level if that is due. True: proposals
- * wait for it. */
+/* Runs before proposals in every turn. On a leader, raises the level when due. Returns true if
+ * other proposals must wait. */
 static bool level_advance(struct node *node)
 {
     struct node_level *l = node->level;
@@ -136,12 +139,12 @@ static bool level_advance(struct node *node)
         l->settled_term = node->status.term;
         return false;
     }
-    /* Only when all of the log is applied is it certain that no key was written. And the entry has
-     * to be applied before anything that relies on it is proposed. */
+    /* We only know that no key was written once the whole log is applied. The new level must also
+     * be applied before anything that relies on it is proposed. */
     if (state->applied.index == raft_last_pos(node->raft).index) {
         uint32_t level = common_level(node, true);
         if (node_propose_level(node, level))
-            LOG_INFOF("a new cluster begins at the newest feature level",
+            LOG_INFOF("starting a new cluster at the newest feature level",
                       log_number("feature-level", level));
     }
     node_want_turn_in(node, 1);

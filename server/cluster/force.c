@@ -1,19 +1,19 @@
-/* From the start on, this member is the only one for Raft, whatever configurations the log
- * contains. So it is elected, and all of its log is committed. Then it records this in two places:
- * a configuration without the other members, which count as removed from there on; and the file
- * `forced`, so that the flag does nothing at the next start. After a crash before that, the next
- * start repeats it, since the flag is still there.
+/* From startup, Raft treats this node as the only member, regardless of the configurations in the
+ * log. It therefore wins the election and commits its whole log. It then records the result in two
+ * places: a configuration entry that removes the other members, and the file `forced`, which makes
+ * the next start ignore the flag. After a crash before that point, the flag is still set and the
+ * next start repeats the procedure.
  *
- * Entries that a majority had acknowledged, but that this member's log does not have, are lost: the
- * operator has decided that.
+ * Entries that a majority acknowledged but this member lacks are lost. The operator has accepted
+ * that.
  *
- * Standbys that become a cluster do the same together: the founders are the only members for Raft.
- * A majority of them elects a leader, whose log counts, and it records them all. So however many
- * of them are told to found a cluster, there is one. Only those that have the promoted standby's
- * log campaign (server/backup/standby/promotion.h).
+ * Promoted standbys do the same as a group: Raft treats the initial members as the only members. A
+ * majority of them elects a leader, whose log is authoritative and which records all of them. Only
+ * one cluster forms, however many of them are promoted. Only nodes that have the promoted standby's
+ * log may campaign (server/backup/standby/promotion.h).
  *
- * Either way a new history begins, so the leader first moves the auth revision to a new range
- * (server/keyspace/auth.h). The leader of a restored cluster does only that. */
+ * Both cases start a new history, so the leader first moves the auth revision to a new range
+ * (server/keyspace/auth.h). That is the only step that the leader of a restored cluster takes. */
 #include "server/cluster/force.h"
 
 #include <errno.h>
@@ -33,30 +33,31 @@
 #include "storage/disk/role.h"
 #include "storage/disk/whole_file.h"
 
-enum { ASK_MS = 1000 };
+enum { PROBE_TIMEOUT_MS = 1000 };
 
-static const char name_of_file[] = "forced";
-static const char name_of_next[] = "forced.new";
+static const char file_name[] = "forced";
+static const char temp_name[] = "forced.new";
 
 struct node_force {
     struct node *node;
-    uint64_t raised_term; /* in which this member last proposed to raise the revisions */
+    uint64_t raised_term; /* last term in which we proposed to raise the revisions */
     bool is_proposed;
-    uint64_t config_index; /* of the membership before that */
+    uint64_t config_index; /* of the membership before our proposal */
     struct io_job job;
     int err;
 };
 
-/* ---- the start ---- */
+/* ---- startup ---- */
 
-/* Recovery does the work. The role stops asking for it before this founder can confirm anything. */
+/* Marks the data for recovery to discard. The request is cleared from the role file before this
+ * node can acknowledge anything. */
 static enum exit_code unproven_data_mark(struct node *node, struct error *error)
 {
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNVERIFIED };
     struct role role = role_load_at(node->io, node->dir_fd);
     if (role.kind != ROLE_INITIAL_MEMBER)
         return node_error_set(error, EXIT_CODE_IO, "cannot read the file \"role\" in",
-                              node->options.data_dir, "start again");
+                              node->options.data_dir, "restart this node");
     if (!role.discards)
         return EXIT_CODE_OK;
     role.discards = false;
@@ -70,87 +71,88 @@ static enum exit_code unproven_data_mark(struct node *node, struct error *error)
                           err != 0 ? strerror(-err) : repair_mark_strerror(marked));
 }
 
-/* Decides, before Raft is opened, whether to force a new cluster: once for a data directory. */
+/* Decides whether to force a new cluster, at most once per data directory. Runs before Raft is
+ * opened. */
 static enum exit_code force_begin(struct node *node, struct error *error)
 {
     uint8_t byte;
-    if (node_is_read_only(node)) /* it may become a cluster again */
-        IGNORE(node->io->ops->file_remove(node->io, node->dir_fd, name_of_file) != 0,
-               "there is mostly none");
+    if (node_is_read_only(node)) /* it may be promoted again */
+        IGNORE(node->io->ops->file_remove(node->io, node->dir_fd, file_name) != 0,
+               "the file usually does not exist");
     if (!start_forces_new_cluster(&node->options.start))
         return EXIT_CODE_OK;
-    int64_t got = whole_file_load(node->io, node->dir_fd, name_of_file, &byte, sizeof byte);
+    int64_t got = whole_file_load(node->io, node->dir_fd, file_name, &byte, sizeof byte);
     if (got < 0 && got != -ENOENT)
-        return node_error_set(error, EXIT_CODE_IO, "the data directory", node->options.data_dir,
-                              strerror((int)-got));
+        return node_error_set(error, EXIT_CODE_IO, "cannot use the data directory",
+                              node->options.data_dir, strerror((int)-got));
     node->is_forced = got == -ENOENT;
     if (!node->is_forced && node->options.start.kind != START_PROMOTED)
-        LOG_WARNF(
-            "--force-new-cluster is ignored: it was already carried out on this data directory. "
-            "Remove the flag. To carry it out again, delete the file \"forced\" first");
+        LOG_WARNF("ignoring --force-new-cluster: it was already applied to this data directory. "
+                  "Remove the flag, or delete the file \"forced\" to apply it again");
     return node_promoted_group(node) ? unproven_data_mark(node, error) : EXIT_CODE_OK;
 }
 
-/* We cannot prove the URL in the query, so a member with TLS refuses it without naming its cluster.
- * It then counts as one of ours. */
-static bool answers(const struct node *node, const char *url)
+/* Probes a peer URL. We cannot prove that we own the URL in the request, so a member that uses TLS
+ * rejects it without revealing its cluster ID. Such a member is assumed to belong to our
+ * cluster. */
+static bool is_reachable(const struct node *node, const char *url)
 {
     struct peer_join_query query = { .name = node->options.name, .zone = "" };
     struct peer_join_response answer;
     struct error error;
     query.peer_urls[query.peer_url_count++] = url;
-    return peer_join_request(url, node->options.peer_filter, &query, ASK_MS, &answer, &error) &&
+    return peer_join_request(url, node->options.peer_filter, &query, PROBE_TIMEOUT_MS, &answer,
+                             &error) &&
            (answer.cluster_id == node->identity.cluster_id || answer.cluster_id == 0);
 }
 
-/* Refuses while another member answers. Blocking; called before the loop runs. */
+/* Refuses to start while another member is reachable. Blocks; called before the event loop runs. */
 static enum exit_code force_check(struct node *node, struct error *error)
 {
     const struct membership *m = node_config_in_force(node);
-    bool asks = node->is_forced && node->options.start.kind != START_PROMOTED;
-    for (uint32_t i = 0; asks && i < m->member_count; i++) {
+    bool must_probe = node->is_forced && node->options.start.kind != START_PROMOTED;
+    for (uint32_t i = 0; must_probe && i < m->member_count; i++) {
         const struct membership_member *member = &m->members[i];
         for (uint32_t k = 0; member->id != node->identity.member_id && k < member->peer.count;
              k++) {
-            if (!answers(node, member->peer.urls[k]))
+            if (!is_reachable(node, member->peer.urls[k]))
                 continue;
-            error_set(
-                error,
-                "--force-new-cluster: member %.100s still runs and answers at %.150s; stop it "
-                "first, or start without the flag",
-                member->name, member->peer.urls[k]);
+            error_set(error,
+                      "--force-new-cluster: member %.100s is still running at %.150s; stop it "
+                      "first, or start without the flag",
+                      member->name, member->peer.urls[k]);
             return EXIT_CODE_USAGE;
         }
     }
     return EXIT_CODE_OK;
 }
 
-/* ---- a founder that has more than the others ----
+/* ---- an initial member that is ahead of the others ----
  *
- * 1. the old cluster still writes; s1 has read the archive up to entry 100 when it is promoted
- * 2. it calls s2 and s3, and s3 has 105 on its disk by then
- * 3. s1 and s2 elect a leader before s3 is there; so 101 is another entry in the new cluster.
- * For s3 its own 101 is committed, and Raft refuses the leader's. It has acknowledged nothing in
- * the new cluster, so it may let go of all its data. */
+ * 1. s1 is promoted at entry 100 of the archive, while the old cluster is still writing;
+ * 2. it invites s2 and s3, and by then s3 has entry 105 on disk;
+ * 3. s1 and s2 elect a leader before s3 connects, so the new cluster has a different entry 101.
+ * s3 considers its own entry 101 committed, so Raft rejects the leader's. Since s3 has acknowledged
+ * nothing in the new cluster, it can safely discard all its data. */
 
-static bool is_other(const struct node *node, struct raft_pos pos)
+static bool conflicts(const struct node *node, struct raft_pos pos)
 {
     uint64_t term = raft_term_at(node->raft, pos.index);
     return pos.index <= raft_commit_index(node->raft) && term != 0 && term != pos.term;
 }
 
-/* Raft has refused a message. A founder that cannot take the new cluster's log, because it has
- * followed the old cluster for longer than the others, starts again without its data. */
+/* Called when Raft rejects a message. An initial member that followed the old cluster further than
+ * the others cannot accept the new cluster's log, so it restarts without its data. */
 static void force_on_refused(struct node *node, const struct raft_msg *msg)
 {
     const struct raft_msg_append *a = &msg->append;
     if (!node->is_forced || !node_promoted_group(node) || msg->type != RAFT_MSG_APPEND ||
         !node_config_is_member(node, msg->from))
         return;
-    bool has_strayed = is_other(node, a->prev);
-    for (uint32_t i = 0; i < a->entry_count && !has_strayed; i++)
-        has_strayed = is_other(node, a->entries[i].pos);
-    if (has_strayed)
+    bool has_diverged = conflicts(node, a->prev);
+    for (uint32_t i = 0; i < a->entry_count && !has_diverged; i++)
+        has_diverged = conflicts(node, a->entries[i].pos);
+    if (has_diverged)
         node_fail_strayed(node);
 }
 
@@ -164,9 +166,9 @@ bool node_force_withdraw(struct node *node)
     return true;
 }
 
-/* ---- the others go ---- */
+/* ---- replacing the membership ---- */
 
-/* A standby was no member until now. */
+/* A former standby is not in the membership yet. */
 static enum membership_err self_add(const struct node *node, struct membership *next)
 {
     struct membership_member self = {
@@ -183,7 +185,7 @@ static enum membership_err self_add(const struct node *node, struct membership *
     return membership_put(next, &self);
 }
 
-static bool alone_of(const struct node *node, struct membership *next)
+static bool sole_member_of(const struct node *node, struct membership *next)
 {
     const struct membership *m = &node->membership;
     enum membership_err err = membership_copy(next, m);
@@ -197,10 +199,10 @@ static bool alone_of(const struct node *node, struct membership *next)
         else
             membership_remove(next, member.id);
     }
-    bool is_stranger = !membership_by_id(m, node->identity.member_id);
-    if (err == MEMBERSHIP_OK && is_stranger)
+    bool is_new_member = !membership_by_id(m, node->identity.member_id);
+    if (err == MEMBERSHIP_OK && is_new_member)
         err = self_add(node, next);
-    next->begins_cluster = is_stranger;
+    next->begins_cluster = is_new_member;
     return err == MEMBERSHIP_OK && next->member_count == 1;
 }
 
@@ -248,11 +250,11 @@ static void propose(struct node *node)
     struct membership next;
     membership_init(&next);
     f->config_index = node->membership.config_index;
-    if ((node_promoted_group(node) ? initial_members_of : alone_of)(node, &next))
+    if ((node_promoted_group(node) ? initial_members_of : sole_member_of)(node, &next))
         f->is_proposed = node_propose_config(node, &next);
     else
-        node_fail(node, EXIT_CODE_FAILURE, "--force-new-cluster cannot be carried out",
-                  "the member of this data directory is not in the list of members");
+        node_fail(node, EXIT_CODE_FAILURE, "cannot apply --force-new-cluster",
+                  "this data directory's member is not in the member list");
     membership_done(&next);
 }
 
@@ -262,7 +264,7 @@ static void save_run(struct io_job *job)
     const struct role role = { .kind = ROLE_MEMBER };
     f->err = role_save_at(f->node->io, f->node->dir_fd, &role);
     if (f->err == 0)
-        f->err = whole_file_replace(f->node->io, f->node->dir_fd, name_of_file, name_of_next,
+        f->err = whole_file_replace(f->node->io, f->node->dir_fd, file_name, temp_name,
                                     slice_of_text("1"));
 }
 
@@ -271,13 +273,13 @@ static void save_done(struct io_job *job)
     struct node_force *f = LIST_ENTRY(job, struct node_force, job);
     gate_leave(&f->node->gate, GATE_JOB);
     if (f->err < 0)
-        LOG_WARNF("cannot write the file \"forced\": remove --force-new-cluster before the next "
-                  "start, or that removes the other members again",
+        LOG_WARNF("cannot write the file \"forced\"; remove --force-new-cluster before restarting, "
+                  "or the other members will be removed again",
                   log_text("why", strerror(-f->err)));
 }
 
-/* A founder has another id than it ever had before. */
-static bool is_carried_out(const struct node *node)
+/* A promoted standby's member ID is new, so only the new configuration contains it. */
+static bool is_recorded(const struct node *node)
 {
     if (node_promoted_group(node))
         return membership_by_id(&node->membership, node->identity.member_id) != NULL;
@@ -289,10 +291,10 @@ static void force_on_turn(struct node *node)
     struct node_force *f = node->force;
     if (!node->is_forced) {
         if (needs_auth_range(node) && is_idle_leader(node))
-            IGNORE(!node_propose_raise(node, 0), "the next turn tries again");
+            IGNORE(!node_propose_raise(node, 0), "retried in the next turn");
         return;
     }
-    if (!is_carried_out(node)) {
+    if (!is_recorded(node)) {
         propose(node);
         return;
     }
@@ -308,7 +310,7 @@ static void force_on_turn(struct node *node)
     node_job_begin(node, &f->job, save_run, save_done);
 }
 
-/* Clients' writes wait until it is carried out. */
+/* Holds client writes until the new cluster is recorded. */
 static bool force_holds(struct node *node)
 {
     return (node->is_forced || needs_auth_range(node)) && node->status.role == RAFT_LEADER &&

@@ -1,16 +1,18 @@
-/* force.h: --force-new-cluster: this member goes on alone after the quorum was lost for good. */
+/* force.h: --force-new-cluster, which lets this member continue alone after a permanent loss of
+ * quorum. */
 #ifndef SERVER_CLUSTER_FORCE_H
 #define SERVER_CLUSTER_FORCE_H
 
 #include "base/assert.h"
 #include "server/node/replica/module.h"
 
-/* Stops a founder from taking part in its cluster, until it restarts. False: too late, it has an
- * entry of that cluster, which may count for a quorum. */
+/* Withdraws a promoted standby from its new cluster until it restarts. Returns false if it is too
+ * late, because the node already has an entry of that cluster that may count towards a quorum. */
 bool node_force_withdraw(struct node *node) MUST_USE;
 
 extern const struct node_module node_force_module;
-/* Holds back proposals until the new cluster is recorded. It has its own place in the list. */
+/* Holds back proposals until the new cluster is recorded. This is a separate module so that it can
+ * be ordered separately. */
 extern const struct node_module node_force_hold_module;
 
 #endif

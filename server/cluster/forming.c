@@ -16,13 +16,13 @@ enum { FIRST_ELECTION_MS = 20 };
 struct node_forming {
     struct node *node;
     struct formation formation;
-    struct formation_effects at_start; /* carried out once the links are open */
+    struct formation_effects at_start; /* executed once the links are open */
     struct io_job job;                 /* saves the identity */
-    struct identity saving;            /* what the job writes */
+    struct identity saving;            /* the copy that the job writes */
     enum identity_err err;
 };
 
-static void carry_out(struct node *node, const struct formation_effects *effects);
+static void run_effects(struct node *node, const struct formation_effects *effects);
 
 static void save_run(struct io_job *job)
 {
@@ -37,7 +37,7 @@ static void save_done(struct io_job *job)
     if (node->forming->err != IDENTITY_OK) {
         node_fail(node,
                   node->forming->err == IDENTITY_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                  "the identity file cannot be written", identity_strerror(node->forming->err));
+                  "cannot write the identity file", identity_strerror(node->forming->err));
         return;
     }
     if (node->is_closing)
@@ -45,7 +45,7 @@ static void save_done(struct io_job *job)
     node->identity = node->forming->saving;
     struct formation_effects effects;
     formation_on_saved(&node->forming->formation, &effects);
-    carry_out(node, &effects);
+    run_effects(node, &effects);
 }
 
 static void save_begin(struct node *node, const struct formation_effects *effects)
@@ -58,8 +58,8 @@ static void save_begin(struct node *node, const struct formation_effects *effect
     node_job_begin(node, &node->forming->job, save_run, save_done);
 }
 
-/* Records in the membership which disk each member has. */
-static void take_incarnations(struct node *node)
+/* Records each member's incarnation in the membership. */
+static void record_incarnations(struct node *node)
 {
     const struct formation_record *record = &node->forming->formation.durable;
     for (uint32_t i = 0; i < record->count; i++) {
@@ -71,17 +71,17 @@ static void take_incarnations(struct node *node)
         member.has_incarnation = true;
         memcpy(member.incarnation, record->disks[i].incarnation, sizeof member.incarnation);
         if (membership_put(&node->membership, &member) != MEMBERSHIP_OK)
-            node_fail(node, EXIT_CODE_FAILURE, "the membership cannot be kept", "out of memory");
+            node_fail(node, EXIT_CODE_FAILURE, "cannot update the membership", "out of memory");
     }
 }
 
-/* A cluster that starts as a whole has no leader to wait for. So once a quorum has met, its members
- * ask for votes one after the other, slightly apart, instead of after a time-out. */
+/* A new cluster has no leader to wait for. Once a quorum is connected, its members campaign at
+ * short, staggered intervals instead of waiting for an election timeout. */
 static void hurry_first_election(struct node *node)
 {
     const struct membership *m = node_config_in_force(node);
     uint32_t voters = 0;
-    uint32_t met = 0;
+    uint32_t connected = 0;
     uint32_t rank = 0;
     for (uint32_t i = 0; i < m->member_count; i++) {
         uint64_t id = m->members[i].id;
@@ -89,16 +89,16 @@ static void hurry_first_election(struct node *node)
             continue;
         voters++;
         rank += id < node->identity.member_id;
-        met += id == node->identity.member_id || peer_net_is_up(node->peers, id);
+        connected += id == node->identity.member_id || peer_net_is_up(node->peers, id);
     }
-    if (!node->may_vote || node->status.leader != 0 || met <= voters / 2)
+    if (!node->may_vote || node->status.leader != 0 || connected <= voters / 2)
         return;
     node_core_start_at(node, io_now_ms(node->io) + FIRST_ELECTION_MS * (1 + rank));
 }
 
 static void formed(struct node *node)
 {
-    take_incarnations(node);
+    record_incarnations(node);
     node->may_vote = true;
     peer_net_set_cluster_hash(node->peers, formation_hello_hash(&node->forming->formation));
     raft_set_may_vote(node->raft, true);
@@ -109,10 +109,11 @@ static void formed(struct node *node)
     hurry_first_election(node);
 }
 
-static void carry_out(struct node *node, const struct formation_effects *effects)
+static void run_effects(struct node *node, const struct formation_effects *effects)
 {
     if (effects->fatal) {
-        node_fail(node, EXIT_CODE_BLANK_DISK, "this member cannot take part", effects->fatal);
+        node_fail(node, EXIT_CODE_BLANK_DISK, "this member cannot participate in the cluster",
+                  effects->fatal);
         return;
     }
     if (effects->announce_all)
@@ -125,9 +126,9 @@ static void carry_out(struct node *node, const struct formation_effects *effects
         save_begin(node, effects);
 }
 
-/* ---- what other members say ---- */
+/* ---- messages from other members ---- */
 
-/* NULL: the member is welcome; otherwise the reason for the refusal. */
+/* Returns NULL to accept the member, or the reason for rejecting it. */
 static const char *forming_check_hello(struct node *node, const struct peer_hello *hello,
                                        enum peer_unwelcome *ret_why)
 {
@@ -137,7 +138,7 @@ static const char *forming_check_hello(struct node *node, const struct peer_hell
         formation_on_hello(&node->forming->formation, hello->member_id, hello->incarnation,
                            hello->initial_cluster_hash, &is_final, &effects);
     *ret_why = is_final ? PEER_UNWELCOME_DISK : PEER_UNWELCOME_NOW;
-    carry_out(node, &effects);
+    run_effects(node, &effects);
     return refusal;
 }
 
@@ -147,17 +148,17 @@ static void forming_on_refused(struct node *node, uint64_t member, enum peer_unw
     if (why == PEER_UNWELCOME_REMOVED || why == PEER_UNWELCOME_FENCED)
         return; /* see removal.c */
     formation_on_refused(&node->forming->formation, member, why == PEER_UNWELCOME_DISK, &effects);
-    carry_out(node, &effects);
+    run_effects(node, &effects);
 }
 
-/* False: the announcement is impossible. */
+/* Returns false if the announcement is invalid. */
 static bool on_announce(void *owner, uint64_t member, struct slice bytes)
 {
     struct node *node = owner;
     struct formation_effects effects;
-    bool is_possible = formation_on_announce(&node->forming->formation, member, bytes, &effects);
-    carry_out(node, &effects);
-    return is_possible;
+    bool is_valid = formation_on_announce(&node->forming->formation, member, bytes, &effects);
+    run_effects(node, &effects);
+    return is_valid;
 }
 
 bool node_forming_is_over(const struct node *node)
@@ -165,7 +166,8 @@ bool node_forming_is_over(const struct node *node)
     return node->forming->formation.durable.formed;
 }
 
-/* Two restores may have the same keys, and still end at different entries. 0: not restored. */
+/* Identifies the restored state, or returns 0 if there is none. Includes the index because two
+ * restores can have the same keys but end at different entries. */
 static uint64_t restored_hash(const struct node *node)
 {
     const struct machine_state *state = machine_state(node->machine);
@@ -174,16 +176,16 @@ static uint64_t restored_hash(const struct node *node)
     return checksum_u64(state->state_hash, state->applied.index);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static enum exit_code forming_begin(struct node *node, struct error *error)
 {
-    struct membership nobody;
-    membership_init(&nobody);
+    struct membership no_members;
+    membership_init(&no_members);
     struct formation_options options = {
         .own_id = node->identity.member_id,
         .incarnation = node->identity.incarnation,
-        .initial = node->identity.joined ? &nobody : node->options.initial,
+        .initial = node->identity.joined ? &no_members : node->options.initial,
         .joins = node->identity.joined,
         .restored_hash = restored_hash(node),
         .saved = slice_of(node->identity.formation, node->identity.formation_bytes),
@@ -192,7 +194,8 @@ static enum exit_code forming_begin(struct node *node, struct error *error)
         formation_open(&node->forming->formation, &options, &node->forming->at_start);
     if (err == FORMATION_OK)
         return EXIT_CODE_OK;
-    error_set(error, "the data directory %s: %s", node->options.data_dir, formation_strerror(err));
+    error_set(error, "cannot use the data directory %s: %s", node->options.data_dir,
+              formation_strerror(err));
     return err == FORMATION_E_OWN ? EXIT_CODE_USAGE : EXIT_CODE_FOREIGN_DATA;
 }
 
@@ -203,18 +206,18 @@ static void forming_on_link(struct node *node, uint64_t member, bool is_up)
     hurry_first_election(node);
     struct formation_effects effects;
     formation_on_link_up(&node->forming->formation, member, &effects);
-    carry_out(node, &effects);
+    run_effects(node, &effects);
 }
 
-/* Follows the applied membership, which says whose disk is whose. */
+/* Tracks the applied membership, which records each member's incarnation. */
 static void forming_review(struct node *node)
 {
     struct formation_effects effects;
     if (node_is_read_only(node))
-        return; /* the members are others */
+        return; /* this node is not one of the members */
     formation_on_members(&node->forming->formation, &node->membership,
                          machine_state(node->machine)->applied.index, &effects);
-    carry_out(node, &effects);
+    run_effects(node, &effects);
 }
 
 static void forming_configure_peers(struct node *node, struct peer_options *options)
@@ -225,8 +228,8 @@ static void forming_configure_peers(struct node *node, struct peer_options *opti
 
 static void forming_on_peers_open(struct node *node)
 {
-    carry_out(node, &node->forming->at_start);
-    /* A crash may have come before the record was saved, so check it again. */
+    run_effects(node, &node->forming->at_start);
+    /* The process may have crashed before saving the record, so check it again. */
     forming_review(node);
 }
 

@@ -1,5 +1,5 @@
-/* forming.h: carries out what server/members/formation.h decides: how blank disks become a cluster
- * (I7a). */
+/* forming.h: bootstraps a cluster from blank data directories (I7a), by executing the decisions of
+ * server/members/formation.h. */
 #ifndef SERVER_CLUSTER_FORMING_H
 #define SERVER_CLUSTER_FORMING_H
 

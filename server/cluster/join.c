@@ -1,6 +1,6 @@
-/* Records which disk an added member has (I7a). The leader writes the first disk that says Hello
- * for the member to the log. Any member that has applied this tells the added one, which has no
- * voice before (formation.h). */
+/* Records the incarnation of a newly added member (I7a). The leader logs the first incarnation that
+ * it sees in a Hello for that member. Any member that has applied the entry notifies the new
+ * member, which may not vote until then (formation.h). */
 #include "server/cluster/join.h"
 
 #include <stdlib.h>
@@ -12,28 +12,28 @@
 
 enum { RECORD_BYTES_MAX = 4 << 10 };
 
-/* A disk that has said Hello, but is not recorded yet. */
-struct met {
+/* An incarnation that was seen in a Hello but is not recorded yet. */
+struct seen {
     uint64_t member;
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
 };
 
 struct node_join {
-    struct met met[NODE_LINKS_MAX];
-    uint32_t met_count;
+    struct seen seen[NODE_LINKS_MAX];
+    uint32_t seen_count;
     bool is_recording;
     struct request request;
     struct arena arena;
 };
 
-static const struct membership_member *member_without_disk(const struct node *node, uint64_t id)
+static const struct membership_member *unrecorded_member(const struct node *node, uint64_t id)
 {
     const struct membership_member *member = membership_by_id(&node->membership, id);
     return member && !member->has_incarnation ? member : NULL;
 }
 
-/* Kept until the member's addition is applied, since its link may come up first. When there is no
- * room, the oldest one is dropped. */
+/* Remembers the Hello, since a member may connect before its addition is applied. Evicts the oldest
+ * one if the table is full. */
 static void join_on_hello(struct node *node, const struct peer_hello *hello)
 {
     struct node_join *j = node->join;
@@ -41,26 +41,26 @@ static void join_on_hello(struct node *node, const struct peer_hello *hello)
     if (member && member->has_incarnation)
         return;
     uint32_t i = 0;
-    while (i < j->met_count && j->met[i].member != hello->member_id)
+    while (i < j->seen_count && j->seen[i].member != hello->member_id)
         i++;
     if (i == NODE_LINKS_MAX) {
         i--;
-        memmove(&j->met[0], &j->met[1], i * sizeof j->met[0]);
-    } else if (i == j->met_count) {
-        j->met_count++;
+        memmove(&j->seen[0], &j->seen[1], i * sizeof j->seen[0]);
+    } else if (i == j->seen_count) {
+        j->seen_count++;
     }
-    j->met[i].member = hello->member_id;
-    memcpy(j->met[i].incarnation, hello->incarnation, sizeof j->met[i].incarnation);
+    j->seen[i].member = hello->member_id;
+    memcpy(j->seen[i].incarnation, hello->incarnation, sizeof j->seen[i].incarnation);
 }
 
 void node_join_fill(const struct node *node, struct membership_member *member)
 {
     const struct node_join *j = node->join;
-    for (uint32_t i = 0; i < j->met_count && !member->has_incarnation; i++) {
-        if (j->met[i].member != member->id)
+    for (uint32_t i = 0; i < j->seen_count && !member->has_incarnation; i++) {
+        if (j->seen[i].member != member->id)
             continue;
         member->has_incarnation = true;
-        memcpy(member->incarnation, j->met[i].incarnation, sizeof member->incarnation);
+        memcpy(member->incarnation, j->seen[i].incarnation, sizeof member->incarnation);
     }
 }
 
@@ -68,16 +68,16 @@ static void on_recorded(struct request *request)
 {
     struct node_join *j = LIST_ENTRY(request, struct node_join, request);
     j->is_recording = false;
-    arena_done(&j->arena); /* if it was not applied, a later turn tries again while we lead */
+    arena_done(&j->arena); /* on failure, a later turn retries while we are the leader */
 }
 
-static void record_begin(struct node *node, struct met *met)
+static void record_begin(struct node *node, struct seen *seen)
 {
     struct node_join *j = node->join;
     Holdfastpb__MemberAttributes attributes = HOLDFASTPB__MEMBER_ATTRIBUTES__INIT;
-    attributes.member_id = met->member;
+    attributes.member_id = seen->member;
     attributes.incarnation =
-        (ProtobufCBinaryData){ MEMBERSHIP_INCARNATION_BYTES, met->incarnation };
+        (ProtobufCBinaryData){ MEMBERSHIP_INCARNATION_BYTES, seen->incarnation };
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES;
     command.member_attributes = &attributes;
@@ -91,17 +91,17 @@ static void record_begin(struct node *node, struct met *met)
         on_recorded(&j->request);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static void join_on_turn(struct node *node)
 {
     struct node_join *j = node->join;
     if (node->is_leaving || node->status.role != RAFT_LEADER || !node->may_vote || j->is_recording)
         return;
-    for (uint32_t i = 0; i < j->met_count; i++) {
-        if (!member_without_disk(node, j->met[i].member))
+    for (uint32_t i = 0; i < j->seen_count; i++) {
+        if (!unrecorded_member(node, j->seen[i].member))
             continue;
-        record_begin(node, &j->met[i]);
+        record_begin(node, &j->seen[i]);
         return;
     }
 }

@@ -12,36 +12,36 @@
 #include "server/node/replica/state.h"
 
 enum {
-    TAKEN_MAX = 256, /* asked by all members, while this one leads */
+    INCOMING_MAX = 256, /* incoming RPCs, from all members together */
     CHANGES_MAX = 16,
-    QUESTION_BYTES_MAX = 256 << 10, /* memory for a decoded question */
+    REQUEST_BYTES_MAX = 256 << 10, /* memory for a decoded request */
 };
 
 struct node_rpcs {
-    struct list asked; /* struct node_rpc */
-    uint32_t asked_count;
+    struct list outgoing; /* of struct node_rpc */
+    uint32_t outgoing_count;
     uint64_t next_id;
-    struct list taken; /* struct taken */
-    uint32_t taken_count;
-    node_stats_fn *stats; /* NULL: nobody tells them */
+    struct list incoming; /* of struct incoming */
+    uint32_t incoming_count;
+    node_stats_fn *stats; /* NULL: no handler is registered */
     void *stats_owner;
 };
 
-/* A question that this member answers. */
-struct taken {
+/* An RPC that this member is handling. */
+struct incoming {
     struct node *node;
     struct list link;
-    uint64_t member; /* the member that asked; if it is this one, `asked` has `id`, too */
+    uint64_t member; /* the sender; if that is this member, `id` is also in `outgoing` */
     uint64_t id;
     const Holdfastpb__Question *question;
-    uint64_t commit_index; /* when it arrived */
-    bool is_begun;         /* false until may_begin */
+    uint64_t commit_index; /* when the RPC arrived */
+    bool is_started;       /* false until may_begin */
     struct arena arena;
     struct member_change changes[CHANGES_MAX];
     struct member_change_request request;
 };
 
-/* ---- asking ---- */
+/* ---- client side ---- */
 
 static void finish(struct node_rpc *ask, enum etcd_error error, struct slice answer)
 {
@@ -58,8 +58,8 @@ static void on_timeout(void *owner)
     finish(ask, error, (struct slice){ 0 });
 }
 
-/* True: the question was sent, or is over already. */
-static bool ask_send(struct node *node, struct node_rpc *ask)
+/* Returns true if the RPC was sent, in which case it may already have completed. */
+static bool rpc_send(struct node *node, struct node_rpc *ask)
 {
     struct peer_rpc_request sent = { ask->id, ask->question };
     bool leads = node->status.role == RAFT_LEADER;
@@ -71,8 +71,8 @@ static bool ask_send(struct node *node, struct node_rpc *ask)
     return true;
 }
 
-/* False: the question is over already. */
-static bool ask_begin(struct node *node, struct node_rpc *ask)
+/* Returns false if the RPC has already failed. */
+static bool rpc_begin(struct node *node, struct node_rpc *ask)
 {
     struct node_rpcs *asks = node->asks;
     ask->node = NULL;
@@ -86,7 +86,8 @@ static bool ask_begin(struct node *node, struct node_rpc *ask)
         return false;
     }
     uint64_t deadline_ms = io_now_ms(node->io) + node->requests.timeout_ms;
-    if (asks->asked_count == NODE_RPCS_MAX || !io_timer_set(node->io, &ask->timer, deadline_ms)) {
+    if (asks->outgoing_count == NODE_RPCS_MAX ||
+        !io_timer_set(node->io, &ask->timer, deadline_ms)) {
         ask->done(ask, ETCD_E_TOO_MANY_REQUESTS, (struct slice){ 0 });
         return false;
     }
@@ -96,20 +97,20 @@ static bool ask_begin(struct node *node, struct node_rpc *ask)
     ask->sent_term = 0;
     ask->index = 0;
     list_init(&ask->link);
-    list_push_back(&asks->asked, &ask->link);
-    asks->asked_count++;
+    list_push_back(&asks->outgoing, &ask->link);
+    asks->outgoing_count++;
     return true;
 }
 
 void node_call_leader(struct node *node, struct node_rpc *ask)
 {
-    if (ask_begin(node, ask))
+    if (rpc_begin(node, ask))
         node_want_turn(node);
 }
 
 void node_call_member(struct node *node, uint64_t member, struct node_rpc *ask)
 {
-    if (!ask_begin(node, ask))
+    if (!rpc_begin(node, ask))
         return;
     struct peer_rpc_request sent = { ask->id, ask->question };
     ask->to = member;
@@ -124,13 +125,13 @@ void node_cancel_rpc(struct node_rpc *ask)
         return;
     io_timer_cancel(ask->node->io, &ask->timer);
     list_remove(&ask->link);
-    ask->node->asks->asked_count--;
+    ask->node->asks->outgoing_count--;
     ask->node = NULL;
 }
 
-static struct node_rpc *ask_find(struct node *node, uint64_t id)
+static struct node_rpc *rpc_find(struct node *node, uint64_t id)
 {
-    struct list *all = &node->asks->asked;
+    struct list *all = &node->asks->outgoing;
     for (struct list *at = all->next; at != all; at = at->next) {
         struct node_rpc *ask = LIST_ENTRY(at, struct node_rpc, link);
         if (ask->id == id)
@@ -142,9 +143,9 @@ static struct node_rpc *ask_find(struct node *node, uint64_t id)
 void node_on_answer(void *owner, uint64_t member, const struct peer_rpc_response *answer)
 {
     struct node *node = owner;
-    struct node_rpc *ask = ask_find(node, answer->id);
+    struct node_rpc *ask = rpc_find(node, answer->id);
     if (!ask)
-        return; /* too late */
+        return; /* timed out or cancelled */
     if (ask->to != 0 ? member != ask->to
                      : ask->sent_term == 0 || ask->index != 0 || member != node->status.leader)
         return;
@@ -153,30 +154,31 @@ void node_on_answer(void *owner, uint64_t member, const struct peer_rpc_response
     else if (answer->index <= machine_newest(node->machine)->applied.index)
         finish(ask, ETCD_OK, answer->answer);
     else
-        ask->index = answer->index; /* an answer with an index contains nothing else */
+        ask->index = answer->index; /* a response with an index has no payload */
 }
 
 bool node_rpc_on_removed(struct node *node)
 {
     bool was_requested = false;
-    struct list *all = &node->asks->asked;
+    struct list *all = &node->asks->outgoing;
     for (struct list *at = all->next; at != all;) {
         struct node_rpc *ask = LIST_ENTRY(at, struct node_rpc, link);
         at = at->next;
         if (ask->removes == node->identity.member_id && ask->sent_term != 0) {
             finish(ask, ETCD_OK, (struct slice){ 0 });
             was_requested = true;
-            at = all->next; /* its end may have ended others */
+            at = all->next; /* the callback may have cancelled others */
         }
     }
     return was_requested;
 }
 
-/* What became of a question to the leader of an earlier term that has not answered it.
+/* Determines the outcome of an RPC to which the leader of an earlier term never responded. Returns
+ * false if it must keep waiting.
  *
- * A leader that removes itself hands over leadership before it answers. But a removal shows in the
- * membership, at the latest once an entry of the new term is applied here: nothing of earlier terms
- * can follow it. */
+ * A leader that removes itself transfers leadership before it responds. However, the removal shows
+ * in the membership by the time an entry of the new term is applied, because no entry of an earlier
+ * term can follow that one. */
 static bool is_lost(const struct node *node, const struct node_rpc *ask, enum etcd_error *ret_error)
 {
     *ret_error = ETCD_E_LEADER_CHANGED;
@@ -192,10 +194,10 @@ static bool is_lost(const struct node *node, const struct node_rpc *ask, enum et
            machine_newest(node->machine)->applied.term == node->status.term;
 }
 
-/* Ending one question may end others, so the search begins anew after each one. */
+/* Advances at most one RPC. Its callback may cancel others, so the caller restarts the scan. */
 static bool advance_one(struct node *node)
 {
-    struct list *all = &node->asks->asked;
+    struct list *all = &node->asks->outgoing;
     uint64_t applied = machine_newest(node->machine)->applied.index;
     for (struct list *at = all->next; at != all; at = at->next) {
         struct node_rpc *ask = LIST_ENTRY(at, struct node_rpc, link);
@@ -210,31 +212,31 @@ static bool advance_one(struct node *node)
             finish(ask, error, (struct slice){ 0 });
             return true;
         }
-        if (ask->sent_term == 0 && node->status.leader != 0 && ask_send(node, ask))
+        if (ask->sent_term == 0 && node->status.leader != 0 && rpc_send(node, ask))
             return true;
     }
     return false;
 }
 
-/* ---- answering ---- */
+/* ---- server side ---- */
 
-static void answer(struct taken *t, enum etcd_error error, uint64_t index, struct slice bytes)
+static void answer(struct incoming *t, enum etcd_error error, uint64_t index, struct slice bytes)
 {
     struct node *node = t->node;
     struct peer_rpc_response sent = { t->id, slice_of_text(etcd_error_text(error)), index, bytes };
     list_remove(&t->link);
-    node->asks->taken_count--;
+    node->asks->incoming_count--;
     if (t->member == node->identity.member_id)
         node_on_answer(node, node->status.leader, &sent);
     else
-        IGNORE(!peer_net_send_rpc_response(node->peers, t->member, &sent), "its time-out remains");
+        IGNORE(!peer_net_send_rpc_response(node->peers, t->member, &sent), "the sender times out");
     arena_done(&t->arena);
     free(t);
 }
 
 static void on_changed(struct member_change_request *request, enum etcd_error error)
 {
-    struct taken *t = LIST_ENTRY(request, struct taken, request);
+    struct incoming *t = LIST_ENTRY(request, struct incoming, request);
     answer(t, error, machine_newest(t->node->machine)->applied.index, (struct slice){ 0 });
 }
 
@@ -256,7 +258,7 @@ static bool change_of_pb(const Holdfastpb__MemberChange *pb, struct member_chang
     return true;
 }
 
-static struct node_caller caller_of(const struct taken *t)
+static struct node_caller caller_of(const struct incoming *t)
 {
     const Holdfastpb__Caller *pb = t->question->caller;
     if (!pb)
@@ -266,12 +268,12 @@ static struct node_caller caller_of(const struct taken *t)
                                  .password_revision = pb->password_revision };
 }
 
-static void answer_changes(struct taken *t, const Holdfastpb__ChangeMembers *pb)
+static void handle_changes(struct incoming *t, const Holdfastpb__ChangeMembers *pb)
 {
-    bool is_good = pb->n_changes > 0 && pb->n_changes <= CHANGES_MAX;
-    for (size_t i = 0; is_good && i < pb->n_changes; i++)
-        is_good = change_of_pb(pb->changes[i], &t->changes[i]);
-    if (!is_good) {
+    bool is_valid = pb->n_changes > 0 && pb->n_changes <= CHANGES_MAX;
+    for (size_t i = 0; is_valid && i < pb->n_changes; i++)
+        is_valid = change_of_pb(pb->changes[i], &t->changes[i]);
+    if (!is_valid) {
         answer(t, ETCD_E_MEMBER_BAD_URLS, 0, (struct slice){ 0 });
         return;
     }
@@ -284,14 +286,14 @@ static void answer_changes(struct taken *t, const Holdfastpb__ChangeMembers *pb)
     node_change_members(t->node, &t->request);
 }
 
-static void answer_state(struct taken *t)
+static void handle_state(struct incoming *t)
 {
     struct slice bytes = { 0 };
     bool is_packed = node_cluster_state_pack(t->node, &t->arena, &bytes);
     answer(t, is_packed ? ETCD_OK : ETCD_E_TOO_MANY_REQUESTS, 0, bytes);
 }
 
-static void answer_offer(struct taken *t, const Holdfastpb__OfferSpare *pb)
+static void handle_offer(struct incoming *t, const Holdfastpb__OfferSpare *pb)
 {
     struct membership_member spare = {
         .id = pb->id,
@@ -299,21 +301,21 @@ static void answer_offer(struct taken *t, const Holdfastpb__OfferSpare *pb)
         .zone = pb->zone,
         .roles = RAFT_LEARNER,
     };
-    bool is_good = pb->id != 0 && pb->n_peer_urls > 0 && pb->n_peer_urls <= MEMBERSHIP_URLS_MAX;
-    for (size_t i = 0; is_good && i < pb->n_peer_urls; i++)
+    bool is_valid = pb->id != 0 && pb->n_peer_urls > 0 && pb->n_peer_urls <= MEMBERSHIP_URLS_MAX;
+    for (size_t i = 0; is_valid && i < pb->n_peer_urls; i++)
         spare.peer.urls[spare.peer.count++] = pb->peer_urls[i];
-    if (is_good)
+    if (is_valid)
         node_spare_offer(t->node, &spare);
-    answer(t, is_good ? ETCD_OK : ETCD_E_MEMBER_BAD_URLS, 0, (struct slice){ 0 });
+    answer(t, is_valid ? ETCD_OK : ETCD_E_MEMBER_BAD_URLS, 0, (struct slice){ 0 });
 }
 
-static void answer_finish_upgrade(struct taken *t)
+static void handle_finish_upgrade(struct incoming *t)
 {
-    bool can_rise = node_level_finish_upgrade(t->node);
-    answer(t, can_rise ? ETCD_OK : ETCD_E_OLD_MEMBERS, 0, (struct slice){ 0 });
+    bool is_supported = node_level_finish_upgrade(t->node);
+    answer(t, is_supported ? ETCD_OK : ETCD_E_OLD_MEMBERS, 0, (struct slice){ 0 });
 }
 
-static void answer_stats(struct taken *t, const Holdfastpb__MemberStatsRequest *request)
+static void handle_stats(struct incoming *t, const Holdfastpb__MemberStatsRequest *request)
 {
     struct node_rpcs *asks = t->node->asks;
     struct slice bytes = { 0 };
@@ -321,7 +323,7 @@ static void answer_stats(struct taken *t, const Holdfastpb__MemberStatsRequest *
     answer(t, is_packed ? ETCD_OK : ETCD_E_TOO_MANY_REQUESTS, 0, bytes);
 }
 
-static void answer_question(struct taken *t)
+static void dispatch(struct incoming *t)
 {
     const Holdfastpb__Question *question = t->question;
     struct node_caller caller = caller_of(t);
@@ -332,18 +334,18 @@ static void answer_question(struct taken *t)
     }
     switch (question->question_case) {
     case HOLDFASTPB__QUESTION__QUESTION_CHANGE_MEMBERS:
-        answer_changes(t, question->change_members);
+        handle_changes(t, question->change_members);
         return;
     case HOLDFASTPB__QUESTION__QUESTION_CLUSTER_STATE:
-        answer_state(t);
+        handle_state(t);
         return;
     case HOLDFASTPB__QUESTION__QUESTION_OFFER_SPARE:
-        answer_offer(t, question->offer_spare);
+        handle_offer(t, question->offer_spare);
         return;
     case HOLDFASTPB__QUESTION__QUESTION_FINISH_UPGRADE:
-        answer_finish_upgrade(t);
+        handle_finish_upgrade(t);
         return;
-    case HOLDFASTPB__QUESTION__QUESTION_MEMBER_STATS: /* answered at once */
+    case HOLDFASTPB__QUESTION__QUESTION_MEMBER_STATS: /* handled on arrival */
     case HOLDFASTPB__QUESTION__QUESTION__NOT_SET:
     case _HOLDFASTPB__QUESTION__QUESTION__CASE_IS_INT_SIZE:
         break;
@@ -355,30 +357,30 @@ void node_on_rpc(void *owner, uint64_t member, const struct peer_rpc_request *as
 {
     struct node *node = owner;
     struct node_rpcs *asks = node->asks;
-    struct taken *t = asks->taken_count < TAKEN_MAX ? calloc(1, sizeof *t) : NULL;
+    struct incoming *t = asks->incoming_count < INCOMING_MAX ? calloc(1, sizeof *t) : NULL;
     if (!t)
-        return; /* the client is told by the question's time-out */
+        return; /* the sender times out */
     t->node = node;
     t->member = member;
     t->id = ask->id;
     t->commit_index = raft_commit_index(node->raft);
-    arena_init(&t->arena, QUESTION_BYTES_MAX);
+    arena_init(&t->arena, REQUEST_BYTES_MAX);
     list_init(&t->link);
-    list_push_back(&asks->taken, &t->link);
-    asks->taken_count++;
+    list_push_back(&asks->incoming, &t->link);
+    asks->incoming_count++;
     t->question = (const Holdfastpb__Question *)pb_arena_unpack(
         &t->arena, &holdfastpb__question__descriptor, ask->question);
     if (!t->question)
         answer(t, ETCD_E_REQUEST_TOO_LARGE, 0, (struct slice){ 0 });
     else if (t->question->question_case == HOLDFASTPB__QUESTION__QUESTION_MEMBER_STATS)
-        answer_stats(t, t->question->member_stats);
+        handle_stats(t, t->question->member_stats);
     else
         node_want_turn(node);
 }
 
-/* A client is authorised against every change that was acknowledged before its request arrived. A
- * follower can apply and acknowledge a change before the leader has applied it. */
-static bool may_begin(const struct node *node, const struct taken *t)
+/* A client must be authorised against every change that was acknowledged before its request
+ * arrived, and a follower can apply and acknowledge a change before the leader has applied it. */
+static bool may_begin(const struct node *node, const struct incoming *t)
 {
     if (!node_level_is_settled(node))
         return false;
@@ -387,19 +389,19 @@ static bool may_begin(const struct node *node, const struct taken *t)
             machine_newest(node->machine)->applied.index >= t->commit_index);
 }
 
-/* One answer may end other questions, so the search begins anew after each one. */
-static bool answer_one(struct node *node)
+/* Handles at most one RPC. That may complete others, so the caller restarts the scan. */
+static bool handle_one(struct node *node)
 {
-    struct list *all = &node->asks->taken;
+    struct list *all = &node->asks->incoming;
     for (struct list *at = all->next; at != all; at = at->next) {
-        struct taken *t = LIST_ENTRY(at, struct taken, link);
-        if (t->is_begun)
+        struct incoming *t = LIST_ENTRY(at, struct incoming, link);
+        if (t->is_started)
             continue;
         if (node->status.role != RAFT_LEADER) {
             answer(t, ETCD_E_LEADER_CHANGED, 0, (struct slice){ 0 });
         } else if (may_begin(node, t)) {
-            t->is_begun = true;
-            answer_question(t);
+            t->is_started = true;
+            dispatch(t);
         } else {
             return false;
         }
@@ -408,11 +410,11 @@ static bool answer_one(struct node *node)
     return false;
 }
 
-static void ask_on_turn(struct node *node)
+static void rpcs_on_turn(struct node *node)
 {
-    while (node->asks->asked_count > 0 && advance_one(node))
+    while (node->asks->outgoing_count > 0 && advance_one(node))
         ;
-    while (node->asks->taken_count > 0 && answer_one(node))
+    while (node->asks->incoming_count > 0 && handle_one(node))
         ;
 }
 
@@ -422,35 +424,35 @@ void node_tell_stats(struct node *node, node_stats_fn *fn, void *owner)
     node->asks->stats_owner = owner;
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
-static void ask_leave(struct node *node)
+static void rpcs_leave(struct node *node)
 {
-    while (!list_is_empty(&node->asks->taken)) {
-        struct taken *t = LIST_ENTRY(node->asks->taken.next, struct taken, link);
-        ASSERT(!t->is_begun); /* change_leave has ended these already (change.c) */
+    while (!list_is_empty(&node->asks->incoming)) {
+        struct incoming *t = LIST_ENTRY(node->asks->incoming.next, struct incoming, link);
+        ASSERT(!t->is_started); /* change_leave has already failed those (change.c) */
         answer(t, ETCD_E_STOPPED, 0, (struct slice){ 0 });
     }
-    while (node->asks->asked_count > 0)
-        finish(LIST_ENTRY(node->asks->asked.next, struct node_rpc, link), ETCD_E_STOPPED,
+    while (node->asks->outgoing_count > 0)
+        finish(LIST_ENTRY(node->asks->outgoing.next, struct node_rpc, link), ETCD_E_STOPPED,
                (struct slice){ 0 });
 }
 
-static bool ask_open(struct node *node)
+static bool rpcs_open(struct node *node)
 {
     node->asks = calloc(1, sizeof *node->asks);
     if (!node->asks)
         return false;
     node->asks->next_id = node->io->ops->random(node->io);
-    list_init(&node->asks->asked);
-    list_init(&node->asks->taken);
+    list_init(&node->asks->outgoing);
+    list_init(&node->asks->incoming);
     return true;
 }
 
-static void ask_done(struct node *node)
+static void rpcs_done(struct node *node)
 {
-    while (node->asks && !list_is_empty(&node->asks->taken)) {
-        struct taken *t = LIST_ENTRY(node->asks->taken.next, struct taken, link);
+    while (node->asks && !list_is_empty(&node->asks->incoming)) {
+        struct incoming *t = LIST_ENTRY(node->asks->incoming.next, struct incoming, link);
         list_remove(&t->link);
         arena_done(&t->arena);
         free(t);
@@ -466,9 +468,9 @@ static void set_handlers(struct node *node, struct peer_options *options)
 }
 
 const struct node_module node_rpc_module = {
-    .open = ask_open,
-    .on_turn = ask_on_turn,
-    .leave = ask_leave,
+    .open = rpcs_open,
+    .on_turn = rpcs_on_turn,
+    .leave = rpcs_leave,
     .configure_peers = set_handlers,
-    .done = ask_done,
+    .done = rpcs_done,
 };

@@ -1,6 +1,5 @@
-/* A leader checks from time to time whether another voter should lead instead. That voter has to
- * have been well for a while: a member that comes and goes would take leadership with it each
- * time. */
+/* The leader periodically checks whether another voter should lead instead. That voter must have
+ * been healthy for a while; otherwise a flapping member would cause repeated leader changes. */
 #include "server/cluster/prefer.h"
 
 #include <stdlib.h>
@@ -10,16 +9,16 @@
 #include "server/node/replica/state.h"
 
 enum {
-    LOOK_MS = 500,
-    STABLE_TIMEOUTS = 5, /* in election time-outs */
+    CHECK_INTERVAL_MS = 500,
+    STABLE_TIMEOUTS = 5, /* in election timeouts */
     BEHIND_MAX = 1024,   /* in entries */
 };
 
 struct node_prefer {
     struct node *node;
-    struct timer timer; /* runs while we lead and another member may be preferred */
-    uint64_t chosen;    /* the member that is to lead; 0: this one */
-    uint64_t since_ms;  /* since when it is chosen, without a break */
+    struct timer timer; /* runs while we lead and another member ranks higher */
+    uint64_t chosen;    /* the intended leader; 0: this member */
+    uint64_t since_ms;  /* when `chosen` last changed */
     struct node_transfer transfer;
 };
 
@@ -29,7 +28,7 @@ static int64_t rank(const struct membership_member *member)
     return member->is_in_maintenance ? -1 : (int64_t)member->leader_priority;
 }
 
-static bool is_well(const struct node *node, uint64_t id)
+static bool is_healthy(const struct node *node, uint64_t id)
 {
     struct raft_member_progress progress;
     return peer_net_is_up(node->peers, id) && raft_member_progress(node->raft, id, &progress) &&
@@ -37,8 +36,8 @@ static bool is_well(const struct node *node, uint64_t id)
            progress.match + BEHIND_MAX >= raft_last_pos(node->raft).index;
 }
 
-/* The best of the members that rank above us; NULL: none. */
-static const struct membership_member *better(const struct node *node, bool must_be_well)
+/* Returns the highest-ranking member that outranks us, or NULL. */
+static const struct membership_member *better(const struct node *node, bool must_be_healthy)
 {
     const struct membership *m = &node->membership;
     const struct membership_member *own = membership_by_id(m, node->identity.member_id);
@@ -46,29 +45,29 @@ static const struct membership_member *better(const struct node *node, bool must
     for (uint32_t i = 0; own && i < m->member_count; i++) {
         const struct membership_member *member = &m->members[i];
         if ((member->roles & RAFT_VOTER) && rank(member) > rank(best) &&
-            (!must_be_well || is_well(node, member->id)))
+            (!must_be_healthy || is_healthy(node, member->id)))
             best = member;
     }
     return best == own ? NULL : best;
 }
 
-static void look_again(struct node *node)
+static void schedule_check(struct node *node)
 {
     if (node->status.role != RAFT_LEADER || node->is_leaving || !better(node, false))
         return;
-    if (!io_timer_set(node->io, &node->prefer->timer, io_now_ms(node->io) + LOOK_MS))
-        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+    if (!io_timer_set(node->io, &node->prefer->timer, io_now_ms(node->io) + CHECK_INTERVAL_MS))
+        node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
 
 static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
 {
     struct node_prefer *p = LIST_ENTRY(transfer, struct node_prefer, transfer);
-    p->chosen = 0; /* after a failure, begin from the start */
+    p->chosen = 0; /* start over after a failure */
     if (error != ETCD_OK)
-        look_again(p->node);
+        schedule_check(p->node);
 }
 
-/* An operator is about to stop a member in maintenance, so any other one is better at once. */
+/* A member in maintenance is about to be stopped, so it hands over leadership without delay. */
 static uint64_t stable_ms(const struct node *node)
 {
     const struct membership_member *own =
@@ -94,14 +93,14 @@ static void on_timer(void *owner)
         node_transfer(node, &p->transfer);
         return;
     }
-    look_again(node);
+    schedule_check(node);
 }
 
 static void prefer_on_status(struct node *node, const struct raft_status *before)
 {
     (void)before;
     node->prefer->chosen = 0;
-    look_again(node);
+    schedule_check(node);
 }
 
 static bool prefer_open(struct node *node)
@@ -129,7 +128,7 @@ static void prefer_done(struct node *node)
 const struct node_module node_prefer_module = {
     .open = prefer_open,
     .on_status = prefer_on_status,
-    .on_members = look_again,
+    .on_members = schedule_check,
     .stop = prefer_stop,
     .done = prefer_done,
 };

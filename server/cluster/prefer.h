@@ -1,4 +1,4 @@
-/* prefer.h: hands leadership to the member that should have it (--leader-priority), and away from a
+/* prefer.h: transfers leadership to the preferred member (--leader-priority), and away from a
  * member in maintenance. */
 #ifndef SERVER_CLUSTER_PREFER_H
 #define SERVER_CLUSTER_PREFER_H

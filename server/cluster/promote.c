@@ -1,7 +1,7 @@
-/* A member that is added as a voter, or to replace another one, begins as a learner (membership.h,
- * enum member_aim). It has no vote while it gets the data, so that no addition weakens the quorum.
- * The leader promotes it when it has caught up; the member that it replaces is removed in the same
- * joint step. */
+/* A member that is added as a voter or as a replacement starts as a learner (enum member_aim in
+ * membership.h). It has no vote while it receives the data, so adding it never weakens the quorum.
+ * Once it has caught up, the leader promotes it and removes any member that it replaces in a single
+ * joint change. */
 #include "server/cluster/promote.h"
 
 #include <stdlib.h>
@@ -11,14 +11,14 @@
 #include "server/node/replica/state.h"
 
 enum {
-    LOOK_MS = 50,
-    BEHIND_MAX = 4096, /* in entries: what a busy leader has under way */
+    CHECK_INTERVAL_MS = 50,
+    BEHIND_MAX = 4096, /* entries; about what a busy leader has in flight */
 };
 
 struct node_promote {
     struct node *node;
-    struct timer timer; /* checks again while there is a learner to promote */
-    bool is_asking;
+    struct timer timer; /* runs while there is a learner to promote */
+    bool is_changing;
     struct member_change changes[2];
     struct member_change_request request;
 };
@@ -44,23 +44,23 @@ static const struct membership_member *first_candidate(const struct node *node, 
     return NULL;
 }
 
-static void look_again(struct node *node)
+static void schedule_check(struct node *node)
 {
     struct node_promote *p = node->promote;
-    if (node->status.role != RAFT_LEADER || node->is_leaving || p->is_asking ||
+    if (node->status.role != RAFT_LEADER || node->is_leaving || p->is_changing ||
         !first_candidate(node, false))
         return;
-    if (!io_timer_set(node->io, &p->timer, io_now_ms(node->io) + LOOK_MS))
-        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+    if (!io_timer_set(node->io, &p->timer, io_now_ms(node->io) + CHECK_INTERVAL_MS))
+        node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
 
 static void on_changed(struct member_change_request *request, enum etcd_error error)
 {
     struct node_promote *p = LIST_ENTRY(request, struct node_promote, request);
-    p->is_asking = false;
+    p->is_changing = false;
     if (error == ETCD_OK)
         LOG_INFOF("promoted a learner that has caught up", log_id("member", p->changes[0].id));
-    look_again(p->node);
+    schedule_check(p->node);
 }
 
 static void on_timer(void *owner)
@@ -70,10 +70,10 @@ static void on_timer(void *owner)
     const struct membership_member *ready =
         node->status.role == RAFT_LEADER && !node->is_leaving ? first_candidate(node, true) : NULL;
     if (!ready) {
-        look_again(node);
+        schedule_check(node);
         return;
     }
-    p->is_asking = true;
+    p->is_changing = true;
     p->changes[0] = (struct member_change){ .type = MEMBER_PROMOTE, .id = ready->id };
     p->changes[1] = (struct member_change){ .type = MEMBER_REMOVE, .id = ready->replaces };
     p->request = (struct member_change_request){
@@ -87,7 +87,7 @@ static void on_timer(void *owner)
 static void promote_on_status(struct node *node, const struct raft_status *before)
 {
     (void)before;
-    look_again(node);
+    schedule_check(node);
 }
 
 static bool promote_open(struct node *node)
@@ -115,7 +115,7 @@ static void promote_done(struct node *node)
 const struct node_module node_promote_module = {
     .open = promote_open,
     .on_status = promote_on_status,
-    .on_members = look_again,
+    .on_members = schedule_check,
     .stop = promote_stop,
     .done = promote_done,
 };

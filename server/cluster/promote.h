@@ -1,4 +1,5 @@
-/* promote.h: gives learners that are to become voters their vote when they have caught up. */
+/* promote.h: automatically promotes learners that are meant to become voters, once they catch
+ * up. */
 #ifndef SERVER_CLUSTER_PROMOTE_H
 #define SERVER_CLUSTER_PROMOTE_H
 

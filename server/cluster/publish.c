@@ -10,7 +10,7 @@
 enum { PUBLISH_BYTES_MAX = 16 << 10 };
 
 struct node_publish {
-    bool is_due; /* not published yet, or refused */
+    bool is_due; /* not published yet, or the last attempt failed */
     bool is_settled;
     struct request request;
     struct arena arena;
@@ -32,7 +32,7 @@ static bool attributes_are_known(const struct node *node)
     return true;
 }
 
-/* Whether the log has had the name and URLs once, or cannot have them. */
+/* Whether the name and URLs have been published at least once, or cannot be published. */
 static bool publish_is_settled(const struct node *node)
 {
     return node_is_read_only(node) || node->publish->is_settled;
@@ -42,7 +42,7 @@ static void on_published(struct request *request)
 {
     struct node_publish *p = LIST_ENTRY(request, struct node_publish, request);
     arena_done(&p->arena);
-    /* Do not publish again from here: if too many requests wait, this runs inside node_submit. */
+    /* Do not retry from here: if the request queue is full, this runs inside node_submit. */
     p->is_due |= request->reply.error != ETCD_OK;
     p->is_settled |= request->reply.error == ETCD_OK;
 }
@@ -52,7 +52,7 @@ static void publish_on_turn(struct node *node)
     struct node_publish *p = node->publish;
     if (!p->is_due || node_is_read_only(node) || !node->is_serving || node->is_leaving ||
         p->request.state != REQUEST_IDLE)
-        return; /* if it is under way, its end leads here again */
+        return; /* if a request is in flight, we get here again when it completes */
     p->is_due = false;
     if (attributes_are_known(node)) {
         p->is_settled = true;
@@ -79,7 +79,7 @@ static void publish_on_turn(struct node *node)
     node_submit(node, &p->request);
 }
 
-/* The new membership may not have the name and URLs any more. */
+/* The new membership may lack our name and URLs. */
 static void publish_on_members(struct node *node)
 {
     node->publish->is_due = true;

@@ -1,4 +1,4 @@
-/* publish.h: tells the cluster this member's name and client URLs, until the log has them. */
+/* publish.h: publishes this member's name and client URLs, retrying until they are in the log. */
 #ifndef SERVER_CLUSTER_PUBLISH_H
 #define SERVER_CLUSTER_PUBLISH_H
 

@@ -7,7 +7,7 @@
 #include "server/node/replica/config.h"
 #include "server/node/replica/state.h"
 
-/* Several times the longest interval between two dials of a member. */
+/* Several times the longest interval between connection attempts. */
 enum { REPORT_TTL_MS = 5000 };
 
 struct report {
@@ -16,16 +16,16 @@ struct report {
 };
 
 struct node_removal {
-    struct report reports[NODE_LINKS_MAX]; /* the latest one of each member */
-    uint64_t uncontested_ms;               /* since when there have been reports, and no leader */
+    struct report reports[NODE_LINKS_MAX]; /* the latest from each member */
+    uint64_t uncontested_ms;               /* since when we have had reports but no leader */
     bool is_due;
     bool is_confirmed;
-    struct timer timer; /* runs until the last messages have left */
+    struct timer timer; /* delays the stop until the last messages are sent */
 };
 
 /* ---- stopping ---- */
 
-static void end(void *owner)
+static void stop_node(void *owner)
 {
     const struct node *node = owner;
     if (node->removal->is_confirmed)
@@ -37,7 +37,7 @@ static void end(void *owner)
                                     "directory to join again");
 }
 
-static void end_in(struct node *node, uint64_t wait_ms, bool is_confirmed)
+static void stop_after(struct node *node, uint64_t wait_ms, bool is_confirmed)
 {
     struct node_removal *r = node->removal;
     if (r->is_due)
@@ -45,7 +45,7 @@ static void end_in(struct node *node, uint64_t wait_ms, bool is_confirmed)
     r->is_due = true;
     r->is_confirmed = is_confirmed;
     if (!io_timer_set(node->io, &r->timer, io_now_ms(node->io) + wait_ms))
-        end(node);
+        stop_node(node);
 }
 
 bool node_removal_is_confirmed(const struct node *node)
@@ -53,7 +53,7 @@ bool node_removal_is_confirmed(const struct node *node)
     return node->removal->is_confirmed;
 }
 
-/* ---- reports of other members ---- */
+/* ---- reports from other members ---- */
 
 /* Replaces the member's previous report, or else the oldest one. */
 static void report_add(struct node_removal *r, uint64_t member, uint64_t now_ms)
@@ -95,8 +95,8 @@ static bool voters_agree(const struct node *node, uint64_t now_ms)
     return reports > others / 2 && (reports >= 2 || voters == 1);
 }
 
-/* A member repeats its refusal each time we dial it. The node stops a heartbeat later, since a
- * client that asked it for its own removal may still wait for the response. */
+/* A member repeats its rejection each time we connect. The node stops one heartbeat interval later,
+ * because a client that requested the removal through this node may still await its response. */
 static void removal_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why)
 {
     struct node_removal *r = node->removal;
@@ -104,23 +104,23 @@ static void removal_on_refused(struct node *node, uint64_t member, enum peer_unw
     uint64_t now_ms = io_now_ms(node->io);
     if (why != PEER_UNWELCOME_REMOVED && why != PEER_UNWELCOME_FENCED)
         return;
-    /* A joining member without a log knows only strangers, and has nothing to lose. */
+    /* A joining member without a log knows no other members, and has nothing to lose. */
     if (!node_config_is_member(node, member) && m->member_count > 0)
         return;
     report_add(r, member, now_ms);
     if (node->status.leader != 0)
         r->uncontested_ms = now_ms;
-    uint64_t patience_ms =
+    uint64_t leaderless_max_ms =
         REMOVAL_LEADERLESS_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
     bool is_fenced = why == PEER_UNWELCOME_FENCED;
     bool is_expected =
         node_rpc_on_removed(node) || membership_is_removed(m, node->identity.member_id);
     bool is_confirmed = !is_fenced && (is_expected || voters_agree(node, now_ms));
-    if (is_confirmed || is_fenced || now_ms - r->uncontested_ms >= patience_ms)
-        end_in(node, node->options.heartbeat_ms, is_confirmed);
+    if (is_confirmed || is_fenced || now_ms - r->uncontested_ms >= leaderless_max_ms)
+        stop_after(node, node->options.heartbeat_ms, is_confirmed);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static void removal_on_status(struct node *node, const struct raft_status *before)
 {
@@ -129,14 +129,14 @@ static void removal_on_status(struct node *node, const struct raft_status *befor
     peer_net_set_era(node->peers, era_of(node->status.term));
 }
 
-/* A leader first hands over leadership (thesis §4.2.2), and the message that does this has to
- * leave. */
+/* A leader needs time to transfer leadership first (thesis §4.2.2). */
 static void removal_on_members(struct node *node)
 {
     const struct node_options *o = &node->options;
     if (membership_is_removed(&node->membership, node->identity.member_id))
-        end_in(node, node->status.role == RAFT_LEADER ? o->election_timeout_ms : o->heartbeat_ms,
-               true);
+        stop_after(node,
+                   node->status.role == RAFT_LEADER ? o->election_timeout_ms : o->heartbeat_ms,
+                   true);
 }
 
 static bool removal_open(struct node *node)
@@ -144,7 +144,7 @@ static bool removal_open(struct node *node)
     node->removal = calloc(1, sizeof *node->removal);
     if (!node->removal)
         return false;
-    timer_init(&node->removal->timer, end, node);
+    timer_init(&node->removal->timer, stop_node, node);
     return true;
 }
 

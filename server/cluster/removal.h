@@ -1,17 +1,18 @@
 /* removal.h: stops a member once it learns that it was removed from the cluster.
  *
- * The entry that removes a member need not reach it, so it also listens to the members that refuse
- * its connections. One report is not enough to stop a working member, or to give up its data:
+ * A removed member may never receive the entry that removes it, so it also relies on reports from
+ * members that reject its connections. A single report is not enough to stop a working member or to
+ * discard its data:
  *
- *   Confirmed    The removal is applied here; or a majority of the other voters reports it, and at
- *                least two unless the cluster has one voter; or one member reports a removal that
- *                is in our own log, or that a client has just requested through us.
- *   Unconfirmed  One member keeps reporting it while we have had no leader for
- *                REMOVAL_LEADERLESS_TIMEOUTS election timeouts: the other members that we know may
- *                be gone. Or one member reports it from a later era, which is how
- *                --force-new-cluster fences the old members off and prevents a split brain.
+ * - Confirmed: the removal is applied locally; or a majority of the other voters report it (at
+ *   least two, unless the cluster has a single voter); or one member reports a removal that is in
+ *   our own log, or that a client has just requested through us.
+ * - Unconfirmed: one member keeps reporting it while we have had no leader for
+ *   REMOVAL_LEADERLESS_TIMEOUTS election timeouts, since the other members that we know may be
+ *   gone. Or one member reports it from a later era, which is how --force-new-cluster fences the
+ *   old members and prevents a split brain.
  *
- * In both cases the node fails with EXIT_CODE_REMOVED. Thread: the loop's. */
+ * In both cases the node fails with EXIT_CODE_REMOVED. Thread: the event loop. */
 #ifndef SERVER_CLUSTER_REMOVAL_H
 #define SERVER_CLUSTER_REMOVAL_H
 

@@ -1,7 +1,7 @@
-/* The leader replaces a voter that it has not heard of for --replace-after by a spare: one at a
- * time, and none that an operator is working on. The spare begins as a learner. The lost member is
- * removed in the step that gives the spare its vote (promote.c), so there is a majority all the
- * time. */
+/* When a voter has been silent for --replace-after, the leader replaces it with a spare. It
+ * replaces one member at a time, and never one in maintenance. The spare starts as a learner, and
+ * the failed member is removed in the same change that promotes it (promote.c), so the cluster
+ * keeps its quorum throughout. */
 #include "server/cluster/spare.h"
 
 #include <stdlib.h>
@@ -13,36 +13,36 @@
 #include "server/node/replica/state.h"
 
 enum {
-    LOOK_MS = 1000,
-    SPARE_SILENT_MS = 10000, /* a spare that is silent for this long is forgotten */
+    CHECK_INTERVAL_MS = 1000,
+    SPARE_SILENT_MS = 10000, /* an offer expires after this long */
 };
 
 struct node_spare {
     struct node *node;
-    struct timer timer;        /* runs while we lead */
+    struct timer timer;        /* runs while we are the leader */
     struct membership offered; /* the spares, as if they were members */
     struct {
         uint64_t id;
         uint64_t heard_ms;
-    } heard[RAFT_MEMBERS_MAX]; /* when each of `offered` was heard, in any order */
+    } heard[RAFT_MEMBERS_MAX]; /* latest offer of each spare, in any order */
     struct {
         uint64_t id; /* 0: free */
         uint64_t since_ms;
     } lost[RAFT_MEMBERS_MAX];
-    bool is_asking;
-    struct membership chosen; /* its texts must live until the change is made */
+    bool is_changing;
+    struct membership chosen; /* owns the strings until the change completes */
     struct member_change change;
     struct member_change_request request;
 };
 
-/* ---- who waits ---- */
+/* ---- available spares ---- */
 
 static void forget_silent(struct node_spare *s, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         if (s->heard[i].id == 0 || now_ms - s->heard[i].heard_ms < SPARE_SILENT_MS)
             continue;
-        IGNORE(!membership_remove(&s->offered, s->heard[i].id), "it was there");
+        IGNORE(!membership_remove(&s->offered, s->heard[i].id), "it is always present");
         s->heard[i].id = 0;
     }
 }
@@ -57,15 +57,15 @@ void node_spare_offer(struct node *node, const struct membership_member *spare)
         if (s->heard[i].id == spare->id || (s->heard[i].id == 0 && at == RAFT_MEMBERS_MAX))
             at = i;
     if (at == RAFT_MEMBERS_MAX || membership_put(&s->offered, spare) != MEMBERSHIP_OK)
-        return; /* there are enough spares */
+        return; /* we have enough spares */
     if (s->heard[at].id != spare->id)
-        LOG_INFOF("a spare member waits", log_text("name", spare->name),
+        LOG_INFOF("a spare is available", log_text("name", spare->name),
                   log_text("zone", spare->zone));
     s->heard[at].id = spare->id;
     s->heard[at].heard_ms = now_ms;
 }
 
-/* ---- who is lost ---- */
+/* ---- detecting failed members ---- */
 
 static bool is_heard(const struct node *node, uint64_t id)
 {
@@ -74,7 +74,7 @@ static bool is_heard(const struct node *node, uint64_t id)
            (raft_member_progress(node->raft, id, &progress) && progress.active);
 }
 
-/* When the member was lost; UINT64_MAX: it is not lost. */
+/* Returns the time at which the member was lost, or UINT64_MAX if it is not lost. */
 static uint64_t lost_since(struct node_spare *s, uint64_t id, bool is_lost, uint64_t now_ms)
 {
     uint32_t at = RAFT_MEMBERS_MAX;
@@ -94,7 +94,7 @@ static uint64_t lost_since(struct node_spare *s, uint64_t id, bool is_lost, uint
     return s->lost[at].since_ms;
 }
 
-/* Makes room for others: a member that was replaced is never heard again. */
+/* Frees the slots of removed members, which will never be heard from again. */
 static void forget_gone(struct node *node)
 {
     struct node_spare *s = node->spare;
@@ -103,30 +103,30 @@ static void forget_gone(struct node *node)
             s->lost[i].id = 0;
 }
 
-/* NULL: no member is to be replaced, or one is being replaced or added already. Either way all
- * members are looked at. Otherwise one that came back meanwhile would still count as lost since
- * then, and would be replaced when it is silent for a moment. */
+/* Returns the member to replace, or NULL if there is none or another member is already being added.
+ * Always scans all members: otherwise one that came back in the meantime would keep its old
+ * timestamp, and be replaced after its next brief silence. */
 static const struct membership_member *to_replace(struct node *node, uint64_t now_ms)
 {
     const struct membership_member *found = NULL;
-    bool is_under_way = false;
+    bool is_adding = false;
     forget_gone(node);
     for (uint32_t i = 0; i < node->membership.member_count; i++) {
         const struct membership_member *member = &node->membership.members[i];
         bool is_lost = (member->roles & RAFT_VOTER) && !is_heard(node, member->id);
         uint64_t since_ms = lost_since(node->spare, member->id, is_lost, now_ms);
-        is_under_way |= member->aim != MEMBER_AIM_NONE;
+        is_adding |= member->aim != MEMBER_AIM_NONE;
         if (since_ms != UINT64_MAX && now_ms - since_ms >= node->options.replace_after_ms &&
             !member->is_in_maintenance && !found)
             found = member;
     }
-    return is_under_way ? NULL : found;
+    return is_adding ? NULL : found;
 }
 
-/* ---- who takes its place ---- */
+/* ---- choosing a replacement ---- */
 
-static bool keeps_what_is_survived(const struct node *node, const struct membership_member *lost,
-                                   const struct membership_member *spare)
+static bool keeps_fault_tolerance(const struct node *node, const struct membership_member *lost,
+                                  const struct membership_member *spare)
 {
     struct survival_member before[RAFT_MEMBERS_MAX];
     struct survival_member after[RAFT_MEMBERS_MAX];
@@ -141,7 +141,7 @@ static bool keeps_what_is_survived(const struct node *node, const struct members
     return survival_is_kept(before, count, after, count);
 }
 
-/* A spare of the same zone, or else one that lets the cluster survive as much as before. */
+/* Returns a spare in the same zone, or else one that preserves the cluster's fault tolerance. */
 static const struct membership_member *spare_for(const struct node *node,
                                                  const struct membership_member *lost)
 {
@@ -151,7 +151,7 @@ static const struct membership_member *spare_for(const struct node *node,
         const struct membership_member *spare = &offered->members[i];
         if (strcmp(spare->zone, lost->zone) == 0)
             return spare;
-        if (!found && keeps_what_is_survived(node, lost, spare))
+        if (!found && keeps_fault_tolerance(node, lost, spare))
             found = spare;
     }
     return found;
@@ -160,10 +160,10 @@ static const struct membership_member *spare_for(const struct node *node,
 static void on_added(struct member_change_request *request, enum etcd_error error)
 {
     struct node_spare *s = LIST_ENTRY(request, struct node_spare, request);
-    s->is_asking = false;
+    s->is_changing = false;
     membership_done(&s->chosen);
     if (error != ETCD_OK)
-        LOG_WARNF("a lost member cannot be replaced now", log_id("member", s->change.replaces),
+        LOG_WARNF("cannot replace a lost member now", log_id("member", s->change.replaces),
                   log_text("why", etcd_error_text(error)));
 }
 
@@ -172,10 +172,10 @@ static void replace(struct node *node, const struct membership_member *lost,
 {
     struct node_spare *s = node->spare;
     if (membership_put(&s->chosen, spare) != MEMBERSHIP_OK)
-        return; /* a later timer tries again */
-    LOG_WARNF("a spare takes the place of a lost member", log_id("lost", lost->id),
+        return; /* retried at the next check */
+    LOG_WARNF("replacing a lost member with a spare", log_id("lost", lost->id),
               log_text("lost-name", lost->name), log_text("spare", spare->name));
-    s->is_asking = true;
+    s->is_changing = true;
     s->change = (struct member_change){
         .type = MEMBER_ADD_LEARNER,
         .id = spare->id,
@@ -191,14 +191,14 @@ static void replace(struct node *node, const struct membership_member *lost,
     node_change_members(node, &s->request);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
-static void look_again(struct node *node)
+static void schedule_check(struct node *node)
 {
     if (node->status.role != RAFT_LEADER || node->is_leaving || node->options.replace_after_ms == 0)
         return;
-    if (!io_timer_set(node->io, &node->spare->timer, io_now_ms(node->io) + LOOK_MS))
-        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+    if (!io_timer_set(node->io, &node->spare->timer, io_now_ms(node->io) + CHECK_INTERVAL_MS))
+        node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
 
 static void on_timer(void *owner)
@@ -207,21 +207,20 @@ static void on_timer(void *owner)
     uint64_t now_ms = io_now_ms(node->io);
     forget_silent(node->spare, now_ms);
     const struct membership_member *lost =
-        node->status.role == RAFT_LEADER && !node->spare->is_asking ? to_replace(node, now_ms)
-                                                                    : NULL;
+        node->status.role == RAFT_LEADER && !node->spare->is_changing ? to_replace(node, now_ms)
+                                                                      : NULL;
     const struct membership_member *spare = lost ? spare_for(node, lost) : NULL;
     if (spare)
         replace(node, lost, spare);
-    look_again(node);
+    schedule_check(node);
 }
 
-/* A new leader counts from its election on: it cannot know for how long other members have been
- * gone. */
+/* A new leader counts from its election, since it cannot know how long a member has been down. */
 static void spare_on_status(struct node *node, const struct raft_status *before)
 {
     if (node->status.role == RAFT_LEADER && before->role != RAFT_LEADER)
         memset(node->spare->lost, 0, sizeof node->spare->lost);
-    look_again(node);
+    schedule_check(node);
 }
 
 static bool spare_open(struct node *node)

@@ -1,4 +1,4 @@
-/* Hands leadership over on request (thesis §3.10). */
+/* Transfers leadership on request (thesis §3.10). */
 #include "server/cluster/transfer.h"
 
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 enum { TRANSFERS_MAX = 64 };
 
 struct node_transfers {
-    struct list all; /* struct node_transfer */
+    struct list all; /* of struct node_transfer */
     uint32_t count;
 };
 
@@ -30,7 +30,7 @@ static void on_timeout(void *owner)
     finish(owner, ETCD_E_TIMEOUT_TRANSFER);
 }
 
-/* The same errors as etcd's MoveLeader, in the same order. */
+/* Returns the same errors as etcd's MoveLeader, checked in the same order. */
 static enum etcd_error refusal(const struct node *node, uint64_t to)
 {
     if (node->has_failed || node->is_leaving)
@@ -50,8 +50,8 @@ void node_transfer(struct node *node, struct node_transfer *transfer)
         transfer->done(transfer, error);
         return;
     }
-    /* The core gives up after one election time-out, but the target may still be campaigning
-     * then. */
+    /* The Raft core gives up after one election timeout, but the target may still be campaigning at
+     * that point. */
     uint64_t deadline_ms = io_now_ms(node->io) + 2ull * node->options.election_timeout_ms;
     timer_init(&transfer->timer, on_timeout, transfer);
     if (!io_timer_set(node->io, &transfer->timer, deadline_ms)) {
@@ -94,7 +94,7 @@ static void finish_all(struct node *node, uint64_t leader, enum etcd_error error
         finish(LIST_ENTRY(ended.next, struct node_transfer, link), error);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static void transfer_on_status(struct node *node, const struct raft_status *before)
 {

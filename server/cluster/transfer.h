@@ -1,17 +1,17 @@
-/* transfer.h: hands leadership over on request. */
+/* transfer.h: leadership transfer on request. */
 #ifndef SERVER_CLUSTER_TRANSFER_H
 #define SERVER_CLUSTER_TRANSFER_H
 
 #include "server/node/node.h"
 #include "server/node/replica/module.h"
 
-/* Hands leadership to a member (etcd: MoveLeader). `done` is called exactly once, unless cancelled;
- * it may run inside node_transfer. */
+/* A leadership transfer (etcd's MoveLeader). `done` is called exactly once, unless cancelled, and
+ * may run inside node_transfer. */
 struct node_transfer {
     uint64_t to;
     void (*done)(struct node_transfer *transfer, enum etcd_error error);
     /* Internal. */
-    struct node *node; /* NULL: not under way */
+    struct node *node; /* NULL: not in progress */
     struct timer timer;
     struct list link;
 };

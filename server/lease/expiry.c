@@ -1,23 +1,23 @@
-/* The clock of the leases. Only the leader has it; for all other members no time passes.
+/* The lease clock. It runs only on the leader; other members do not count down leases.
  *
- * Once everything before its term is applied, a new leader reads all leases in a job. It gives each
- * lease its full time, or what remained at the last checkpoint, plus an election time-out. So a
- * lease never ends before the time that was last promised, whichever leader promised it, and it
- * ends later by at most one checkpoint interval, one election and the time of that job.
+ * Once a new leader has applied everything before its term, it loads all leases in a job. Each
+ * lease gets its full TTL, or the time remaining at its last checkpoint, plus one election timeout.
+ * A lease therefore never expires before the time that any leader last promised, and it expires
+ * late by at most one checkpoint interval, one election and the duration of the load.
  *
- * Time in which the leader does not answer a renewal never counts against a lease, since other
- * users can make it long. The clock stands still until the job is done, and a lease does not expire
- * while a renewal of it waits.
+ * Time during which the leader does not respond to a renewal never counts against a lease, because
+ * other users can prolong it. The clock is paused until the load finishes, and a lease does not
+ * expire while a renewal is pending.
  *
- * The clock writes its findings to the log: the ends of leases in batches, one after the other, and
- * checkpoints of leases that run for long. Both name the term in which they were found. In the log
- * of another term they have no effect, since the next leader may have renewed the lease (etcd issue
- * 15247). Both also name how far the log was applied. They have no effect on a lease with the same
- * id that was granted later. The owners of the waiting leases share each batch equally.
+ * The clock proposes two kinds of batches, one of each at a time: revocations of expired leases,
+ * and checkpoints of long-lived ones. Both carry the leader's term and have no effect in any other
+ * term, because the next leader may have renewed the lease (etcd issue 15247). Both also carry the
+ * applied index, so that they do not affect a later lease with the same ID. Each batch is shared
+ * equally among the owners of the queued leases.
  *
- * While another cluster is copied into this one (`holdfastctl migrate`), only the copier renews
- * leases. When it pauses, the clock renews them for a while: if one ended here alone, the clusters
- * would differ, and the copy be lost. */
+ * While another cluster is being copied into this one (`holdfastctl migrate`), only the copier
+ * renews leases. If it pauses, the clock renews them for a while: a lease that expired only here
+ * would make the clusters diverge and invalidate the copy. */
 #include "server/lease/expiry.h"
 
 #include <stdlib.h>
@@ -32,18 +32,18 @@
 enum {
     BATCH_MAX = 250,
     EXPIRY_RETRY_MS = 10,
-    STEPS_A_TURN = 2000, /* leases checked per turn: well under a millisecond */
+    STEPS_PER_TURN = 2000, /* leases checked per turn: well under a millisecond */
     CHANGES_MIN = 64,
     COPIER_PAUSE_MS = 60 * 60 * 1000,
     MS_PER_S = 1000,
 };
 
-/* Leases that are written to the log together. */
+/* Leases that are proposed in one log entry. */
 struct lease_batch {
     struct request request;
     struct node *node;
     bool is_running;
-    uint64_t seen_index; /* applied when the first lease was put in */
+    uint64_t seen_index; /* applied index when the first lease was added */
     uint32_t count;
     int64_t ids[BATCH_MAX];
     int64_t remaining_s[BATCH_MAX]; /* for checkpoints only */
@@ -58,21 +58,21 @@ struct lease_change {
 };
 
 struct node_lease_clock {
-    struct lease_table *table; /* set while the clock runs, on the leader */
+    struct lease_table *table; /* set while the clock runs */
     bool is_loading;
-    uint64_t term; /* term that the clock runs in */
-    uint64_t news;
-    uint64_t paused_ms;           /* how long the load took: the table's times lag by that much */
-    struct lease_change *changes; /* changes applied since the load began */
+    uint64_t term; /* term in which the clock runs */
+    uint64_t generation;
+    uint64_t paused_ms;           /* duration of the load; the table's times lag by this */
+    struct lease_change *changes; /* applied since the load started */
     size_t change_count;
     size_t change_capacity;
     struct lease_batch expired;
     struct lease_batch checkpoints;
-    int64_t copied_revision; /* the newest one that another cluster had, as it was seen last */
-    uint64_t copied_ms;      /* when it was seen first */
+    int64_t copied_revision; /* latest revision copied from another cluster */
+    uint64_t copied_ms;      /* when that revision was first seen */
 };
 
-/* The job that reads all leases. */
+/* The job that loads all leases. */
 struct lease_load {
     struct io_job job;
     struct node *node;
@@ -82,7 +82,7 @@ struct lease_load {
     uint64_t now_ms;
     uint64_t extra_ms;
     uint64_t checkpoint_interval_ms;
-    struct lease_table *table; /* made by the job */
+    struct lease_table *table; /* created by the job */
     enum keyspace_err err;
 };
 
@@ -93,14 +93,14 @@ struct lease_release {
     struct lease_table *table;
 };
 
-/* ---- one lease ---- */
+/* ---- individual leases ---- */
 
 static uint64_t clock_now_ms(const struct node *node)
 {
     return io_now_ms(node->io) - node->lease_clock->paused_ms;
 }
 
-/* Only a lease that runs for longer than an interval is worth a checkpoint. */
+/* Only a lease that outlasts the checkpoint interval needs checkpoints. */
 static void entry_start(struct lease_entry *e, uint64_t now_ms, uint64_t lasts_ms,
                         uint64_t interval_ms)
 {
@@ -108,8 +108,8 @@ static void entry_start(struct lease_entry *e, uint64_t now_ms, uint64_t lasts_m
     e->checkpoint_ms = lasts_ms > interval_ms ? now_ms + interval_ms : UINT64_MAX;
 }
 
-static bool table_take(struct lease_table *t, const struct keyspace_lease *lease, uint64_t now_ms,
-                       uint64_t extra_ms, uint64_t interval_ms)
+static bool table_insert(struct lease_table *t, const struct keyspace_lease *lease, uint64_t now_ms,
+                         uint64_t extra_ms, uint64_t interval_ms)
 {
     struct lease_entry *e = lease_table_find(t, lease->id);
     if (!e)
@@ -131,7 +131,7 @@ void node_lease_renew(struct node *node, struct lease_entry *e)
                 node->options.lease_checkpoint_ms);
 }
 
-/* ---- a table goes ---- */
+/* ---- stopping the clock ---- */
 
 static void release_run(struct io_job *job)
 {
@@ -145,7 +145,7 @@ static void release_done(struct io_job *job)
     free(release);
 }
 
-/* Frees the table in a job, since a million leases take a while. */
+/* Frees the table in a job, since that is slow with a million leases. */
 static void table_release(struct node *node, struct lease_table *table)
 {
     struct lease_release *release = table ? calloc(1, sizeof *release) : NULL;
@@ -165,17 +165,17 @@ static void clock_stop(struct node *node)
         LOG_DEBUGF("this member no longer expires leases", log_number("leases", l->table->count));
     table_release(node, l->table);
     l->table = NULL;
-    l->is_loading = false; /* a load that is still under way belongs to another term */
+    l->is_loading = false; /* any load still running belongs to another term */
     l->change_count = 0;
     if (!l->checkpoints.is_running)
-        l->checkpoints.count = 0; /* what was gathered during the load */
-    node->lease_clock->news++;
+        l->checkpoints.count = 0; /* drop those gathered during the load */
+    node->lease_clock->generation++;
 }
 
-/* ---- what is applied ---- */
+/* ---- applied changes ---- */
 
-/* Keeps changes that are applied while the job reads, for when it is done. */
-static void change_keep(struct node *node, struct lease_change change)
+/* Buffers a change that is applied during the load, to be replayed afterwards. */
+static void change_buffer(struct node *node, struct lease_change change)
 {
     struct node_lease_clock *l = node->lease_clock;
     if (!l->is_loading)
@@ -184,7 +184,7 @@ static void change_keep(struct node *node, struct lease_change change)
         size_t capacity = l->change_capacity ? 2 * l->change_capacity : CHANGES_MIN;
         struct lease_change *grown = realloc(l->changes, capacity * sizeof *grown);
         if (!grown) {
-            clock_stop(node); /* a later turn begins again */
+            clock_stop(node); /* a later turn restarts the load */
             return;
         }
         l->changes = grown;
@@ -199,9 +199,9 @@ static void change_apply(struct node *node, const struct lease_change *change)
     struct lease_entry *e = lease_table_find(l->table, change->lease.id);
     switch (change->type) {
     case LEASE_GRANTED:
-        if (!table_take(l->table, &change->lease, clock_now_ms(node), 0,
-                        node->options.lease_checkpoint_ms))
-            node_fail(node, EXIT_CODE_FAILURE, "a lease cannot be kept", "out of memory");
+        if (!table_insert(l->table, &change->lease, clock_now_ms(node), 0,
+                          node->options.lease_checkpoint_ms))
+            node_fail(node, EXIT_CODE_FAILURE, "cannot track a lease", "out of memory");
         break;
     case LEASE_ENDED:
         if (e)
@@ -220,7 +220,7 @@ static void on_change(struct node *node, enum lease_change_type type, struct key
     if (node->lease_clock->table)
         change_apply(node, &change);
     else
-        change_keep(node, change);
+        change_buffer(node, change);
 }
 
 static void on_granted(void *owner, const struct keyspace_lease *lease)
@@ -243,7 +243,7 @@ static const struct keyspace_lease_events events = { .granted = on_granted,
                                                      .ended = on_ended,
                                                      .checkpointed = on_checkpointed };
 
-/* ---- a term begins ---- */
+/* ---- loading, at the start of a term ---- */
 
 static void load_run(struct io_job *job)
 {
@@ -258,15 +258,15 @@ static void load_run(struct io_job *job)
     while (found) {
         load->err = keyspace_leases_next(&walk, &lease, &found);
         found = found && load->err == KEYSPACE_OK;
-        if (found && !table_take(load->table, &lease, load->now_ms, load->extra_ms,
-                                 load->checkpoint_interval_ms))
+        if (found && !table_insert(load->table, &lease, load->now_ms, load->extra_ms,
+                                   load->checkpoint_interval_ms))
             load->err = KEYSPACE_E_NOMEM;
     }
     keyspace_rows_close(&walk);
 }
 
-/* A checkpoint that changes during the load is cleared for a renewal, which the store has answered
- * with the full time. */
+/* A checkpoint only changes during the load when a renewal clears it. That renewal is served from
+ * the store and promised the full TTL. */
 static void change_replay(struct node *node, const struct lease_change *change, uint64_t extra_ms)
 {
     struct lease_table *t = node->lease_clock->table;
@@ -279,7 +279,7 @@ static void change_replay(struct node *node, const struct lease_change *change, 
     lease_table_schedule(t, e);
 }
 
-static void load_take(struct node *node, struct lease_load *load)
+static void load_install(struct node *node, struct lease_load *load)
 {
     struct node_lease_clock *l = node->lease_clock;
     l->is_loading = false;
@@ -291,7 +291,7 @@ static void load_take(struct node *node, struct lease_load *load)
     l->change_count = 0;
     LOG_INFOF("this leader now expires leases", log_number("leases", l->table->count),
               log_number("term", l->term));
-    node->lease_clock->news++;
+    node->lease_clock->generation++;
     node_want_turn(node);
 }
 
@@ -305,9 +305,9 @@ static void load_done(struct io_job *job)
     gate_leave(&node->gate, GATE_JOB);
     bool is_wanted = l->is_loading && l->term == load->term && !node->has_failed;
     if (is_wanted && load->err == KEYSPACE_OK)
-        load_take(node, load);
+        load_install(node, load);
     else if (is_wanted && load->err == KEYSPACE_E_NOMEM)
-        node_fail(node, EXIT_CODE_FAILURE, "the leases cannot be read", "out of memory");
+        node_fail(node, EXIT_CODE_FAILURE, "cannot load the leases", "out of memory");
     else if (is_wanted)
         node_fail_store(node, kv, kv_err_of_keyspace(load->err));
     table_release(node, load->table);
@@ -321,7 +321,7 @@ static void load_begin(struct node *node)
     struct keyspace_read read;
     if (!load || keyspace_read_begin(node->keyspace, NULL, &read) != KEYSPACE_READ_OK) {
         free(load);
-        node_want_turn_in(node, 1); /* all views are in use, or memory is short */
+        node_want_turn_in(node, 1); /* no free view, or out of memory */
         return;
     }
     load->view = read.view;
@@ -338,10 +338,10 @@ static void load_begin(struct node *node)
     load->extra_ms = node->options.election_timeout_ms;
     load->checkpoint_interval_ms = node->options.lease_checkpoint_ms;
     node_job_begin(node, &load->job, load_run, load_done);
-    l->news++;
+    l->generation++;
 }
 
-/* ---- into the log ---- */
+/* ---- proposing batches ---- */
 
 static bool batch_is_open(const struct lease_batch *b)
 {
@@ -364,7 +364,7 @@ static void batch_submit(struct node *node, struct lease_batch *b, Holdfastpb__C
     b->request.command = slice_of(b->command, size);
     b->is_running = true;
     node_submit(node, &b->request);
-    node_want_turn(node); /* the turn proposes it */
+    node_want_turn(node); /* proposed at the end of the turn */
 }
 
 static void batch_end(struct lease_batch *b)
@@ -372,13 +372,13 @@ static void batch_end(struct lease_batch *b)
     struct node *node = b->node;
     b->count = 0;
     b->is_running = false;
-    node->lease_clock->news++;
+    node->lease_clock->generation++;
     if (node->is_closing || node->has_failed)
         return;
     if (b->request.reply.error == ETCD_OK)
         node_want_turn(node);
     else
-        node_want_turn_in(node, 1); /* it may have been refused inside node_submit */
+        node_want_turn_in(node, 1); /* node_submit may have failed it synchronously */
 }
 
 static void on_checkpoints_applied(struct request *request)
@@ -391,7 +391,8 @@ static void on_expired_applied(struct request *request)
     struct lease_batch *b = LIST_ENTRY(request, struct lease_batch, request);
     struct node *node = b->node;
     struct lease_table *t = node->lease_clock->table;
-    /* Leases that are still in the table did not get into the log, or not in our term. */
+    /* Reschedule leases that are still in the table: the entry was lost, or logged in another
+     * term. */
     for (uint32_t i = 0; i < b->count && t; i++) {
         struct lease_entry *e = lease_table_find(t, b->ids[i]);
         if (e)
@@ -435,22 +436,22 @@ static void checkpoints_propose(struct node *node)
     batch_submit(node, b, &command);
 }
 
-/* ---- time passes ---- */
+/* ---- expiry and checkpoints ---- */
 
 static void queue_push(struct node *node, struct lease_queue *q, struct lease_entry *e,
                        bool is_urgent)
 {
     if (!lease_queue_push(q, e, is_urgent))
-        node_fail(node, EXIT_CODE_FAILURE, "a lease cannot be kept", "out of memory");
+        node_fail(node, EXIT_CODE_FAILURE, "cannot track a lease", "out of memory");
 }
 
-/* A checkpoint counts from here on, not only once it is applied. Otherwise:
+/* A checkpoint is recorded in the table when it is proposed, not when it is applied. Otherwise:
  *   1. the checkpoint is proposed;
  *   2. the lease is renewed;
  *   3. the checkpoint is applied, and we lose leadership.
- * If the renewal did not know of the checkpoint, the next leader would give the lease too little
- * time. */
-static void checkpoint_take(struct node *node, struct lease_entry *e, uint64_t now_ms)
+ * The renewal would not have cleared the checkpoint, and the next leader would give the lease too
+ * little time. */
+static void checkpoint_process(struct node *node, struct lease_entry *e, uint64_t now_ms)
 {
     struct node_lease_clock *l = node->lease_clock;
     uint64_t interval_ms = node->options.lease_checkpoint_ms;
@@ -468,7 +469,7 @@ static void checkpoint_take(struct node *node, struct lease_entry *e, uint64_t n
     lease_table_schedule(l->table, e);
 }
 
-/* Whether leases have to live on without being renewed. */
+/* Whether leases must be kept alive on behalf of a migration. */
 static bool waits_for_copier(struct node *node)
 {
     uint64_t now_ms = io_now_ms(node->io);
@@ -483,7 +484,7 @@ static bool waits_for_copier(struct node *node)
     return now_ms - l->copied_ms < COPIER_PAUSE_MS;
 }
 
-static void expired_take(struct node *node, struct lease_entry *e)
+static void expired_process(struct node *node, struct lease_entry *e)
 {
     struct node_lease_clock *l = node->lease_clock;
     if (!waits_for_copier(node)) {
@@ -492,11 +493,11 @@ static void expired_take(struct node *node, struct lease_entry *e)
     }
     node_lease_renew(node, e);
     lease_table_schedule(l->table, e);
-    l->news++; /* somebody may wait for the end of this lease */
+    l->generation++; /* an RPC may be waiting for this lease's revocation */
     node_want_turn(node);
 }
 
-static void due_take(struct node *node, struct lease_entry *e, uint64_t now_ms)
+static void due_process(struct node *node, struct lease_entry *e, uint64_t now_ms)
 {
     struct lease_table *t = node->lease_clock->table;
     if (e->expires_ms > now_ms) {
@@ -509,33 +510,33 @@ static void due_take(struct node *node, struct lease_entry *e, uint64_t now_ms)
     }
 }
 
-/* The ring goes on while batches are under way, so that a lease does not wait for the backlog of
- * another owner before it reaches its queue. */
+/* The timer wheel keeps advancing while batches are in flight, so that a lease reaches its queue
+ * without waiting for another owner's backlog. */
 static void clock_turn(struct node *node)
 {
     struct node_lease_clock *l = node->lease_clock;
     struct lease_table *t = l->table;
     uint64_t now_ms = clock_now_ms(node);
-    uint32_t steps = STEPS_A_TURN;
+    uint32_t steps = STEPS_PER_TURN;
     uint32_t taken = 0;
     struct lease_entry *e;
     while ((e = lease_table_due(t, now_ms, &steps)) != NULL)
-        due_take(node, e, now_ms);
+        due_process(node, e, now_ms);
     bool may_expire = node_apply_admits_expiries(node);
     if (!may_expire)
         node_want_turn_in(node, EXPIRY_RETRY_MS);
-    for (; may_expire && taken < STEPS_A_TURN / 2 && batch_is_open(&l->expired) &&
+    for (; may_expire && taken < STEPS_PER_TURN / 2 && batch_is_open(&l->expired) &&
            (e = lease_queue_pop(&t->expired)) != NULL;
          taken++)
-        expired_take(node, e);
-    for (; taken < STEPS_A_TURN && batch_is_open(&l->checkpoints) &&
+        expired_process(node, e);
+    for (; taken < STEPS_PER_TURN && batch_is_open(&l->checkpoints) &&
            (e = lease_queue_pop(&t->checkpoints)) != NULL;
          taken++)
-        checkpoint_take(node, e, now_ms);
+        checkpoint_process(node, e, now_ms);
     expired_propose(node);
     checkpoints_propose(node);
-    /* What is left in the queues waits for the end of a batch, which begins a turn. */
-    uint64_t next_ms = steps == 0 || taken == STEPS_A_TURN ? now_ms : lease_table_next_ms(t);
+    /* Leases left in the queues wait for a batch to complete, which triggers a turn. */
+    uint64_t next_ms = steps == 0 || taken == STEPS_PER_TURN ? now_ms : lease_table_next_ms(t);
     if (next_ms != UINT64_MAX)
         io_wake_at(node->io, next_ms + l->paused_ms);
 }
@@ -563,7 +564,7 @@ enum lease_clock_state node_lease_clock_state(const struct node *node)
 {
     const struct node_lease_clock *l = node->lease_clock;
     if (node->status.role != RAFT_LEADER || l->term != node->status.term)
-        return LEASE_CLOCK_STOPPED; /* or it is about to stop */
+        return LEASE_CLOCK_STOPPED; /* or about to stop */
     if (l->table)
         return LEASE_CLOCK_RUNNING;
     return l->is_loading ? LEASE_CLOCK_LOADING : LEASE_CLOCK_STOPPED;
@@ -597,10 +598,10 @@ void node_lease_clear_checkpoint(struct node *node, int64_t id)
 
 uint64_t node_lease_clock_news(const struct node *node)
 {
-    return node->lease_clock->news;
+    return node->lease_clock->generation;
 }
 
-/* ---- life ---- */
+/* ---- module hooks ---- */
 
 static bool clock_open(struct node *node)
 {

@@ -1,4 +1,4 @@
-/* expiry.h: decides when leases end, on the leader (expiry.c). */
+/* expiry.h: the lease clock, with which the leader decides when leases expire (expiry.c). */
 #ifndef SERVER_LEASE_EXPIRY_H
 #define SERVER_LEASE_EXPIRY_H
 
@@ -9,17 +9,19 @@ enum lease_clock_state { LEASE_CLOCK_STOPPED, LEASE_CLOCK_LOADING, LEASE_CLOCK_R
 
 enum lease_clock_state node_lease_clock_state(const struct node *node);
 
-/* NULL: there is no such lease, or the clock does not run. Valid until the next turn. */
+/* Returns NULL if there is no such lease or the clock is not running. The entry is valid until the
+ * next turn. */
 struct lease_entry *node_lease_find(const struct node *node, int64_t id);
-/* 0: the lease is over, and about to be ended. Never 0 while a renewal waits (e->renewal). */
+/* Returns 0 if the lease has expired and is about to be revoked, but never while a renewal is
+ * pending (e->renewal). */
 uint64_t node_lease_left_ms(const struct node *node, const struct lease_entry *e);
-/* Gives the lease its full time again. */
+/* Resets the lease to its full TTL. */
 void node_lease_renew(struct node *node, struct lease_entry *e);
-/* Clears the lease's checkpoint in the log, also while the clock is loading. That may fail, so look
- * at the lease again when there is news. */
+/* Proposes to clear the lease's checkpoint, even while the clock is loading. This can fail, so
+ * check the lease again when node_lease_clock_generation changes. */
 void node_lease_clear_checkpoint(struct node *node, int64_t id);
-/* A counter that goes up when leases have ended, checkpoints are through, or the clock has changed
- * its state; a turn follows. */
+/* Returns a counter that increases when a batch of revocations or checkpoints completes, or the
+ * clock changes state. A turn follows every increase. */
 uint64_t node_lease_clock_news(const struct node *node);
 
 extern const struct node_module node_lease_expiry_module;

@@ -1,17 +1,17 @@
-/* Questions to the leases' clock: renewals, and how long a lease still runs (rpc.h).
+/* Requests to the lease clock: renewals and TTL queries (rpc.h).
  *
- * A question passes these lists:
- * - gathered: it came in, or has to begin again.
- * - confirming: the leader makes sure that it still leads, with one round for all gathered
- *   questions. While the clock is loading, the round ends with a job that reads their leases from
- *   the store, so that no renewal waits until all leases are read.
- * - behind: the leader has not applied the question's read index yet. The round itself never waits
- *   for that, since its confirmation would be too old by then.
- * - held: on the leader, the question waits until the clock starts, the end of an expired lease is
- * in the log, or a checkpoint is cleared. Then it begins again, since this node may have lost
- *   leadership by then.
- * - sent: another member has sent it to the leader.
- * Asking twice does no harm, so a question that is lost is sent again. */
+ * A request moves through these lists:
+ * - gathered: it has just arrived, or must be retried.
+ * - confirming: the leader is confirming its leadership, in one round for all gathered requests.
+ *   While the clock is loading, the round ends with a job that looks up their leases in the store,
+ *   so that renewals need not wait for the whole load.
+ * - behind: the leader has not applied the request's read index yet. The round itself never waits
+ *   for that, because its confirmation would be stale by then.
+ * - held: on the leader, the request is waiting for the clock to start, for an expired lease to be
+ *   revoked, or for a checkpoint to be cleared. It then starts over, since this node may have lost
+ *   leadership in the meantime.
+ * - sent: this member has forwarded it to the leader.
+ * Requests are idempotent, so a lost one is simply resent. */
 #include "server/lease/rpc.h"
 
 #include <stdlib.h>
@@ -28,7 +28,7 @@
 
 enum { BEHIND_RETRY_MS = 100, REVOKE_BYTES_MAX = 1 << 20 };
 
-/* Questions by their stage. All lists but by_age use lease_rpc.link. */
+/* Requests by stage. All lists except by_age use lease_rpc.link. */
 struct node_lease_rpcs {
     struct node *node;
     struct map by_context;
@@ -38,17 +38,17 @@ struct node_lease_rpcs {
     struct list gathered;
     struct list confirming;
     struct list behind;
-    uint64_t behind_index; /* they begin again when this is applied, */
+    uint64_t behind_index; /* retry `behind` once this is applied, */
     uint64_t behind_ms;    /* or at this time */
     struct list held;
     struct list sent;
     struct list by_age;
-    struct read read; /* confirms that we lead */
+    struct read read; /* confirms our leadership */
     bool is_reading;
-    uint64_t asked_ms;
-    uint64_t leader;                    /* the leader that the `sent` questions went to */
-    uint64_t news;                      /* node_lease_clock_news when `held` was last moved on */
-    enum lease_clock_state clock_state; /* in the last turn */
+    uint64_t round_start_ms;
+    uint64_t leader;                    /* to which the `sent` requests went */
+    uint64_t generation;                /* of the clock, when `held` was last retried */
+    enum lease_clock_state clock_state; /* as of the last turn */
     struct timer timer;
 };
 
@@ -59,7 +59,7 @@ struct lookup_item {
     struct keyspace_lease lease;
 };
 
-/* The job that reads the leases of one round. Their questions may time out meanwhile. */
+/* The job that looks up the leases of one round. The requests may time out while it runs. */
 struct lease_lookup {
     struct io_job job;
     struct node *node;
@@ -70,62 +70,62 @@ struct lease_lookup {
     struct lookup_item items[];
 };
 
-/* A question from another member, on the leader. */
-struct remote_ask {
-    struct lease_rpc ask;
+/* On the leader, a request forwarded by another member. */
+struct remote_rpc {
+    struct lease_rpc rpc;
     struct node *node;
     uint64_t member;
-    uint64_t context; /* the other member's number for it */
+    uint64_t context; /* the sender's ID for the request */
 };
 
-static void stage_set(struct lease_rpc *ask, struct list *stage)
+static void stage_set(struct lease_rpc *rpc, struct list *stage)
 {
-    list_remove(&ask->link);
-    list_push_back(stage, &ask->link);
+    list_remove(&rpc->link);
+    list_push_back(stage, &rpc->link);
 }
 
-/* A lease does not expire while a renewal that reached the leader in time waits there. */
-static void lease_pin(struct node *node, const struct lease_rpc *ask)
+/* Keeps a lease from expiring while a renewal that reached the leader in time is pending. */
+static void lease_pin(struct node *node, const struct lease_rpc *rpc)
 {
-    struct lease_entry *e = ask->renews ? node_lease_find(node, ask->id) : NULL;
+    struct lease_entry *e = rpc->renews ? node_lease_find(node, rpc->id) : NULL;
     if (e && node_lease_left_ms(node, e) > 0)
-        e->renewal = ask->context;
+        e->renewal = rpc->context;
 }
 
-/* Even after a timeout the lease has its full time, in which the client can try again. */
-static void lease_unpin(struct node *node, const struct lease_rpc *ask)
+/* Resets the lease to its full TTL even after a timeout, so that the client has time to retry. */
+static void lease_unpin(struct node *node, const struct lease_rpc *rpc)
 {
-    struct lease_entry *e = ask->renews ? node_lease_find(node, ask->id) : NULL;
-    if (!e || e->renewal != ask->context)
+    struct lease_entry *e = rpc->renews ? node_lease_find(node, rpc->id) : NULL;
+    if (!e || e->renewal != rpc->context)
         return;
     if (node_lease_left_ms(node, e) < (uint64_t)e->ttl_s * 1000)
         node_lease_renew(node, e);
     e->renewal = 0;
 }
 
-static void ask_finish(struct node *node, struct lease_rpc *ask, enum etcd_error error)
+static void rpc_finish(struct node *node, struct lease_rpc *rpc, enum etcd_error error)
 {
-    lease_unpin(node, ask);
-    map_remove(&node->lease_rpcs->by_context, ask->context);
-    list_remove(&ask->link);
-    list_remove(&ask->age);
-    ask->done(ask, error);
+    lease_unpin(node, rpc);
+    map_remove(&node->lease_rpcs->by_context, rpc->context);
+    list_remove(&rpc->link);
+    list_remove(&rpc->age);
+    rpc->done(rpc, error);
 }
 
-/* ---- waiting has an end ---- */
+/* ---- timeouts ---- */
 
-static void timer_renew(struct node *node)
+static void timer_rearm(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     if (list_is_empty(&a->by_age))
         return;
     uint64_t deadline_ms = LIST_ENTRY(a->by_age.next, struct lease_rpc, age)->deadline_ms;
-    /* The turn in which the timer fires retries them. */
+    /* The turn in which the timer fires retries the requests in `behind`. */
     if (!list_is_empty(&a->behind) && a->behind_ms > io_now_ms(node->io) &&
         a->behind_ms < deadline_ms)
         deadline_ms = a->behind_ms;
     if (!io_timer_set(node->io, &a->timer, deadline_ms))
-        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+        node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
 
 static void on_timer(void *owner)
@@ -134,52 +134,52 @@ static void on_timer(void *owner)
     struct node_lease_rpcs *a = node->lease_rpcs;
     uint64_t now_ms = io_now_ms(node->io);
     while (!list_is_empty(&a->by_age)) {
-        struct lease_rpc *ask = LIST_ENTRY(a->by_age.next, struct lease_rpc, age);
-        if (ask->deadline_ms > now_ms)
+        struct lease_rpc *rpc = LIST_ENTRY(a->by_age.next, struct lease_rpc, age);
+        if (rpc->deadline_ms > now_ms)
             break;
-        ask_finish(node, ask, ETCD_E_TIMEOUT);
+        rpc_finish(node, rpc, ETCD_E_TIMEOUT);
     }
-    timer_renew(node);
+    timer_rearm(node);
 }
 
 /* ---- on the leader ---- */
 
-/* This node leads, or did until a moment ago. */
-static void ask_answer(struct node *node, struct lease_rpc *ask)
+/* Serves a request after a confirmed round. This node may have lost leadership since. */
+static void rpc_serve(struct node *node, struct lease_rpc *rpc)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     if (node->status.role != RAFT_LEADER) {
-        stage_set(ask, &a->gathered);
+        stage_set(rpc, &a->gathered);
         return;
     }
-    lease_pin(node, ask);
-    struct lease_entry *e = node_lease_find(node, ask->id);
+    lease_pin(node, rpc);
+    struct lease_entry *e = node_lease_find(node, rpc->id);
     bool is_running = node_lease_clock_state(node) == LEASE_CLOCK_RUNNING;
-    bool is_over = e && node_lease_left_ms(node, e) == 0; /* and is about to be ended */
-    bool has_checkpoint = e && ask->renews && e->remaining_s > 0;
-    if (has_checkpoint && !is_over)
+    bool is_expired = e && node_lease_left_ms(node, e) == 0; /* and about to be revoked */
+    bool has_checkpoint = e && rpc->renews && e->remaining_s > 0;
+    if (has_checkpoint && !is_expired)
         node_lease_clear_checkpoint(node, e->id);
-    if (!is_running || is_over || has_checkpoint) {
-        stage_set(ask, &a->held);
+    if (!is_running || is_expired || has_checkpoint) {
+        stage_set(rpc, &a->held);
         return;
     }
-    if (e && ask->renews)
+    if (e && rpc->renews)
         node_lease_renew(node, e);
     if (e)
-        ask->answer =
+        rpc->answer =
             (struct lease_answer){ true, e->ttl_s, (int64_t)(node_lease_left_ms(node, e) / 1000) };
-    ask_finish(node, ask, ETCD_OK);
+    rpc_finish(node, rpc, ETCD_OK);
 }
 
-/* Another member may have been elected between the round that confirmed us and now. A new leader
- * adds an election time-out to each lease, so the round does not count if more than that has
- * passed. */
+/* Another leader may have been elected since the round confirmed us. A new leader extends every
+ * lease by one election timeout, so a round is only valid for that long. */
 static bool round_is_late(const struct node *node)
 {
-    return io_now_ms(node->io) - node->lease_rpcs->asked_ms > node->options.election_timeout_ms;
+    return io_now_ms(node->io) - node->lease_rpcs->round_start_ms >
+           node->options.election_timeout_ms;
 }
 
-/* Questions that the round has not answered or held begin again. */
+/* Retries the requests that the round neither completed nor held. */
 static void round_end(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
@@ -190,22 +190,22 @@ static void round_end(struct node *node)
         node_want_turn_in(node, 1);
 }
 
-/* The renewal need not be remembered: when the clock starts, it gives each lease without a
- * checkpoint its full time. */
-static void ask_answer_stored(struct node *node, struct lease_rpc *ask,
-                              const struct lookup_item *item)
+/* The renewal need not be recorded: when the clock starts, every lease without a checkpoint gets
+ * its full TTL. */
+static void rpc_serve_from_store(struct node *node, struct lease_rpc *rpc,
+                                 const struct lookup_item *item)
 {
     const struct keyspace_lease *lease = &item->lease;
-    if (item->found && ask->renews && lease->remaining_s > 0) {
+    if (item->found && rpc->renews && lease->remaining_s > 0) {
         node_lease_clear_checkpoint(node, lease->id);
-        stage_set(ask, &node->lease_rpcs->held);
+        stage_set(rpc, &node->lease_rpcs->held);
         return;
     }
     if (item->found)
-        ask->answer =
+        rpc->answer =
             (struct lease_answer){ true, lease->ttl_s,
                                    lease->remaining_s > 0 ? lease->remaining_s : lease->ttl_s };
-    ask_finish(node, ask, ETCD_OK);
+    rpc_finish(node, rpc, ETCD_OK);
 }
 
 static void lookup_run(struct io_job *job)
@@ -217,7 +217,7 @@ static void lookup_run(struct io_job *job)
     }
 }
 
-/* After an error the questions begin again. If the store is damaged, the load stops the node. */
+/* After an error, the requests are retried. If the store is damaged, the load stops the node. */
 static void lookup_done(struct io_job *job)
 {
     struct lease_lookup *lookup = LIST_ENTRY(job, struct lease_lookup, job);
@@ -228,9 +228,9 @@ static void lookup_done(struct io_job *job)
                     lookup->term == node->status.term &&
                     node_lease_clock_state(node) == LEASE_CLOCK_LOADING;
     for (size_t i = 0; is_valid && i < lookup->count; i++) {
-        struct lease_rpc *ask = map_get(&node->lease_rpcs->by_context, lookup->items[i].context);
-        if (ask)
-            ask_answer_stored(node, ask, &lookup->items[i]);
+        struct lease_rpc *rpc = map_get(&node->lease_rpcs->by_context, lookup->items[i].context);
+        if (rpc)
+            rpc_serve_from_store(node, rpc, &lookup->items[i]);
     }
     free(lookup);
     round_end(node);
@@ -238,9 +238,9 @@ static void lookup_done(struct io_job *job)
 
 static void lookup_begin(struct node *node)
 {
-    struct list *asks = &node->lease_rpcs->confirming;
+    struct list *rpcs = &node->lease_rpcs->confirming;
     size_t count = 0;
-    for (struct list *at = asks->next; at != asks; at = at->next)
+    for (struct list *at = rpcs->next; at != rpcs; at = at->next)
         count++;
     struct lease_lookup *lookup = calloc(1, sizeof *lookup + count * sizeof lookup->items[0]);
     struct keyspace_read read;
@@ -252,17 +252,17 @@ static void lookup_begin(struct node *node)
     lookup->view = read.view;
     lookup->node = node;
     lookup->term = node->status.term;
-    for (struct list *at = asks->next; at != asks; at = at->next) {
-        const struct lease_rpc *ask = LIST_ENTRY(at, struct lease_rpc, link);
+    for (struct list *at = rpcs->next; at != rpcs; at = at->next) {
+        const struct lease_rpc *rpc = LIST_ENTRY(at, struct lease_rpc, link);
         lookup->items[lookup->count++] =
-            (struct lookup_item){ .context = ask->context, .id = ask->id };
+            (struct lookup_item){ .context = rpc->context, .id = rpc->id };
     }
     node_job_begin(node, &lookup->job, lookup_run, lookup_done);
 }
 
-/* Whether a user may revoke a lease is decided in apply. Until then only its owner and root are
- * believed, or any user could hold up its renewals. */
-static bool is_believed(struct node *node, const struct entry_header *header, int64_t id)
+/* Permission to revoke a lease is checked during apply. Until then, only trust revocations by its
+ * owner or root; otherwise any user could delay its renewals. */
+static bool is_trusted_revoke(struct node *node, const struct entry_header *header, int64_t id)
 {
     const struct lease_entry *e = node_lease_find(node, id);
     return header->user.size == 0 || (e && e->owner == checksum(header->user, 0)) ||
@@ -270,7 +270,8 @@ static bool is_believed(struct node *node, const struct entry_header *header, in
                                header->user) != WRITE_PRIORITY_USER;
 }
 
-/* Removes the leases that the entry revokes. False: it cannot be read. */
+/* Removes the leases that the entry revokes from the map. Returns false if the entry cannot be
+ * read. */
 static bool revoked_remove(struct node *node, struct map *leases, const struct raft_entry *entry)
 {
     struct entry_header header;
@@ -290,29 +291,29 @@ static bool revoked_remove(struct node *node, struct map *leases, const struct r
     bool is_read = command && command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
     for (size_t i = 0; is_read && i < command->lease_revoke->n_ids; i++) {
         int64_t id = command->lease_revoke->ids[i];
-        if (map_get(leases, (uint64_t)id) && is_believed(node, &header, id))
+        if (map_get(leases, (uint64_t)id) && is_trusted_revoke(node, &header, id))
             map_remove(leases, (uint64_t)id);
     }
     arena_done(&arena);
     return is_read;
 }
 
-/* Collects the running leases whose renewals have already waited for apply, and that no unapplied
- * entry revokes. A backlog in apply must not make them expire.
- * False: the map is not to be used. */
+/* Collects the live leases whose renewals have already waited for apply, and that no unapplied
+ * entry revokes. An apply backlog must not make them expire. Returns false if the map is
+ * unusable. */
 static bool renewable_find(struct node *node, uint64_t applied_index, struct map *leases)
 {
-    struct list *asks = &node->lease_rpcs->confirming;
+    struct list *rpcs = &node->lease_rpcs->confirming;
     uint64_t last = 0;
     if (node_lease_clock_state(node) != LEASE_CLOCK_RUNNING)
         return false;
-    for (struct list *at = asks->next; at != asks; at = at->next) {
-        struct lease_rpc *ask = LIST_ENTRY(at, struct lease_rpc, link);
-        if (!ask->renews || ask->index <= applied_index || !node_lease_find(node, ask->id))
+    for (struct list *at = rpcs->next; at != rpcs; at = at->next) {
+        struct lease_rpc *rpc = LIST_ENTRY(at, struct lease_rpc, link);
+        if (!rpc->renews || rpc->index <= applied_index || !node_lease_find(node, rpc->id))
             continue;
-        if (!map_get(leases, (uint64_t)ask->id) && !map_put(leases, (uint64_t)ask->id, ask))
+        if (!map_get(leases, (uint64_t)rpc->id) && !map_put(leases, (uint64_t)rpc->id, rpc))
             return false;
-        last = ask->index > last ? ask->index : last;
+        last = rpc->index > last ? rpc->index : last;
     }
     for (uint64_t index = applied_index + 1; index <= last; index++) {
         if (!revoked_remove(node, leases, raft_entry_at(node->raft, index)))
@@ -321,8 +322,8 @@ static bool renewable_find(struct node *node, uint64_t applied_index, struct map
     return true;
 }
 
-/* Leaves only the questions in the round that the applied state can answer. */
-static void behind_sort_out(struct node *node, uint64_t read_index)
+/* Moves the requests that cannot be served from the applied state to `behind`. */
+static void defer_unapplied(struct node *node, uint64_t read_index)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     uint64_t applied_index = machine_newest(node->machine)->applied.index;
@@ -330,21 +331,21 @@ static void behind_sort_out(struct node *node, uint64_t read_index)
     map_init(&renewable, a->seed, a->by_context.count);
     bool may_renew = renewable_find(node, applied_index, &renewable);
     for (struct list *at = a->confirming.next, *next; at != &a->confirming; at = next) {
-        struct lease_rpc *ask = LIST_ENTRY(at, struct lease_rpc, link);
-        bool is_retry = ask->index != 0;
+        struct lease_rpc *rpc = LIST_ENTRY(at, struct lease_rpc, link);
+        bool is_retry = rpc->index != 0;
         next = at->next;
-        ask->index = is_retry ? ask->index : read_index;
-        if (ask->index <= applied_index ||
-            (may_renew && is_retry && ask->renews && map_get(&renewable, (uint64_t)ask->id)))
+        rpc->index = is_retry ? rpc->index : read_index;
+        if (rpc->index <= applied_index ||
+            (may_renew && is_retry && rpc->renews && map_get(&renewable, (uint64_t)rpc->id)))
             continue;
         if (list_is_empty(&a->behind)) {
             a->behind_index = read_index;
             a->behind_ms = io_now_ms(node->io) + BEHIND_RETRY_MS;
         }
-        stage_set(ask, &a->behind);
+        stage_set(rpc, &a->behind);
     }
     map_done(&renewable);
-    timer_renew(node);
+    timer_rearm(node);
 }
 
 static void on_confirmed(struct read *read, enum etcd_error error)
@@ -353,13 +354,13 @@ static void on_confirmed(struct read *read, enum etcd_error error)
     struct node *node = a->node;
     bool is_confirmed = error == ETCD_OK && !round_is_late(node);
     if (is_confirmed)
-        behind_sort_out(node, read->index);
+        defer_unapplied(node, read->index);
     if (is_confirmed && node_lease_clock_state(node) == LEASE_CLOCK_LOADING) {
         lookup_begin(node);
         return;
     }
     while (is_confirmed && !list_is_empty(&a->confirming))
-        ask_answer(node, LIST_ENTRY(a->confirming.next, struct lease_rpc, link));
+        rpc_serve(node, LIST_ENTRY(a->confirming.next, struct lease_rpc, link));
     round_end(node);
 }
 
@@ -370,52 +371,52 @@ static void confirm_begin(struct node *node)
         return;
     list_splice_back(&a->confirming, &a->gathered);
     a->is_reading = true;
-    a->asked_ms = io_now_ms(node->io);
+    a->round_start_ms = io_now_ms(node->io);
     a->read.done = on_confirmed;
     a->read.skips_apply = true;
     node_read(node, &a->read);
-    node_want_turn(node); /* the turn asks the other members */
+    node_want_turn(node); /* the ReadIndex is sent at the end of the turn */
 }
 
-/* ---- on another member ---- */
+/* ---- forwarding ---- */
 
 static void send_gathered(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     while (!list_is_empty(&a->gathered)) {
-        struct lease_rpc *ask = LIST_ENTRY(a->gathered.next, struct lease_rpc, link);
-        struct peer_lease_rpc out = { ask->context, ask->id, ask->renews };
+        struct lease_rpc *rpc = LIST_ENTRY(a->gathered.next, struct lease_rpc, link);
+        struct peer_lease_rpc out = { rpc->context, rpc->id, rpc->renews };
         if (!peer_net_send_lease_rpc(node->peers, node->status.leader, &out))
-            return; /* the next turn with a link tries again */
-        stage_set(ask, &a->sent);
+            return; /* retried in the next turn with a link */
+        stage_set(rpc, &a->sent);
     }
 }
 
-static void on_peer_answer(void *owner, uint64_t member, const struct peer_lease_response *answer)
+static void on_peer_response(void *owner, uint64_t member, const struct peer_lease_response *answer)
 {
     struct node *node = owner;
-    struct lease_rpc *ask = map_get(&node->lease_rpcs->by_context, answer->context);
-    (void)member; /* the member that answered was the leader then */
-    if (!ask)
+    struct lease_rpc *rpc = map_get(&node->lease_rpcs->by_context, answer->context);
+    (void)member; /* the sender was the leader when it responded */
+    if (!rpc)
         return;
     if (answer->refused) {
-        stage_set(ask, &node->lease_rpcs->gathered);
+        stage_set(rpc, &node->lease_rpcs->gathered);
         node_want_turn_in(node, 1);
         return;
     }
-    ask->answer = (struct lease_answer){ answer->found, answer->ttl_s, answer->remaining_s };
-    ask_finish(node, ask, ETCD_OK);
+    rpc->answer = (struct lease_answer){ answer->found, answer->ttl_s, answer->remaining_s };
+    rpc_finish(node, rpc, ETCD_OK);
 }
 
-static void remote_done(struct lease_rpc *ask, enum etcd_error error)
+static void remote_done(struct lease_rpc *rpc, enum etcd_error error)
 {
-    struct remote_ask *remote = LIST_ENTRY(ask, struct remote_ask, ask);
+    struct remote_rpc *remote = LIST_ENTRY(rpc, struct remote_rpc, rpc);
     struct peer_lease_response answer = {
         .context = remote->context,
         .refused = error != ETCD_OK,
-        .found = ask->answer.found,
-        .ttl_s = ask->answer.ttl_s,
-        .remaining_s = ask->answer.remaining_s,
+        .found = rpc->answer.found,
+        .ttl_s = rpc->answer.ttl_s,
+        .remaining_s = rpc->answer.remaining_s,
     };
     if (error != ETCD_E_STOPPED)
         peer_net_send_lease_response(remote->node->peers, remote->member, &answer);
@@ -423,59 +424,59 @@ static void remote_done(struct lease_rpc *ask, enum etcd_error error)
     free(remote);
 }
 
-/* Each member divides requests_max questions among its principals. There is a place here for all
- * of them, so no principal can take another's. */
-static void on_peer_request(void *owner, uint64_t member, const struct peer_lease_rpc *ask)
+/* Each member divides requests_max requests among its principals. The leader has capacity for all
+ * of them, so no principal can crowd out another. */
+static void on_peer_request(void *owner, uint64_t member, const struct peer_lease_rpc *rpc)
 {
     struct node *node = owner;
     struct node_lease_rpcs *a = node->lease_rpcs;
     bool is_admitted = node->status.role == RAFT_LEADER && !node->is_leaving &&
                        a->remote_count < (size_t)RAFT_MEMBERS_MAX * node->options.requests_max;
-    struct remote_ask *remote = is_admitted ? calloc(1, sizeof *remote) : NULL;
+    struct remote_rpc *remote = is_admitted ? calloc(1, sizeof *remote) : NULL;
     if (!remote) {
-        struct peer_lease_response refused = { .context = ask->context, .refused = true };
+        struct peer_lease_response refused = { .context = rpc->context, .refused = true };
         peer_net_send_lease_response(node->peers, member, &refused);
         return;
     }
     a->remote_count++;
-    *remote = (struct remote_ask){ .node = node, .member = member, .context = ask->context };
-    remote->ask.id = ask->id;
-    remote->ask.renews = ask->renews;
-    remote->ask.done = remote_done;
-    node_lease_rpc(node, &remote->ask);
+    *remote = (struct remote_rpc){ .node = node, .member = member, .context = rpc->context };
+    remote->rpc.id = rpc->id;
+    remote->rpc.renews = rpc->renews;
+    remote->rpc.done = remote_done;
+    node_lease_rpc(node, &remote->rpc);
 }
 
-/* ---- for all ---- */
+/* ---- on every member ---- */
 
-void node_lease_rpc(struct node *node, struct lease_rpc *ask)
+void node_lease_rpc(struct node *node, struct lease_rpc *rpc)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     enum etcd_error error = ETCD_OK;
-    ask->answer = (struct lease_answer){ 0 };
-    ask->context = a->next_context++;
-    ask->index = 0;
+    rpc->answer = (struct lease_answer){ 0 };
+    rpc->context = a->next_context++;
+    rpc->index = 0;
     if (node->has_failed || node->is_leaving)
         error = ETCD_E_STOPPED;
     else if (node_is_read_only(node))
         error = node->options.start.kind == START_FORK ? ETCD_E_FORK : ETCD_E_STANDBY;
-    else if (!map_put(&a->by_context, ask->context, ask))
+    else if (!map_put(&a->by_context, rpc->context, rpc))
         error = ETCD_E_TOO_MANY_REQUESTS;
     if (error != ETCD_OK) {
-        ask->done(ask, error);
+        rpc->done(rpc, error);
         return;
     }
-    ask->deadline_ms = io_now_ms(node->io) + node->requests.timeout_ms;
-    bool is_alone = list_is_empty(&a->by_age);
-    list_init(&ask->link);
-    list_init(&ask->age);
-    list_push_back(&a->gathered, &ask->link);
-    list_push_back(&a->by_age, &ask->age);
-    lease_pin(node, ask);
-    if (is_alone)
-        timer_renew(node);
+    rpc->deadline_ms = io_now_ms(node->io) + node->requests.timeout_ms;
+    bool is_first = list_is_empty(&a->by_age);
+    list_init(&rpc->link);
+    list_init(&rpc->age);
+    list_push_back(&a->gathered, &rpc->link);
+    list_push_back(&a->by_age, &rpc->age);
+    lease_pin(node, rpc);
+    if (is_first)
+        timer_rearm(node);
 }
 
-/* Pins the leases of the renewals that arrived before the clock ran. */
+/* Pins the leases of renewals that arrived before the clock started. */
 static void clock_follow(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
@@ -487,15 +488,15 @@ static void clock_follow(struct node *node)
         lease_pin(node, LIST_ENTRY(at, struct lease_rpc, age));
 }
 
-static void asks_on_turn(struct node *node)
+static void rpcs_on_turn(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     uint64_t leader = node->status.leader;
     bool leads = node->status.role == RAFT_LEADER;
     clock_follow(node);
-    if (a->news != node_lease_clock_news(node))
+    if (a->generation != node_lease_clock_news(node))
         list_splice_back(&a->gathered, &a->held);
-    a->news = node_lease_clock_news(node);
+    a->generation = node_lease_clock_news(node);
     if (list_is_empty(&a->by_age) || node->is_closing)
         return;
     if (machine_newest(node->machine)->applied.index >= a->behind_index ||
@@ -511,7 +512,7 @@ static void asks_on_turn(struct node *node)
         send_gathered(node);
 }
 
-static bool asks_open(struct node *node)
+static bool rpcs_open(struct node *node)
 {
     struct node_lease_rpcs *a = calloc(1, sizeof *a);
     node->lease_rpcs = a;
@@ -521,7 +522,7 @@ static bool asks_open(struct node *node)
     a->seed = hash_seed_random(node->io);
     size_t count_max = node->options.requests_max;
     map_init(&a->by_context, a->seed, (RAFT_MEMBERS_MAX + 1) * count_max);
-    /* Random, so that an answer to an earlier process is not taken for one to this process. */
+    /* Start at random, so that a response meant for an earlier process cannot match a request. */
     a->next_context = node->io->ops->random(node->io) / 2 + 1;
     list_init(&a->gathered);
     list_init(&a->confirming);
@@ -533,15 +534,15 @@ static bool asks_open(struct node *node)
     return true;
 }
 
-static void asks_stop(struct node *node)
+static void rpcs_stop(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     while (!list_is_empty(&a->by_age))
-        ask_finish(node, LIST_ENTRY(a->by_age.next, struct lease_rpc, age), ETCD_E_STOPPED);
+        rpc_finish(node, LIST_ENTRY(a->by_age.next, struct lease_rpc, age), ETCD_E_STOPPED);
     io_timer_cancel(node->io, &a->timer);
 }
 
-static void asks_done(struct node *node)
+static void rpcs_done(struct node *node)
 {
     if (!node->lease_rpcs)
         return;
@@ -554,13 +555,13 @@ static void set_handlers(struct node *node, struct peer_options *options)
 {
     (void)node;
     options->handlers.on_lease_rpc = on_peer_request;
-    options->handlers.on_lease_response = on_peer_answer;
+    options->handlers.on_lease_response = on_peer_response;
 }
 
 const struct node_module node_lease_rpc_module = {
-    .open = asks_open,
-    .on_turn = asks_on_turn,
-    .stop = asks_stop,
+    .open = rpcs_open,
+    .on_turn = rpcs_on_turn,
+    .stop = rpcs_stop,
     .configure_peers = set_handlers,
-    .done = asks_done,
+    .done = rpcs_done,
 };

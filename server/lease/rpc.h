@@ -1,13 +1,12 @@
-/* rpc.h: questions of clients to the leases' clock, which only the leader has.
+/* rpc.h: client requests to the lease clock, which runs only on the leader.
  *
- * Any member takes a question and passes it on. The leader answers a renewal only after a majority
- * has confirmed, since the question came, that it leads: a deposed leader would promise time that
- * its successor does not grant. See expiry.c for the clock itself.
+ * Any member accepts a request and forwards it. The leader responds to a renewal only after a
+ * quorum has confirmed its leadership since the request arrived; otherwise a deposed leader could
+ * promise time that its successor does not honour. See expiry.c for the clock itself.
  *
- * Owner:    the caller embeds the struct, and keeps it until `done` has run or node_lease_cancel
- *           has returned.
- * Thread:   the loop's.
- * Bounds:   as many questions may wait as writes, and for as long as writes. */
+ * Owner:    the caller embeds the struct and keeps it until `done` has run.
+ * Thread:   the event loop.
+ * Bounds:   the same count and timeout as for writes. */
 #ifndef SERVER_LEASE_RPC_H
 #define SERVER_LEASE_RPC_H
 
@@ -18,27 +17,27 @@
 #include "server/node/replica/module.h"
 
 struct lease_answer {
-    bool found; /* false: there is no such lease, or its time is over */
+    bool found; /* false: the lease does not exist, or has expired */
     int64_t ttl_s;
     int64_t remaining_s;
 };
 
 struct lease_rpc {
     int64_t id;
-    bool renews; /* the lease gets its full time again */
+    bool renews; /* reset the lease to its full TTL */
     /* Called exactly once, within the request timeout; may run inside node_lease_rpc. */
     void (*done)(struct lease_rpc *ask, enum etcd_error error);
     struct lease_answer answer; /* valid with ETCD_OK */
     /* Internal. */
-    struct list link; /* in the list of its stage */
-    struct list age;  /* in the list of all that wait, oldest first */
+    struct list link; /* in the list for its stage */
+    struct list age;  /* in by_age, oldest first */
     uint64_t context;
     uint64_t deadline_ms;
-    uint64_t index; /* the read index of its first round; 0: none yet */
+    uint64_t index; /* read index of its first round; 0: none yet */
 };
 
-/* A request cannot be cancelled: it occupies the link and the leader until it has ended, so the
- * caller must count it against its client for that long. */
+/* A request cannot be cancelled. It occupies the link and the leader until it completes, so the
+ * caller must charge it to its client until then. */
 void node_lease_rpc(struct node *node, struct lease_rpc *ask);
 
 extern const struct node_module node_lease_rpc_module;

@@ -6,7 +6,7 @@
 
 /* ---- fair queues ---- */
 
-/* One owner's part of a queue. It is freed when its turn comes and it is empty. */
+/* One owner's share of a queue. lease_queue_pop frees it on finding it empty. */
 struct owner_queue {
     struct list link;
     uint64_t owner;
@@ -97,7 +97,7 @@ void lease_table_free(struct lease_table *t)
     free(t);
 }
 
-/* Uses the upper half of the hash, because the map places the id by the lower one. */
+/* Uses the upper half of the hash, because the map itself uses the lower half. */
 static struct map *map_of(const struct lease_table *t, int64_t id)
 {
     uint64_t hash = hash_u64(t->maps[0].seed, (uint64_t)id);
@@ -146,14 +146,14 @@ void lease_table_schedule(struct lease_table *t, struct lease_entry *e)
         list_push_back(&t->due, &e->link);
         return;
     }
-    if (slot - t->next_slot >= LEASE_SLOTS) /* the last slot of this lap */
+    if (slot - t->next_slot >= LEASE_SLOTS) /* clamp to the last slot of this rotation */
         slot = t->next_slot + LEASE_SLOTS - 1;
     list_push_back(&t->slots[slot % LEASE_SLOTS], &e->link);
     if (slot < t->first_slot)
         t->first_slot = slot;
 }
 
-/* Appends the slot's leases to those that are due. */
+/* Moves the next slot's leases to the due list. */
 static void slot_pass(struct lease_table *t)
 {
     struct list *slot = &t->slots[t->next_slot % LEASE_SLOTS];
@@ -163,9 +163,9 @@ static void slot_pass(struct lease_table *t)
 
 struct lease_entry *lease_table_due(struct lease_table *t, uint64_t now_ms, uint32_t *steps)
 {
-    uint64_t now_slot = now_ms / LEASE_SLOT_MS; /* this slot has not passed yet */
+    uint64_t now_slot = now_ms / LEASE_SLOT_MS; /* this slot has not elapsed yet */
     if (now_slot > t->next_slot + LEASE_SLOTS) {
-        for (size_t i = 0; i < LEASE_SLOTS; i++) /* this process was stopped for a while */
+        for (size_t i = 0; i < LEASE_SLOTS; i++) /* the process was suspended */
             slot_pass(t);
         t->next_slot = now_slot;
     }

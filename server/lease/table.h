@@ -1,15 +1,14 @@
-/* table.h: when each lease is due, for the leader's clock (expiry.c).
+/* table.h: the deadlines of all leases, for the leader's lease clock (expiry.c).
  *
- * Leases wait in a ring of slots, each LEASE_SLOT_MS long. A renewal only stores the new time, and
- * the lease is moved when its old slot comes up. So keeping a lease alive costs no more than a
- * look-up. A lease whose time is further away than the ring is long is looked at once per lap.
+ * Leases wait in a timer wheel whose slots are LEASE_SLOT_MS long. A renewal only stores the new
+ * deadline, and the lease is moved when its old slot comes up, so a keep-alive costs no more than a
+ * lookup. A lease whose deadline is beyond the span of the wheel is visited once per rotation.
  *
- * A lease that needs a log entry leaves the ring for a queue. Queues serve their owners
- * round-robin, so one user's backlog does not delay the leases of another.
+ * A lease that needs a log entry moves from the wheel to a queue. Queues serve lease owners
+ * round-robin, so one user's backlog does not delay another's leases.
  *
- * Pure: the caller says what time it is. Owner: the caller. Thread: one at a time.
- * Bounds: memory, about 120 bytes per lease; no call moves more than a small part of the index
- * (I10). */
+ * Pure: the caller supplies the time. Owner: the caller. Thread: one at a time.
+ * Bounds:   about 120 bytes per lease. No call moves more than a small part of the index (I10). */
 #ifndef SERVER_LEASE_TABLE_H
 #define SERVER_LEASE_TABLE_H
 
@@ -20,57 +19,58 @@
 enum { LEASE_SLOT_MS = 128, LEASE_SLOTS = 4096, LEASE_MAPS = 1024 };
 
 struct lease_entry {
-    struct list link; /* in its slot or in a queue; otherwise alone */
+    struct list link; /* in a slot or a queue, or unlinked */
     int64_t id;
     int64_t ttl_s;
     uint64_t expires_ms;
     uint64_t checkpoint_ms; /* when to log the remaining time; UINT64_MAX: never */
-    int64_t remaining_s;    /* as of the last checkpoint in the log; 0: the full time */
+    int64_t remaining_s;    /* at the last logged checkpoint; 0: the full TTL */
     uint64_t owner;
-    uint64_t renewal; /* identifies a renewal that waits for its response; 0: none */
+    uint64_t renewal; /* context of a pending renewal; 0: none */
 };
 
 struct lease_queue {
     struct map by_owner;
-    struct list owners; /* the one that is served next comes first */
+    struct list owners; /* in round-robin order */
 };
 
 struct lease_table {
-    struct map maps[LEASE_MAPS]; /* by id; many small maps, as growing a large one takes long */
+    struct map maps[LEASE_MAPS]; /* by ID; sharded, since growing one large map is slow */
     size_t count;
     struct list slots[LEASE_SLOTS];
-    struct list due;     /* leases of slots that have passed, still to be looked at */
-    uint64_t next_slot;  /* counted from time 0; all slots before it have passed */
-    uint64_t first_slot; /* no slot before it has a lease; so a turn need not search them all */
+    struct list due;     /* leases from elapsed slots, still to be checked */
+    uint64_t next_slot;  /* counted from time 0; all earlier slots have elapsed */
+    uint64_t first_slot; /* all earlier slots are empty, which saves scanning them */
     struct lease_queue expired;
     struct lease_queue checkpoints;
 };
 
-/* NULL: out of memory. */
+/* Returns NULL if out of memory. */
 struct lease_table *lease_table_new(struct hash_seed seed, uint64_t now_ms);
-void lease_table_free(struct lease_table *t); /* takes long for a large table; t may be NULL */
+void lease_table_free(struct lease_table *t); /* slow for a large table; t may be NULL */
 
-/* Adds a lease that is not in the table yet; it is not scheduled. NULL: out of memory. */
+/* Adds a new lease without scheduling it. Returns NULL if out of memory. */
 struct lease_entry *lease_table_add(struct lease_table *t, int64_t id);
 struct lease_entry *lease_table_find(const struct lease_table *t, int64_t id); /* NULL: none */
 void lease_table_remove(struct lease_table *t, struct lease_entry *e);
 
-/* lease_table_due returns the lease when the first of its two times has come. Call this again after
- * a change of these times. */
+/* Schedules the lease for the earlier of expires_ms and checkpoint_ms. Call it again after changing
+ * either. */
 void lease_table_schedule(struct lease_table *t, struct lease_entry *e);
 
-/* Returns a lease whose time has come, and which is not scheduled any more. NULL: there is none, or
- * *steps leases have been looked at; then *steps is 0. */
+/* Unschedules and returns a lease that is due. Returns NULL if there is none, or after examining
+ * *steps leases, in which case *steps is 0. */
 struct lease_entry *lease_table_due(struct lease_table *t, uint64_t now_ms, uint32_t *steps);
 
-/* When to call lease_table_due again; UINT64_MAX: nothing is scheduled. That is at most one slot
- * after a lease is due. */
+/* Returns when to call lease_table_due again, which is at most one slot after a lease is due, or
+ * UINT64_MAX if nothing is scheduled. */
 uint64_t lease_table_next_ms(struct lease_table *t);
 
-/* Moves the lease from wherever it is to the end of its owner's leases in the queue, or to their
- * front. Scheduling or removing it takes it out again. False: out of memory. */
+/* Moves the lease to the back of its owner's queue, or to the front if it is urgent. Scheduling or
+ * removing the lease dequeues it. Returns false if out of memory. */
 bool lease_queue_push(struct lease_queue *q, struct lease_entry *e, bool is_urgent) MUST_USE;
-/* Takes the first lease of the next owner; it is not scheduled. NULL: the queue is empty. */
+/* Dequeues the next owner's first lease without scheduling it. Returns NULL if the queue is
+ * empty. */
 struct lease_entry *lease_queue_pop(struct lease_queue *q);
 
 #endif

@@ -12,11 +12,11 @@
 #include "server/node/replica/state.h"
 #include "storage/disk/whole_file.h"
 
-/* The file holds the incarnation of its data directory and the member ID, or 0 for a standby, so
- * that it cannot vouch for another directory or another role. */
+/* The file holds the data directory's incarnation and the member ID (0 for a standby), so it is not
+ * valid for any other directory or role. */
 enum { FILE_BYTES = INCARNATION_BYTES + sizeof(uint64_t) };
-static const char name_of_file[] = CAUGHT_UP_FILE;
-static const char name_of_next[] = CAUGHT_UP_FILE ".new";
+static const char file_name[] = CAUGHT_UP_FILE;
+static const char temp_name[] = CAUGHT_UP_FILE ".new";
 
 #define AUTH_STATE_ROW(constant, name, refusal) [constant] = { name, refusal },
 static const struct {
@@ -27,23 +27,23 @@ static const struct {
 
 struct node_auth_state {
     struct node *node;
-    enum auth_state state; /* without the overrides of current_state */
+    enum auth_state state; /* before the overrides in current_state */
     enum auth_state logged;
     bool has_file;
     bool is_saving;
-    bool is_superseded; /* a member has shown newer users and roles, and it has not caught up */
+    bool is_superseded; /* a member has newer users and roles, which we have yet to apply */
     bool is_held;
-    bool has_waited_for_leader; /* for an election timeout since the start */
-    uint64_t last_change_index; /* of users or roles, in the recovered log; 0: none is unapplied */
+    bool has_waited_for_leader; /* one election timeout has passed since startup */
+    uint64_t last_change_index; /* last unapplied auth change in the recovered log, or 0 */
     struct timer leader_wait;
     struct read catch_up;
-    struct reads deferred; /* of node_await_auth */
+    struct reads deferred; /* waiting in node_await_auth */
     struct io_job save;
     uint8_t content[FILE_BYTES]; /* of the file; constant, so the job may read it */
     int save_err;
 };
 
-/* ---- the file ---- */
+/* ---- the `caught-up` file ---- */
 
 static void content_make(const struct node *node, uint8_t content[FILE_BYTES])
 {
@@ -54,14 +54,14 @@ static void content_make(const struct node *node, uint8_t content[FILE_BYTES])
 static bool file_is_ours(const struct node *node)
 {
     uint8_t found[FILE_BYTES];
-    int64_t got = whole_file_load(node->io, node->dir_fd, name_of_file, found, sizeof found);
+    int64_t got = whole_file_load(node->io, node->dir_fd, file_name, found, sizeof found);
     return got == sizeof found && memcmp(found, node->auth_state->content, sizeof found) == 0;
 }
 
 static void save_run(struct io_job *job)
 {
     struct node_auth_state *a = LIST_ENTRY(job, struct node_auth_state, save);
-    a->save_err = whole_file_replace(a->node->io, a->node->dir_fd, name_of_file, name_of_next,
+    a->save_err = whole_file_replace(a->node->io, a->node->dir_fd, file_name, temp_name,
                                      slice_of(a->content, sizeof a->content));
 }
 
@@ -78,13 +78,12 @@ static void save_done(struct io_job *job)
 
 int node_auth_state_forget(struct node *node)
 {
-    return whole_file_replace(node->io, node->dir_fd, name_of_file, name_of_next,
-                              slice_of_text(""));
+    return whole_file_replace(node->io, node->dir_fd, file_name, temp_name, slice_of_text(""));
 }
 
-/* ---- becoming known ---- */
+/* ---- state transitions ---- */
 
-/* Derived on every call, so that it changes with the very entry that disables authentication. */
+/* Derived on every call, so that it changes as soon as an entry disables authentication. */
 static enum auth_state current_state(const struct node *node)
 {
     if (node_min_point_is_invalidated(node))
@@ -112,7 +111,7 @@ static void state_enter(struct node_auth_state *a, enum auth_state state)
     state_log(a);
 }
 
-/* Applied entries are durable here (I3), so the file never claims more than the disk has. */
+/* Applied entries are locally durable (I3), so the file never claims more than is on disk. */
 void node_auth_state_on_caught_up(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
@@ -151,7 +150,7 @@ static void on_read_index(struct read *read, enum etcd_error error)
         node_auth_state_on_caught_up(LIST_ENTRY(read, struct node_auth_state, catch_up)->node);
 }
 
-/* A ReadIndex that times out during a long catch-up is repeated. */
+/* Retries the ReadIndex if it times out during a long catch-up. */
 static void catch_up(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
@@ -163,10 +162,10 @@ static void catch_up(struct node *node)
         node_want_turn(node);
 }
 
-/* The journal's commit index lags, so a restart can take back a change that was in force:
+/* The commit index in the journal lags, so a restart can undo a change that was already in effect:
  *   1. "auth enable" is committed and applied, and no later write records the commit index;
  *   2. all members crash, and this one restarts alone;
- *   3. the entry is in its log, but it cannot be applied without a leader. */
+ *   3. the entry is in its log, but cannot be applied without a leader. */
 static uint64_t last_change_index(const struct node *node)
 {
     uint64_t applied = machine_newest(node->machine)->applied.index;
@@ -210,11 +209,11 @@ void node_auth_state_begin(struct node *node)
     a->has_file = file_is_ours(node);
     state_enter(a, initial_state(node));
     a->last_change_index = last_change_index(node);
-    /* A standby may have enforced that change, and crashed before it had recorded it. */
+    /* A standby may have enforced that change and crashed before recording it. */
     if (node->options.start.kind == START_STANDBY && a->last_change_index > 0)
         node_min_point_raise(node, raft_entry_at(node->raft, a->last_change_index)->pos);
     uint64_t until_ms = io_now_ms(node->io) + node->options.election_timeout_ms;
-    IGNORE(!io_timer_set(node->io, &a->leader_wait, until_ms), "then it waits for a leader");
+    IGNORE(!io_timer_set(node->io, &a->leader_wait, until_ms), "it then waits for a leader");
 }
 
 bool node_auth_state_has_ever_caught_up(const struct node *node)
@@ -272,10 +271,10 @@ enum etcd_error node_authorise_admin(struct node *node, const struct node_caller
     return err == KV_OK ? error : node_read_error(node, node->kv, err);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
-/* Asks in the same batch as the reads that waited for a leader: a readiness probe among them must
- * not succeed earlier. */
+/* Joins the same ReadIndex batch as the reads that were waiting for a leader, so that a readiness
+ * probe among them cannot succeed first. */
 static void auth_state_on_status(struct node *node, const struct raft_status *before)
 {
     (void)before;

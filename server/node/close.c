@@ -1,5 +1,4 @@
-/* Closes a node: hands leadership over, stops each part, then waits for what is on its way to the
- * disk. */
+/* Closes a node: transfers leadership, stops each module, then waits for pending disk writes. */
 #include "server/node/close.h"
 
 #include "base/assert.h"
@@ -41,14 +40,14 @@ static void on_peers_closed(void *owner)
     on_part_closed(node);
 }
 
-/* A node whose start failed may lack some of its parts. */
+/* A node that failed to start may be only partly initialised. */
 static bool is_quiet(const struct node *node)
 {
     bool is_writing = node->journal && journal_is_writing(node->journal);
     return !is_writing && gate_is_quiet(&node->gate);
 }
 
-static bool is_read(const struct node *node)
+static bool has_readers(const struct node *node)
 {
     return (node->kv && kv_views_open(node->kv) > 0) || node_snapshot_old_store_is_read(node);
 }
@@ -56,31 +55,31 @@ static bool is_read(const struct node *node)
 static void poll_in(struct node *node, uint64_t ms)
 {
     if (!io_timer_set(node->io, &node->close_timer, io_now_ms(node->io) + ms))
-        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+        node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
 
-/* Jobs and the journal's write report through the loop, so this looks again a little later. */
+/* Polls, because jobs and journal writes complete through the event loop. */
 static void close_when_quiet(void *owner)
 {
     struct node *node = owner;
     if (!node->has_failed && journal_usage(node->journal).is_stuck)
-        node_fail(node, EXIT_CODE_NO_SPACE, "the journal cannot grow", "no room on the disk");
+        node_fail(node, EXIT_CODE_NO_SPACE, "cannot extend the journal", "the disk is full");
     node_flush_pace(node);
     if (node->has_failed && node->journal)
         journal_stop(node->journal);
     if (!node->has_failed && is_quiet(node))
         node_flush_last(node);
-    /* A job may still read the store, which then has to stay open:
+    /* The store must stay open while a job may still be reading it:
      *   1. a long read runs as a job;
-     *   2. its call times out, and the last connection closes;
+     *   2. its request times out, and the last connection closes;
      *   3. this node closes. */
-    if (is_quiet(node) && !is_read(node))
+    if (is_quiet(node) && !has_readers(node))
         journal_close(node->journal, on_journal_closed, node);
     else
         poll_in(node, CLOSE_POLL_MS);
 }
 
-/* Called once leadership is handed over, or at once if it was not ours. */
+/* Called once leadership has been transferred, or immediately if we are not the leader. */
 static void close_parts(void *owner)
 {
     struct node *node = owner;
@@ -89,8 +88,8 @@ static void close_parts(void *owner)
     requests_fail_all(&node->requests, ETCD_E_STOPPED);
     reads_fail_all(&node->reads, ETCD_E_STOPPED);
     node_modules_stop(node);
-    /* Close the links first: from then on the other members cannot connect, so they elect another
-     * leader while this node still flushes. */
+    /* Close the links first, so that the other members can elect a new leader while this node is
+     * still flushing. */
     node->closing_parts = 2;
     if (node->peers)
         peer_net_close(node->peers, on_peers_closed, node);
@@ -102,19 +101,19 @@ static void close_parts(void *owner)
 }
 
 /* A leader gets one election timeout to transfer its leadership (thesis §3.10). */
-static void hand_over(struct node *node)
+static void transfer_leadership(struct node *node)
 {
     struct raft_event event = { .type = RAFT_EV_TRANSFER, .transfer = { .to = 0 } };
     uint64_t deadline_ms = io_now_ms(node->io);
     if (node->status.role == RAFT_LEADER && node_step(node, &event)) {
-        LOG_INFOF("handing leadership over before this node stops");
+        LOG_INFOF("transferring leadership before shutting down");
         deadline_ms += node->options.election_timeout_ms;
     }
     if (!io_timer_set(node->io, &node->close_timer, deadline_ms))
         close_parts(node);
 }
 
-/* Closing continues from the timer, not from within a step of Raft. */
+/* Closing resumes from the timer, not from within a Raft step. */
 static void close_on_status(struct node *node, const struct raft_status *before)
 {
     uint64_t leader = node->status.leader;
@@ -136,5 +135,5 @@ void node_close(struct node *node, void (*fn)(void *owner), void *owner)
     if (node->has_failed)
         close_parts(node);
     else
-        hand_over(node);
+        transfer_leadership(node);
 }

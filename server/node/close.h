@@ -1,4 +1,4 @@
-/* close.h: the module that lets node_close continue as soon as another member leads. */
+/* close.h: the module that lets node_close continue as soon as another member is the leader. */
 #ifndef SERVER_NODE_CLOSE_H
 #define SERVER_NODE_CLOSE_H
 

@@ -9,16 +9,16 @@
 #include "server/node/replica/state.h"
 
 enum {
-    SOURCE = 1, /* stands for the leader; ids of members are hashes */
+    SOURCE = 1, /* pseudo leader ID; real member IDs are hashes */
     ENTRIES_MAX = 4096,
     CONFIGS_MAX = 8,
     BYTES_MAX = 1 << 20,
 };
 
-/* How many of the entries go into one message, with the configurations among them. False: one of
- * these cannot be read. */
-static bool part_take(const struct raft_entry *entries, uint32_t count, struct raft_msg_append *a,
-                      struct raft_config_at configs[CONFIGS_MAX])
+/* Fills one append message with as many entries as fit, and decodes the configurations among them.
+ * Returns false if a configuration is malformed. */
+static bool batch_fill(const struct raft_entry *entries, uint32_t count, struct raft_msg_append *a,
+                       struct raft_config_at configs[CONFIGS_MAX])
 {
     size_t bytes = 0;
     while (a->entry_count < count && a->entry_count < ENTRIES_MAX && bytes < BYTES_MAX &&
@@ -43,9 +43,9 @@ static void min_point_advance(struct node *node, const struct raft_entry *entrie
             node_min_point_raise(node, entries[i].pos);
 }
 
-/* Appends at most one message's worth, behind what is committed. The rest of the log may be of a
- * cluster that this member has left: then Raft replaces it. */
-static bool part_append(struct node *node, const struct raft_entry *entries, uint32_t count)
+/* Appends at most one message's worth of entries after the commit index. Any uncommitted tail may
+ * come from a cluster that this node has left, in which case Raft replaces it. */
+static bool batch_append(struct node *node, const struct raft_entry *entries, uint32_t count)
 {
     struct raft_config_at configs[CONFIGS_MAX];
     struct raft_pos last = raft_last_pos(node->raft);
@@ -57,7 +57,7 @@ static bool part_append(struct node *node, const struct raft_entry *entries, uin
     msg.append = (struct raft_msg_append){ .prev = { raft_term_at(node->raft, commit), commit },
                                            .entries = entries,
                                            .configs = configs };
-    if (!part_take(entries, count, &msg.append, configs))
+    if (!batch_fill(entries, count, &msg.append, configs))
         return false;
     msg.append.commit = commit + msg.append.entry_count;
     if (msg.append.entry_count > 0 && entries[msg.append.entry_count - 1].pos.term > msg.term)
@@ -65,10 +65,10 @@ static bool part_append(struct node *node, const struct raft_entry *entries, uin
     return node_step_message(node, &msg);
 }
 
-/* A standby has two sources, and they may be of two histories:
- *   1. it reads the archive behind entry 100, where a new cluster has taken over
- *   2. meanwhile a member of the old cluster gives it its own 101
- *   3. the archive's 101 is skipped, and its 102 goes behind the other one. */
+/* A standby has two sources, which may belong to different histories. Without this check:
+ *   1. it reads the archive after entry 100, where a failover started a new cluster;
+ *   2. meanwhile, a member of the old cluster sends its own entry 101;
+ *   3. the archive's 101 is skipped, and its 102 is appended after the wrong entry. */
 static bool agrees_with_log(const struct node *node, const struct raft_entry *entries,
                             uint32_t count)
 {
@@ -93,7 +93,7 @@ bool node_follow(struct node *node, const struct raft_entry *entries, uint32_t c
         while (count > 0 && entries->pos.index <= commit)
             entries++, count--;
         before = commit;
-        ok = part_append(node, entries, count);
+        ok = batch_append(node, entries, count);
         commit = raft_commit_index(node->raft);
     } while (ok && commit > before && count > 0 && commit < entries[count - 1].pos.index);
     return ok;
@@ -137,7 +137,7 @@ void node_follow_on_caught_up(struct node *node)
     node_auth_state_on_caught_up(node);
 }
 
-/* ---- between a member and a standby: frames leave at the end of a turn ---- */
+/* ---- log streaming to standbys; frames are sent at the end of the turn ---- */
 
 void node_log_serve(struct node *node, peer_log_query_fn *fn, void *owner)
 {

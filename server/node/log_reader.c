@@ -7,13 +7,13 @@
 struct log_reader {
     struct node *node;
     uint64_t next_index;
-    uint64_t taken_bytes;      /* as node_log_news counts them */
+    uint64_t taken_bytes;      /* as counted by node_log_progress */
     size_t lent_count;         /* 0: no batch is lent */
     struct node_log_read read; /* of older entries */
     bool is_reading;
     bool is_gone;
     bool is_closed;    /* freed when the job is done */
-    size_t read_count; /* entries that were read and not lent yet, from next_index on */
+    size_t read_count; /* entries read but not yet lent, starting at next_index */
     struct raft_entry entries[LOG_READER_ENTRIES_MAX];
 };
 
@@ -53,9 +53,9 @@ uint64_t log_reader_next(const struct log_reader *f)
 
 struct log_reader_waiting log_reader_waiting(const struct log_reader *f)
 {
-    struct node_log_news news = node_log_news(f->node);
-    return (struct log_reader_waiting){ .any = news.index >= f->next_index,
-                                        .bytes = news.bytes - f->taken_bytes };
+    struct node_log_news progress = node_log_news(f->node);
+    return (struct log_reader_waiting){ .any = progress.index >= f->next_index,
+                                        .bytes = progress.bytes - f->taken_bytes };
 }
 
 /* ---- older entries ---- */
@@ -87,7 +87,7 @@ static void read_begin(struct log_reader *f, uint32_t bytes_max)
 
 /* ---- batches ---- */
 
-/* Takes what is in memory, from next_index on. */
+/* Collects the entries that are in memory, starting at next_index. */
 static size_t recent_take(struct log_reader *f, uint32_t bytes_max)
 {
     uint64_t bytes = 0;
@@ -119,19 +119,19 @@ enum log_reader_outcome log_reader_lend(struct log_reader *f, uint32_t bytes_max
     }
     *ret_batch = (struct log_reader_batch){ .entries = f->entries, .count = f->lent_count };
     uint64_t last = f->next_index + f->lent_count - 1;
-    IGNORE(node_digest_at(f->node, last, &ret_batch->digest), "the mark then stays empty");
+    IGNORE(node_digest_at(f->node, last, &ret_batch->digest), "the digest then stays zero");
     return LOG_READER_BATCH;
 }
 
-/* The estimate of what waits becomes exact again whenever everything is taken. */
+/* The estimate of waiting bytes becomes exact again whenever everything has been consumed. */
 static void move_to(struct log_reader *f, uint64_t next_index, uint64_t taken_bytes)
 {
-    struct node_log_news news = node_log_news(f->node);
-    uint64_t waiting_bytes = news.bytes - f->taken_bytes;
+    struct node_log_news progress = node_log_news(f->node);
+    uint64_t waiting_bytes = progress.bytes - f->taken_bytes;
     f->next_index = next_index;
     f->taken_bytes += taken_bytes < waiting_bytes ? taken_bytes : waiting_bytes;
-    if (next_index > news.index)
-        f->taken_bytes = news.bytes;
+    if (next_index > progress.index)
+        f->taken_bytes = progress.bytes;
 }
 
 void log_reader_return(struct log_reader *f, uint64_t next_index)

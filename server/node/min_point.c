@@ -13,7 +13,7 @@
 
 enum { RETRY_MS = 2000 };
 
-/* The file's content, little-endian. */
+/* File layout; integers are little-endian. */
 enum {
     TERM_AT = 0,
     INDEX_AT = 8,
@@ -28,14 +28,14 @@ static const struct raft_pos unreadable = { .term = UINT64_MAX, .index = UINT64_
 struct node_min_point {
     struct node *node;
     struct history_pos point;
-    uint64_t changes; /* of the point, since the start */
+    uint64_t changes; /* to the point since startup */
     uint64_t durable_changes;
     uint64_t retry_ms;
     struct history_id entered; /* the applied history, */
-    uint64_t entered_index;    /* and where that was first seen; 0: at the start */
+    uint64_t entered_index;    /* and the index where it was first seen; 0: at startup */
     bool is_saving;
     struct io_job save;
-    struct history_pos saving; /* the job's while it runs, like the next two */
+    struct history_pos saving; /* owned by the running job, as are the next two */
     uint64_t saving_changes;
     int save_err;
 };
@@ -82,7 +82,7 @@ struct history_pos node_history_applied(const struct node *node)
     return (struct history_pos){ node_log_slots(node)->history, node_machine_state(node)->applied };
 }
 
-/* No history, however late, reopens such a standby. */
+/* No history, however recent, lets such a standby serve clients again. */
 static bool is_unreachable(const struct node_min_point *m)
 {
     return m->point.pos.term == UINT64_MAX;
@@ -104,8 +104,8 @@ void node_min_point_begin(struct node *node)
         node_min_point_raise_to(node, &applied);
 }
 
-/* The log may have led into a later history since the last turn. Entries are received before they
- * are applied, so the point's position may already be of that history. */
+/* The log may have entered a later history since the last turn. Entries are received before they
+ * are applied, so the point's position may already belong to that history. */
 static struct history_pos point_now(const struct node *node)
 {
     const struct history_pos point = node->min_point->point;
@@ -148,8 +148,8 @@ void node_min_point_raise_to(struct node *node, const struct history_pos *point)
     m->changes++;
 }
 
-/* If the point is in another history than the applied state, the log may still hold entries of the
- * abandoned one. Their positions can be beyond any that the point's history will reach. */
+/* If the point is in a different history from the applied state, the log may still hold entries of
+ * the abandoned one. Their positions can exceed any that the point's history will ever reach. */
 void node_min_point_raise(struct node *node, struct raft_pos pos)
 {
     const struct history_pos point = node->min_point->point;
@@ -161,12 +161,11 @@ void node_min_point_raise(struct node *node, struct raft_pos pos)
     node_min_point_raise_to(node, &(struct history_pos){ point.id, pos });
 }
 
-/* The minimum recovery point only rules out earlier histories. Its position is one that the standby
- * has yet to reach, and the only way there may begin with a base backup before it.
+/* The minimum recovery point only rules out earlier histories. The standby has yet to reach its
+ * position, and the only way there may start from an earlier base backup.
  *
- * After a crash, the log may reach into a promotion that the applied state has not. It may likewise
- * reach into a restore, but the terms cannot tell that from a second restore from the same point.
- */
+ * After a crash, the log may extend past a promotion that has not been applied. It may also extend
+ * past a restore, but terms cannot distinguish that from a second restore to the same point. */
 struct history_pos node_history_held(const struct node *node)
 {
     const struct history_pos applied = node_history_applied(node);
@@ -218,7 +217,7 @@ static void min_point_on_turn(struct node *node)
 }
 
 /* A standby that restarted with its store in one history and its journal in the next could not tell
- * what the journal is worth, and might give it up for older data. */
+ * which history the journal belongs to, and might discard it in favour of older data. */
 static bool min_point_wants_flush(const struct node *node)
 {
     return store_published(node->store)->applied.index < node->min_point->entered_index;

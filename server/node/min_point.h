@@ -3,14 +3,14 @@
  *
  * A standby's sources can be rolled back: deleting the newest files of a repository leaves a valid,
  * signed, but outdated history. The standby therefore records each history that it enters, and the
- * last change of users or roles that it has received. A member that is demoted records the start of
- * the history that superseded it. The point only moves forward in the order of history_id.h, is
- * durable before any change of role, and outlives the data directory
- * (server/daemon/standby_data.h). Members keep it without being bound by it; for forks it is zero.
+ * last change to users or roles that it has received. A demoted member records the start of the
+ * history that superseded it. The point only moves forward in the order defined by history_id.h, is
+ * made durable before any role change, and outlives the data directory
+ * (server/daemon/standby_data.h). Members keep it but are not bound by it; for forks it is zero.
  *
- * Thread:   the loop's; node_min_point_begin blocks.
- * Errors:   an unreadable file counts as a point that is never reached. A failed write is logged,
- *           and repeated. */
+ * Thread:   the event loop; node_min_point_begin blocks.
+ * Errors:   an unreadable file is treated as a point that is never reached. A failed write is
+ *           logged and retried. */
 #ifndef SERVER_NODE_MIN_POINT_H
 #define SERVER_NODE_MIN_POINT_H
 
@@ -21,8 +21,8 @@
 
 extern const struct node_module node_min_point_module;
 
-/* Reads the file of a data directory that is not open. A missing one yields zero. False: it is
- * unreadable. Blocks. */
+/* Reads the file from a data directory that is not in use. A missing file yields zero. Returns
+ * false if it is unreadable. Blocks. */
 bool min_point_load(struct io *io, int dir_fd, struct history_pos *ret_point) MUST_USE;
 
 /* Call once, after recovery. */
@@ -33,21 +33,22 @@ bool node_min_point_is_reached(const struct node *node);
 
 struct history_pos node_history_applied(const struct node *node);
 
-/* What any other history must be compared with: the applied state, or the point if that is ahead.
- */
+/* Returns the position to compare other histories with: the applied state or the minimum recovery
+ * point, whichever is later. */
 struct history_pos node_history_floor(const struct node *node);
 
-/* What a new copy must be later than: the floor's history, as far as the log has it. */
+/* Returns the position that a new copy must be later than: the floor's history, as far as the log
+ * has it. */
 struct history_pos node_history_held(const struct node *node);
 
-/* Both ignore what is not later; `pos` is that of an entry for this node's log. The file is written
- * in the background. */
+/* Both ignore a position that is not later. `pos` refers to an entry for this node's log. The file
+ * is written in the background. */
 void node_min_point_raise(struct node *node, struct raft_pos pos);
 void node_min_point_raise_to(struct node *node, const struct history_pos *point);
 bool node_min_point_is_durable(const struct node *node);
 
-/* For a standby whose state is not the cluster's: raises the point beyond every log, so that
- * clients are refused from now on, and after any restart, until the data directory is deleted. */
+/* For a standby whose state has diverged from the cluster's. Raises the point beyond any log, so
+ * that clients are rejected, even after a restart, until the data directory is deleted. */
 void node_min_point_invalidate(struct node *node);
 bool node_min_point_is_invalidated(const struct node *node);
 

@@ -1,4 +1,5 @@
-/* Starts a node, top down: lock, identity, state (recover.c), members. Everything here blocks. */
+/* Starts a node, in this order: lock, identity, state (recover.c), peers. Everything here
+ * blocks. */
 #include "server/node/open.h"
 
 #include <errno.h>
@@ -37,7 +38,7 @@ static const struct core_effects effects = {
     .on_status = node_modules_on_status,
 };
 
-/* ---- the directory and who it is ---- */
+/* ---- data directory and identity ---- */
 
 static enum exit_code open_directory(struct node *node, struct error *error)
 {
@@ -45,38 +46,38 @@ static enum exit_code open_directory(struct node *node, struct error *error)
     node->dir_fd = identity_dir_open(node->io, path);
     if (node->dir_fd < 0)
         return node_error_set(error, node->dir_fd == -ENOSPC ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                              "cannot make or open the data directory", path,
+                              "cannot create or open the data directory", path,
                               strerror(-node->dir_fd));
     enum identity_err err = identity_lock(node->io, node->dir_fd, &node->lock_fd);
     if (err == IDENTITY_E_LOCKED)
         return node_error_set(
-            error, EXIT_CODE_LOCKED_DATA, "the data directory", path,
-            "is in use by another process; stop it, or choose another --data-dir");
+            error, EXIT_CODE_LOCKED_DATA, "cannot use the data directory", path,
+            "it is in use by another process; stop that process, or choose another --data-dir");
     return err == IDENTITY_OK
                ? EXIT_CODE_OK
                : node_error_set(error, EXIT_CODE_IO, "cannot lock the data directory", path,
                                 identity_strerror(err));
 }
 
-static const char *why_no_keys(enum keyring_err err, bool is_wanted)
+static const char *keyring_error_text(enum keyring_err err, bool is_wanted)
 {
     if (err == KEYRING_E_WRONG_KEY && !is_wanted)
-        return "is encrypted; start with --encryption-key";
+        return "it is encrypted; start with --encryption-key";
     if (err == KEYRING_E_ABSENT)
-        return "is not encrypted; start without --encryption-key, and encrypt this member by "
-               "replacing it: holdfastctl member replace";
+        return "it is not encrypted; start without --encryption-key. To encrypt this member, "
+               "replace it with `holdfastctl member replace`";
     return keyring_strerror(err);
 }
 
-/* A blank directory gets its keys before its identity. So a directory with an identity is encrypted
- * from its first byte on, or never. */
+/* A blank directory gets its keys before its identity, so a directory with an identity is either
+ * entirely encrypted or not at all. */
 static enum exit_code open_keys(struct node *node, bool is_blank, struct error *error)
 {
-    static const struct keyring_owner nobody;
+    static const struct keyring_owner no_owner;
     const struct keyring_owner *owner = node->options.encryption;
     bool is_outdated = false;
     enum keyring_err err =
-        keyring_load(node->io, node->dir_fd, owner ? owner : &nobody, &node->keys, &is_outdated);
+        keyring_load(node->io, node->dir_fd, owner ? owner : &no_owner, &node->keys, &is_outdated);
     if (!is_blank)
         err = keyring_check(err, &node->keys, node->identity.keys_id);
     if (err == KEYRING_E_ABSENT && !owner)
@@ -93,8 +94,8 @@ static enum exit_code open_keys(struct node *node, bool is_blank, struct error *
                           : err == KEYRING_E_FOREIGN ? EXIT_CODE_FOREIGN_DATA
                           : err == KEYRING_E_VERSION ? EXIT_CODE_VERSION
                                                      : EXIT_CODE_USAGE;
-    return node_error_set(error, code, "the data directory", node->options.data_dir,
-                          why_no_keys(err, owner != NULL));
+    return node_error_set(error, code, "cannot use the data directory", node->options.data_dir,
+                          keyring_error_text(err, owner != NULL));
 }
 
 static enum exit_code save_identity(struct node *node, struct error *error)
@@ -107,7 +108,7 @@ static enum exit_code save_identity(struct node *node, struct error *error)
                           identity_strerror(err));
 }
 
-static enum exit_code make_identity(struct node *node, struct error *error)
+static enum exit_code create_identity(struct node *node, struct error *error)
 {
     enum exit_code code = open_keys(node, true, error);
     if (code != EXIT_CODE_OK)
@@ -120,8 +121,8 @@ static enum exit_code make_identity(struct node *node, struct error *error)
     return save_identity(node, error);
 }
 
-/* The member ID that a change of role assigns, or 0 to keep the present one. A standby has an ID
- * that no member ever has. */
+/* Returns the member ID that a role change assigns, or 0 to keep the current one. A standby's ID is
+ * one that no member can have. */
 static uint64_t wanted_id(const struct node *node)
 {
     switch (node->options.start.kind) {
@@ -139,9 +140,10 @@ static uint64_t wanted_id(const struct node *node)
     return 0;
 }
 
-/* Sibling promotions share their terms and member IDs, so neither a joiner's data nor an earlier
- * catch-up under this ID need be of the cluster that it enters. Both are dropped durably before the
- * identity changes, and a crash in between repeats that. Recovery acts on the mark. */
+/* Sibling promotions share terms and member IDs, so a joining standby's data, and any earlier
+ * catch-up under this ID, may belong to a different cluster from the one that it is entering. Both
+ * are durably invalidated before the identity changes; a crash in between repeats this step.
+ * Recovery then acts on the repair mark. */
 static enum exit_code forget_standby(struct node *node, struct error *error)
 {
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNVERIFIED };
@@ -157,9 +159,9 @@ static enum exit_code forget_standby(struct node *node, struct error *error)
                           err != 0 ? strerror(-err) : repair_mark_strerror(marked));
 }
 
-/* A member that becomes a standby, and a standby that becomes a member, have nothing to do with the
- * votes that were given under their old id. */
-static enum exit_code take_id(struct node *node, struct error *error)
+/* A node that changes between member and standby takes a new ID, and is not bound by the votes that
+ * it cast under the old one. */
+static enum exit_code adopt_id(struct node *node, struct error *error)
 {
     struct identity *is = &node->identity;
     uint64_t id = wanted_id(node);
@@ -182,22 +184,21 @@ static enum exit_code check_identity(struct node *node, struct error *error)
     const struct node_options *wanted = &node->options;
     enum exit_code code = open_keys(node, false, error);
     if (code == EXIT_CODE_OK)
-        code = take_id(node, error);
+        code = adopt_id(node, error);
     if (code != EXIT_CODE_OK)
         return code;
     if (is->joined)
-        return EXIT_CODE_OK; /* no flag says which member it is */
+        return EXIT_CODE_OK; /* the flags do not determine its member ID */
     if (!wanted->must_match_initial || (is->cluster_id == wanted->initial_cluster_id &&
                                         is->member_id == wanted->initial_member_id))
         return EXIT_CODE_OK;
-    return FAIL(
-        error, EXIT_CODE_FOREIGN_DATA,
-        "the data directory %s belongs to member %llx of cluster %llx, but the flags describe "
-        "member %llx of cluster %llx; correct --data-dir or --initial-cluster, or, if members "
-        "have changed since, start with --initial-cluster-state=existing",
-        wanted->data_dir, (unsigned long long)is->member_id, (unsigned long long)is->cluster_id,
-        (unsigned long long)wanted->initial_member_id,
-        (unsigned long long)wanted->initial_cluster_id);
+    return FAIL(error, EXIT_CODE_FOREIGN_DATA,
+                "the data directory %s belongs to member %llx of cluster %llx, but the flags "
+                "describe member %llx of cluster %llx; correct --data-dir or --initial-cluster, "
+                "or, if the membership has changed, start with --initial-cluster-state=existing",
+                wanted->data_dir, (unsigned long long)is->member_id,
+                (unsigned long long)is->cluster_id, (unsigned long long)wanted->initial_member_id,
+                (unsigned long long)wanted->initial_cluster_id);
 }
 
 static enum exit_code open_identity(struct node *node, struct error *error)
@@ -207,32 +208,32 @@ static enum exit_code open_identity(struct node *node, struct error *error)
     case IDENTITY_OK:
         return check_identity(node, error);
     case IDENTITY_E_ABSENT:
-        return make_identity(node, error);
+        return create_identity(node, error);
     case IDENTITY_E_CORRUPT:
-        return node_error_set(error, EXIT_CODE_CORRUPT, "the identity file in",
-                              node->options.data_dir,
-                              "is damaged; remove this member and add it again with a blank disk");
+        return node_error_set(
+            error, EXIT_CODE_CORRUPT, "cannot use the identity file in", node->options.data_dir,
+            "it is damaged; remove this member and add it again with a blank data directory");
     case IDENTITY_E_VERSION:
-        return node_error_set(error, EXIT_CODE_VERSION, "the data directory",
+        return node_error_set(error, EXIT_CODE_VERSION, "cannot use the data directory",
                               node->options.data_dir, identity_strerror(err));
     case IDENTITY_E_IO:
     case IDENTITY_E_NOSPACE:
     case IDENTITY_E_LOCKED:
         break;
     }
-    return node_error_set(error, EXIT_CODE_IO, "the data directory", node->options.data_dir,
-                          identity_strerror(err));
+    return node_error_set(error, EXIT_CODE_IO, "cannot use the data directory",
+                          node->options.data_dir, identity_strerror(err));
 }
 
-/* The store's directory has a fixed name in it (snapshot/switch.h). */
+/* The store's directory has a fixed name within its parent (snapshot/switch.h). */
 static enum exit_code name_store_parent(struct node *node, struct error *error)
 {
     const char *path = node->options.store_path;
     const char *slash = strrchr(path, '/');
     size_t size = slash ? (size_t)(slash - path) : 0;
     if (!slash || strcmp(slash + 1, STORE_DIR) != 0 || size >= sizeof node->store_parent)
-        return node_error_set(error, EXIT_CODE_USAGE, "the store", path,
-                              "has to be in a directory \"" STORE_DIR "\" of its own");
+        return node_error_set(error, EXIT_CODE_USAGE, "invalid store path", path,
+                              "the directory must be named \"" STORE_DIR "\"");
     memcpy(node->store_parent, path, size);
     node->store_parent[size] = '\0';
     return EXIT_CODE_OK;
@@ -240,7 +241,7 @@ static enum exit_code name_store_parent(struct node *node, struct error *error)
 
 /* ---- the node ---- */
 
-/* NULL: out of memory. */
+/* Returns NULL if out of memory. */
 static struct node *node_new(const struct node_options *options)
 {
     struct node *node = calloc(1, sizeof *node);
@@ -253,8 +254,8 @@ static struct node *node_new(const struct node_options *options)
     node->effects = &effects;
     uint32_t timeout_ms = 5000 + 2 * options->election_timeout_ms; /* etcd: ReqTimeout */
     requests_init(&node->requests, node->io, options->requests_max, timeout_ms);
-    /* Clients are limited by their budgets, and probes to one for each connection. A common cap
-     * would let anonymous callers take the places that are reserved for root. */
+    /* Clients are limited by their budgets, and probes to one per connection. A shared cap would
+     * let anonymous callers use up the slots that are reserved for root. */
     reads_init(&node->reads, node->io, SIZE_MAX, timeout_ms);
     membership_init(&node->membership);
     if (node_modules_open(node))

@@ -4,7 +4,7 @@
 
 struct node;
 
-/* Frees the node, once nothing of it is in flight any more. */
+/* Frees the node. Nothing may be in flight. */
 void node_free(struct node *node);
 
 #endif

@@ -21,9 +21,9 @@ enum {
 };
 #define PEER_OUT_BYTES_MAX ((uint64_t)32 << 20)
 
-/* ---- what the links tell ---- */
+/* ---- link events ---- */
 
-static const char *judge_hello(struct node *node, const struct peer_hello *hello,
+static const char *check_hello(struct node *node, const struct peer_hello *hello,
                                enum peer_unwelcome *ret_why)
 {
     if (membership_is_removed(&node->membership, hello->member_id)) {
@@ -39,7 +39,7 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
                             enum peer_unwelcome *ret_why)
 {
     struct node *node = owner;
-    const char *refusal = judge_hello(node, hello, ret_why);
+    const char *refusal = check_hello(node, hello, ret_why);
     if (!refusal && !node_config_is_linked(node, hello->member_id) &&
         !node_config_admit_stranger(node, hello))
         refusal = "not a member of this cluster";
@@ -52,7 +52,8 @@ static void on_refused(void *owner, uint64_t member, struct slice text, enum pee
 {
     struct node *node = owner;
     if (node_config_refusal_is_news(node, member, text))
-        LOG_WARNF("a member refuses this one", log_id("member", member), log_bytes("why", text));
+        LOG_WARNF("a member rejected our connection", log_id("member", member),
+                  log_bytes("why", text));
     node_modules_on_refused(node, member, why);
 }
 
@@ -144,22 +145,23 @@ static enum exit_code listen_for_peers(struct node *node, struct error *error)
         int err = peer_net_listen(node->peers, &at->addr, at->is_tls, &bound);
         char text[ADDR_TEXT_BYTES_MAX];
         if (err < 0)
-            return FAIL(error, EXIT_CODE_ADDRESS,
-                        "cannot listen for peers on %s: %s; free it, or change --listen-peer-urls",
-                        addr_format(&at->addr, text), strerror(-err));
+            return FAIL(
+                error, EXIT_CODE_ADDRESS,
+                "cannot listen for peers on %s: %s; free the address, or change --listen-peer-urls",
+                addr_format(&at->addr, text), strerror(-err));
         LOG_INFOF("listening for peers", log_text("address", addr_format(&bound, text)));
     }
     return EXIT_CODE_OK;
 }
 
-/* Checks only peer URLs that come from the flags, since those can be corrected there; the log's do
- * not come from the flags. */
+/* Only validates peer URLs that come from the flags, because the operator can correct those. URLs
+ * from the log are not checked. */
 static enum exit_code dial_members(struct node *node, struct error *error)
 {
     node_config_refresh(node);
     const struct membership *m = node_config_in_force(node);
-    bool is_of_flags = m->config_index == 0 && !node->is_forced && !node_is_read_only(node);
-    for (uint32_t i = 0; i < m->member_count && is_of_flags; i++) {
+    bool is_from_flags = m->config_index == 0 && !node->is_forced && !node_is_read_only(node);
+    for (uint32_t i = 0; i < m->member_count && is_from_flags; i++) {
         if (m->members[i].id != node->identity.member_id &&
             !node_config_is_linked(node, m->members[i].id))
             return FAIL(error, EXIT_CODE_USAGE, "member %s has a peer URL that cannot be dialled",

@@ -1,4 +1,4 @@
-/* peers.h: passes what comes over the links to other members to the part that it concerns. */
+/* peers.h: dispatches events from the peer links to the modules that handle them. */
 #ifndef SERVER_NODE_PEERS_H
 #define SERVER_NODE_PEERS_H
 
@@ -8,10 +8,10 @@
 
 struct node;
 
-/* Listens and dials, as the last step of the start. */
+/* Starts listening and connects to the other members. This is the last step of startup. */
 enum exit_code node_peers_begin(struct node *node, struct error *error);
 
-/* As peer_net_observe, until the node is closed. */
+/* Like peer_net_observe; valid until the node is closed. */
 void node_peers_observe(struct node *node, peer_observer_fn *fn, void *owner);
 
 #endif

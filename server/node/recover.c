@@ -1,6 +1,6 @@
-/* Reads back what was durable. Nothing is answered before all of it is synced again (I6). If a part
- * of it is damaged (I7), that part is marked and given up, and the other members restore it:
- * raft_start.awaits_repair. Everything here blocks. */
+/* Recovers the durable state. The node serves nothing until all of it has been synced again (I6).
+ * Damaged data (I7) is marked and set aside, and then restored from the other members
+ * (raft_start.awaits_repair). Everything here blocks. */
 #include "server/node/recover.h"
 
 #include <stdio.h>
@@ -15,7 +15,7 @@
 #include "server/node/replica/state.h"
 #include "storage/snapshot/switch.h"
 
-enum { ENTRY_OVERHEAD_BYTES = 64 << 10 }; /* for envelope, user and command around a request */
+enum { ENTRY_OVERHEAD_BYTES = 64 << 10 }; /* a request's envelope, user and command */
 
 static enum exit_code exit_code_of_store(enum store_err err)
 {
@@ -70,9 +70,9 @@ static struct journal_options journal_options_of(const struct node *node)
         .cluster_id = node->identity.cluster_id,
         .incarnation = slice_of(node->identity.incarnation, INCARNATION_BYTES),
         .keys = node_keys(node),
-        /* A member that has formed may have voted, so its journal must exist. Otherwise:
-         *   1. it votes in term 5, and the whole journal is lost;
-         *   2. it would begin with term 0, and vote in term 5 again (I2). */
+        /* A bootstrapped member may have voted, so its journal must exist. Otherwise:
+         *   1. it votes in term 5, and then loses the whole journal;
+         *   2. it restarts at term 0, and votes in term 5 again (I2). */
         .must_exist = node->identity.formed,
         .direct = true, /* half the CPU of buffered writes, and steadier (docs/decisions.md) */
     };
@@ -80,9 +80,9 @@ static struct journal_options journal_options_of(const struct node *node)
 
 /* ---- damage ---- */
 
-/* This node is the only voter, so no other member could restore its data; learners alone cannot
- * elect a leader. The saved record of the members follows the log (formation_on_members), and is
- * not in the store. */
+/* Whether this node is the only voter, so that nothing could restore its data; learners alone
+ * cannot elect a leader. Uses the saved formation record, which follows the log
+ * (formation_on_members) and is kept outside the store. */
 static bool is_alone(const struct node *node)
 {
     const struct membership *initial_members = node->is_forced ? node_promoted_group(node) : NULL;
@@ -101,18 +101,19 @@ static enum exit_code mark_unusable(const struct node *node, enum repair_mark_er
     enum exit_code code = err == REPAIR_MARK_E_VERSION   ? EXIT_CODE_VERSION
                           : err == REPAIR_MARK_E_NOSPACE ? EXIT_CODE_NO_SPACE
                                                          : EXIT_CODE_IO;
-    return node_error_set(error, code, "the data directory", node->options.data_dir,
+    return node_error_set(error, code, "cannot use the data directory", node->options.data_dir,
                           repair_mark_strerror(err));
 }
 
-/* Marks the store as lost, durably, and then removes it. */
-static enum exit_code store_give_up(struct node *node, enum repair_cause cause, struct error *error)
+/* Durably marks the store as lost, then sets it aside. */
+static enum exit_code store_set_aside(struct node *node, enum repair_cause cause,
+                                      struct error *error)
 {
     if (is_alone(node))
         return node_error_set(
-            error, EXIT_CODE_CORRUPT, "the store in", node->options.data_dir,
-            "is damaged, and there is no other voter to repair it from; "
-            "restore a backup, or delete the file \"repair\" to start with the damaged data");
+            error, EXIT_CODE_CORRUPT, "cannot use the store in", node->options.data_dir,
+            "it is damaged, and there is no other voter to repair it from; restore a backup, or "
+            "delete the file \"repair\" to start with the damaged data");
     struct repair_mark mark = { REPAIR_STORE_LOST, cause };
     if (node->repair.state != REPAIR_STORE_LOST) {
         enum repair_mark_err err = repair_mark_save(node->io, node->dir_fd, &mark);
@@ -127,66 +128,68 @@ static enum exit_code store_give_up(struct node *node, enum repair_cause cause, 
                                             node->options.data_dir, store_strerror(err));
 }
 
-/* Without a mark no data is set aside, unless an operator has removed the mark: because a majority
- * had set its data aside, and no member was left to repair it from. */
-static enum exit_code take_back(struct node *node, struct error *error)
+/* Reinstates data that was set aside. Such data exists without a mark only if an operator deleted
+ * the mark, typically because a majority had set its data aside and no member was left to repair
+ * from. */
+static enum exit_code reinstate_lost_data(struct node *node, struct error *error)
 {
     bool has_store = false;
     bool has_journal = false;
     enum store_err err = store_lost_restore(node->store_parent, &has_store);
     if (err != STORE_OK)
-        return node_error_set(error, exit_code_of_store(err), "cannot take back the store in",
+        return node_error_set(error, exit_code_of_store(err), "cannot reinstate the store in",
                               node->options.data_dir, store_strerror(err));
     enum journal_err journal_err = journal_lost_restore(node->io, node->dir_fd, &has_journal);
     if (journal_err != JOURNAL_OK)
         return node_error_set(error, exit_code_of_journal(journal_err),
-                              "cannot take back the journal in", node->options.data_dir,
+                              "cannot reinstate the journal in", node->options.data_dir,
                               journal_strerror(journal_err));
     if (has_store || has_journal)
         LOG_WARNF("the file \"repair\" was deleted: using the data from before the repair again");
     return EXIT_CODE_OK;
 }
 
-/* Finishes what an earlier process left undone. */
+/* Finishes any repair step or snapshot installation that an earlier process left incomplete. */
 static enum exit_code open_marks(struct node *node, struct error *error)
 {
     enum repair_mark_err err = repair_mark_load(node->io, node->dir_fd, &node->repair);
     if (err != REPAIR_MARK_OK)
         return mark_unusable(node, err, error);
-    enum exit_code code = node->repair.state == REPAIR_NONE ? take_back(node, error) : EXIT_CODE_OK;
+    enum exit_code code =
+        node->repair.state == REPAIR_NONE ? reinstate_lost_data(node, error) : EXIT_CODE_OK;
     if (code != EXIT_CODE_OK)
         return code;
     if (node->repair.state == REPAIR_STORE_LOST)
-        return store_give_up(node, node->repair.cause, error);
+        return store_set_aside(node, node->repair.cause, error);
     struct store_options store = node_store_options(node);
     struct journal_options journal = journal_options_of(node);
     enum store_switch_outcome outcome = STORE_SWITCH_NONE;
     enum store_err switched = store_switch_recover(node->store_parent, &store, &journal, &outcome);
     if (switched != STORE_OK)
         return node_error_set(error, exit_code_of_store(switched),
-                              "cannot finish the installation of a snapshot in",
-                              node->options.data_dir, store_strerror(switched));
+                              "cannot finish installing a snapshot in", node->options.data_dir,
+                              store_strerror(switched));
     if (outcome == STORE_SWITCH_FINISHED)
-        LOG_INFOF("finished the installation of a snapshot");
+        LOG_INFOF("finished installing a snapshot");
     return EXIT_CODE_OK;
 }
 
 static void repair_log(const struct node *node)
 {
     if (!node_repair_is_needed(node)) {
-        LOG_WARNF("this member has set its data aside, and gets that of its new cluster. It "
-                  "cannot lead before then. The old data is kept until it has caught up");
+        LOG_WARNF("this member has set its data aside and will copy the new cluster's data. Until "
+                  "it has caught up, it cannot become the leader and the old data is kept");
         return;
     }
-    LOG_WARNF("the data of this member is damaged, and is repaired from the leader. Until then "
-              "this member does not vote and does not count for a quorum. The damaged data is kept "
-              "until the repair is done. If too few members are left to elect a leader, stop this "
-              "member, delete the file \"repair\" in its data directory, and start it again",
+    LOG_WARNF("this member's data is damaged and will be repaired from the leader. Until then, the "
+              "member does not vote or count towards a quorum, and the damaged data is kept. If "
+              "too few members remain to elect a leader, stop this member, delete the file "
+              "\"repair\" in its data directory, and restart it",
               log_text("cause", repair_cause_text(node->repair.cause)));
 }
 
-/* The journal has dropped what belonged to the lost store: from here on the node only has to catch
- * up. */
+/* The journal has dropped the entries that belonged to the lost store, so the node now only has to
+ * catch up. */
 static enum exit_code mark_advance(struct node *node, struct error *error)
 {
     if (node->repair.state == REPAIR_NONE)
@@ -200,7 +203,7 @@ static enum exit_code mark_advance(struct node *node, struct error *error)
     return err == REPAIR_MARK_OK ? EXIT_CODE_OK : mark_unusable(node, err, error);
 }
 
-/* ---- the parts ---- */
+/* ---- opening the components ---- */
 
 static enum exit_code open_store(struct node *node, struct store_state *state, struct error *error)
 {
@@ -210,7 +213,7 @@ static enum exit_code open_store(struct node *node, struct store_state *state, s
     enum store_err err = store_open(&node->store, &options, state, &cause);
     if (err == STORE_E_CORRUPT && node->repair.state != REPAIR_STORE_LOST) {
         LOG_WARNF("the store is damaged", log_text("path", path), log_text("why", cause.message));
-        enum exit_code code = store_give_up(node, REPAIR_CAUSE_OPEN, error);
+        enum exit_code code = store_set_aside(node, REPAIR_CAUSE_OPEN, error);
         return code == EXIT_CODE_OK ? open_store(node, state, error) : code;
     }
     if (err != STORE_OK)
@@ -222,7 +225,7 @@ static enum exit_code open_store(struct node *node, struct store_state *state, s
     return EXIT_CODE_OK;
 }
 
-/* Saves the mark before anything is dropped. */
+/* Saves the repair mark before anything is dropped. */
 static enum journal_err salvage(struct node *node, struct journal_options *options,
                                 struct raft_pos flushed, struct journal_recovery *recovery)
 {
@@ -257,12 +260,11 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
                   log_text("what", recovery->error.message));
     uint64_t batch_bytes = journal_batch_bytes_max(node->journal);
     if (batch_bytes < node->options.request_bytes_max + ENTRY_OVERHEAD_BYTES) {
-        error_set(
-            error,
-            "--max-request-bytes=%u does not fit this data directory, whose journal takes %llu "
-            "bytes a request since its first start; lower it, or replace the member",
-            node->options.request_bytes_max,
-            (unsigned long long)batch_bytes - ENTRY_OVERHEAD_BYTES);
+        error_set(error,
+                  "--max-request-bytes=%u is too large for this data directory, whose journal was "
+                  "created for requests of up to %llu bytes; lower it, or replace the member",
+                  node->options.request_bytes_max,
+                  (unsigned long long)batch_bytes - ENTRY_OVERHEAD_BYTES);
         return EXIT_CODE_USAGE;
     }
     if (recovery->torn_bytes > 0)
@@ -272,8 +274,8 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
     return EXIT_CODE_OK;
 }
 
-/* The membership is the store's, once that has one. Before the first flush it is the initial one,
- * or an empty one for a member that joins. */
+/* Loads the membership from the store. Before the first flush, uses the initial membership, or an
+ * empty one for a joining member. */
 static enum exit_code open_membership(struct node *node, const struct store_state *state,
                                       struct error *error)
 {
@@ -283,16 +285,18 @@ static enum exit_code open_membership(struct node *node, const struct store_stat
     else if (!node->identity.joined)
         err = membership_copy(&node->membership, node->options.initial);
     if (node->membership.member_count == 0 && !node->identity.joined)
-        return node_error_set(error, EXIT_CODE_USAGE, "the data directory", node->options.data_dir,
-                              "has no list of members yet; set --initial-cluster");
-    if (err == MEMBERSHIP_OK && membership_is_removed(&node->membership, node->identity.member_id))
-        return node_error_set(error, EXIT_CODE_REMOVED, "the data directory",
+        return node_error_set(error, EXIT_CODE_USAGE, "cannot use the data directory",
                               node->options.data_dir,
-                              NODE_REMOVED_TEXT "; a new member needs a blank one");
+                              "it has no member list yet; set --initial-cluster");
+    if (err == MEMBERSHIP_OK && membership_is_removed(&node->membership, node->identity.member_id))
+        return node_error_set(error, EXIT_CODE_REMOVED, "cannot use the data directory",
+                              node->options.data_dir,
+                              NODE_REMOVED_TEXT "; a new member needs a blank data directory");
     if (err == MEMBERSHIP_OK)
         return EXIT_CODE_OK;
     return node_error_set(error, err == MEMBERSHIP_E_NOMEM ? EXIT_CODE_FAILURE : EXIT_CODE_CORRUPT,
-                          "the membership in", node->options.data_dir, membership_strerror(err));
+                          "cannot load the membership in", node->options.data_dir,
+                          membership_strerror(err));
 }
 
 static enum exit_code open_machine(struct node *node, const struct store_state *state,
@@ -300,9 +304,9 @@ static enum exit_code open_machine(struct node *node, const struct store_state *
 {
     struct machine_state machine = machine_state_of(state);
     if (state->feature_level > machine_level_max())
-        return node_error_set(error, EXIT_CODE_VERSION, "the data directory",
+        return node_error_set(error, EXIT_CODE_VERSION, "cannot use the data directory",
                               node->options.data_dir,
-                              "is of a newer feature level; install the version that wrote it");
+                              "it has a newer feature level; install the version that wrote it");
     node_apply_begin(node, &machine);
     enum machine_err err = machine_open(&node->machine, node->kv, &node->membership, &machine);
     if (err != MACHINE_OK)

@@ -1,4 +1,4 @@
-/* recover.h: reads back what was durable, at the start. */
+/* recover.h: recovers the durable state at startup. */
 #ifndef SERVER_NODE_RECOVER_H
 #define SERVER_NODE_RECOVER_H
 

@@ -1,5 +1,4 @@
-/* What services need from a node: it carries out their writes and reads, and reports its state
- * (node.h). */
+/* The node's interface for services: writes, reads and status (node.h). */
 #include "server/node/replica/state.h"
 
 void node_submit(struct node *node, struct request *request)
@@ -83,7 +82,7 @@ const struct machine_log_slots *node_log_slots(const struct node *node)
     return machine_log_slots(node->machine);
 }
 
-/* Free space inside the file does not count, since it is used again. */
+/* Free space inside the file is not counted, since it will be reused. */
 uint64_t node_used_bytes(const struct node *node)
 {
     return store_usage(node->store).in_use_bytes + kv_unflushed_bytes(node->kv);

@@ -29,7 +29,7 @@ struct start_mode {
         } member; /* START_MEMBER and START_JOIN */
         struct {
             bool force_new_cluster;
-            uint64_t member_id; /* may not vote until the cluster has recorded its disk */
+            uint64_t member_id; /* may not vote until its incarnation is recorded */
         } late_join;
         struct {
             /* The initial members. NULL: --force-new-cluster makes this node the only one. */
@@ -39,12 +39,12 @@ struct start_mode {
             uint64_t revision_bump; /* added to the revision */
         } promoted;
         struct {
-            bool requires_auth; /* to serve clients (auth_state.h) */
+            bool requires_auth; /* in order to serve clients (auth_state.h) */
         } read_only;            /* START_STANDBY and START_FORK */
     };
 };
 
-/* A standby or a fork: it is not a member of any cluster, and clients cannot write. */
+/* Whether the node is a standby or a fork, which belongs to no cluster and accepts no writes. */
 static inline bool start_is_read_only(const struct start_mode *start)
 {
     return start->kind == START_STANDBY || start->kind == START_FORK;
@@ -68,7 +68,7 @@ static inline bool start_forces_new_cluster(const struct start_mode *start)
     return false;
 }
 
-/* The standbys that form a new cluster together with this node. NULL in every other case. */
+/* Returns the standbys that form a new cluster together with this node, or NULL. */
 static inline const struct membership *start_promoted_group(const struct start_mode *start)
 {
     return start->kind == START_PROMOTED ? start->promoted.group : NULL;

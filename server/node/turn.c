@@ -1,4 +1,4 @@
-/* The end of each turn of the loop: sends on what has gathered. */
+/* The end of each turn of the event loop, which submits the work accumulated during the turn. */
 #include "base/assert.h"
 #include "server/node/auth_state.h"
 #include "server/node/replica/apply.h"
@@ -10,10 +10,10 @@
 #include "server/node/replica/read_ahead.h"
 #include "server/node/replica/state.h"
 
-static void ask_for_reads(struct node *node)
+static void request_read_index(struct node *node)
 {
     if (node->status.leader == 0)
-        return; /* the reads wait; their time-outs run */
+        return; /* the reads wait, subject to their timeouts */
     uint64_t context = reads_next_context(&node->reads);
     if (context == 0)
         return;
@@ -22,17 +22,17 @@ static void ask_for_reads(struct node *node)
         reads_on_refused(&node->reads, context);
 }
 
-static void serve_when_led(struct node *node)
+static void serve_when_ready(struct node *node)
 {
     if (node->is_serving || node->status.leader == 0 || !node->may_vote ||
         !node_auth_state_is_settled(node))
         return;
     if (!node_is_read_only(node) && !membership_by_id(&node->membership, node->identity.member_id))
-        return; /* this member was just added, and has not applied that yet */
+        return; /* this member has not yet applied its own addition */
     node->is_serving = true;
 }
 
-/* As with etcd, who is told that a member is ready finds it by its name in the list of members. */
+/* As in etcd, a member reports that it is ready only once its name is in the member list. */
 static void announce_when_known(struct node *node)
 {
     if (!node->is_serving || node->is_announced || !node_modules_are_ready(node))
@@ -51,12 +51,12 @@ static void forget_lost_leader(struct node *node)
 
 void node_turn_end(struct node *node)
 {
-    /* While the parts close, some of them are gone already. */
+    /* Some components are already gone while the node is closing. */
     if (node->has_failed || node->closing_parts > 0)
         return;
     if (!node->is_closing) {
         node_propose_gathered(node, node_modules_before_proposals(node));
-        ask_for_reads(node);
+        request_read_index(node);
     }
     node_apply_committed(node);
     if (node->has_failed)
@@ -65,11 +65,10 @@ void node_turn_end(struct node *node)
     if (!reads_on_applied(&node->reads, machine_state(node->machine)->applied.index) ||
         !reads_on_detached(&node->reads, machine_newest(node->machine)->applied.index))
         node_want_turn(node);
-    serve_when_led(node);
+    serve_when_ready(node);
     node_modules_on_turn(node);
     announce_when_known(node);
-    /* Send to the members before writing to our own disk: the loop needs some time to submit the
-     * write. */
+    /* Send to the peers before writing to our own disk, because submitting the write takes time. */
     peer_net_flush(node->peers);
     if (!node->is_closing && !node_persist_write(node))
         node_flush_for_room(node);

@@ -40,7 +40,7 @@ static void step_take(struct watch_batch *b, size_t bytes)
     b->steps_left -= steps < b->steps_left ? steps : b->steps_left;
 }
 
-/* ---- one event ---- */
+/* ---- encoding events ---- */
 
 static Mvccpb__KeyValue key_value(const struct kv_record *record)
 {
@@ -57,7 +57,7 @@ static Mvccpb__KeyValue key_value(const struct kv_record *record)
     return kv;
 }
 
-static struct hub_event *event_make(struct watch_batch *b, const Mvccpb__KeyValue *prev)
+static struct hub_event *event_encode(struct watch_batch *b, const Mvccpb__KeyValue *prev)
 {
     const struct kv_record *record = &b->record;
     Mvccpb__KeyValue kv = key_value(record);
@@ -67,19 +67,18 @@ static struct hub_event *event_make(struct watch_batch *b, const Mvccpb__KeyValu
     event.kv = &kv;
     event.prev_kv = (Mvccpb__KeyValue *)prev;
     size_t size = watch_event_size(&event);
-    struct hub_event *made = arena_alloc(&b->events, sizeof *made + size);
-    if (!made)
+    struct hub_event *encoded = arena_alloc(&b->events, sizeof *encoded + size);
+    if (!encoded)
         return NULL;
-    uint8_t *bytes = (uint8_t *)(made + 1);
+    uint8_t *bytes = (uint8_t *)(encoded + 1);
     watch_event_pack(&event, bytes);
-    *made = (struct hub_event){ record->mod.main, slice_of(bytes, size) };
+    *encoded = (struct hub_event){ record->mod.main, slice_of(bytes, size) };
     b->bytes += size;
     step_take(b, size);
-    return made;
+    return encoded;
 }
 
-/* As in etcd, the event has no previous state when the key is new, or when that state was
- * compacted. */
+/* As in etcd, the event has no prev_kv if the key is new or its previous version was compacted. */
 static struct hub_event *event_with_prev(struct watch_batch *b)
 {
     int64_t before = b->record.mod.main - 1;
@@ -90,9 +89,9 @@ static struct hub_event *event_with_prev(struct watch_batch *b)
         b->kv_err =
             kv_view_get(b->changes.view, b->record.key, before, true, &b->scratch, &record, &found);
     if (!found)
-        return event_make(b, NULL);
+        return event_encode(b, NULL);
     Mvccpb__KeyValue prev = key_value(&record);
-    return event_make(b, &prev);
+    return event_encode(b, &prev);
 }
 
 /* Each event is encoded once for all ranges that want it in the same form. */
@@ -100,7 +99,7 @@ static struct hub_event *event_for(struct watch_batch *b, uint32_t kind)
 {
     if (!(kind & HUB_PREV_KV)) {
         if (!b->plain)
-            b->plain = event_make(b, NULL);
+            b->plain = event_encode(b, NULL);
         return b->plain;
     }
     if (!b->with_prev)
@@ -123,7 +122,7 @@ static bool events_grow(struct watch_batch *b, struct hub_range *range)
     return true;
 }
 
-/* False: the batch is full. */
+/* Returns false if the batch is full. */
 static bool event_add(struct watch_batch *b, struct hub_range *range)
 {
     struct hub_event *event = event_for(b, range->node.kind);
@@ -176,8 +175,8 @@ static void match(struct watch_batch *b)
         b->is_full = true;
 }
 
-/* Ends the batch after an error, or when it is full. A record that does not fit into memory fills
- * it, too; that is no fault of the store. */
+/* Ends the batch after an error, or when it is full. A record that does not fit in memory counts as
+ * a full batch, not as a store error. */
 static enum watch_batch_result batch_stop(struct watch_batch *b)
 {
     if (b->kv_err != KV_OK && b->kv_err != KV_E_NOMEM)
@@ -186,7 +185,7 @@ static enum watch_batch_result batch_stop(struct watch_batch *b)
     return b->revision >= b->first ? WATCH_BATCH_DONE : WATCH_BATCH_FULL;
 }
 
-/* Reads the next change. WATCH_BATCH_MORE: it is to be matched. */
+/* Reads the next change. Returns WATCH_BATCH_MORE if there is one to match. */
 static enum watch_batch_result record_next(struct watch_batch *b)
 {
     bool found;
@@ -223,7 +222,7 @@ enum watch_batch_result watch_batch_fill(struct watch_batch *b, uint64_t steps)
     return WATCH_BATCH_MORE;
 }
 
-/* Leaves out the events of a revision that did not fit completely. */
+/* Omits the events of a revision that did not fit completely. */
 struct hub_range *watch_batch_take(struct watch_batch *b)
 {
     struct hub_range *range = b->found;

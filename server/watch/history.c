@@ -1,7 +1,7 @@
-/* Followers that are behind read history together. One pass serves several followers that need
- * about the same revisions, and looks at these revisions once. A pass that is short and in memory
- * runs at once, any other as a job. The next pass begins at the revision that the follower with the
- * longest wait needs. */
+/* Serves lagging watchers from history. One pass serves several watchers that need roughly the same
+ * revisions, and scans those revisions once. A short pass over data in memory runs inline; any
+ * other runs as a job. Each pass starts at the revision needed by the watcher that has waited
+ * longest. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -9,16 +9,16 @@
 #include "server/watch/internal.h"
 
 enum {
-    PASS_KEYS_BYTES_MAX = 256 << 10, /* no further followers are taken beyond it */
-    PASS_LOOKED_AT_MAX = 512,        /* followers examined to find those that fit together */
+    PASS_KEYS_BYTES_MAX = 256 << 10, /* no more watchers are added beyond this */
+    PASS_EXAMINED_MAX = 512,         /* watchers examined when assembling a pass */
     PASS_RECORDS_MAX = 20000,
     PASS_BYTES_MAX = 256 << 10,
-    PASS_STEPS_NOW = 2048, /* done on the loop, before the pass becomes a job */
+    PASS_STEPS_INLINE = 2048, /* run inline before the pass becomes a job */
     PASS_BUCKETS = 256,
     PASS_ARENA_BYTES_MAX = 1 << 20,
 };
 
-/* What a pass finds for one group, and the group's followers that get it. */
+/* The events that a pass finds for one group, and the watchers that receive them. */
 struct hub_pass_range {
     struct hub_range range; /* must be first */
     struct hub_group *group;
@@ -28,13 +28,13 @@ struct hub_pass_range {
 
 struct hub_pass {
     struct io_job job;
-    struct list link; /* in feed->ready */
+    struct list link; /* in hub->ready */
     struct hub *hub;
     struct kv_view *view;
     struct range_index index;
     struct range_node *buckets[PASS_BUCKETS];
     struct hub_pass_range *ranges;
-    struct hub_pass_range *unserved; /* the rest of `ranges` that is to be handed out */
+    struct hub_pass_range *unserved; /* the part of `ranges` not yet delivered */
     uint32_t watcher_count;
     size_t keys_bytes;
     int64_t first;
@@ -43,7 +43,7 @@ struct hub_pass {
     enum watch_batch_result result;
 };
 
-/* ---- who takes part ---- */
+/* ---- selecting watchers ---- */
 
 static struct hub_pass_range *range_chosen(struct hub_pass *pass, struct hub_group *group)
 {
@@ -60,33 +60,33 @@ static struct hub_pass_range *range_chosen(struct hub_pass *pass, struct hub_gro
     pass->ranges = r;
     pass->keys_bytes += group->keys_bytes;
     group->chosen = r;
-    group->refs++; /* the keys of the range belong to the group */
+    group->refs++; /* the group owns the range's keys */
     range_index_add(&pass->index, &r->range.node);
     return r;
 }
 
-static bool fits(const struct hub_pass *pass, const struct watcher *f)
+static bool fits(const struct hub_pass *pass, const struct watcher *w)
 {
     return pass->watcher_count == 0 ||
-           (f->next_revision >= pass->first && f->next_revision < pass->first + PASS_RECORDS_MAX);
+           (w->next_revision >= pass->first && w->next_revision < pass->first + PASS_RECORDS_MAX);
 }
 
-static bool take(struct hub_pass *pass, struct watcher *f)
+static bool try_add(struct hub_pass *pass, struct watcher *w)
 {
-    struct hub_pass_range *r = fits(pass, f) ? range_chosen(pass, f->group) : NULL;
+    struct hub_pass_range *r = fits(pass, w) ? range_chosen(pass, w->group) : NULL;
     if (!r)
         return false;
     if (pass->watcher_count++ == 0)
-        pass->first = f->next_revision;
-    list_push_back(&r->watchers, &f->link);
+        pass->first = w->next_revision;
+    list_push_back(&r->watchers, &w->link);
     return true;
 }
 
-static void lose(struct hub *hub, struct watcher *f, int64_t compact_revision)
+static void cancel_watcher(struct hub *hub, struct watcher *w, int64_t compact_revision)
 {
-    hub_remove(hub, f);
+    hub_remove(hub, w);
     hub->counters.lost++;
-    hub->options.on_lost(f, compact_revision);
+    hub->options.on_lost(w, compact_revision);
 }
 
 static bool has_capacity(const struct hub_pass *pass)
@@ -95,36 +95,37 @@ static bool has_capacity(const struct hub_pass *pass)
            pass->keys_bytes < PASS_KEYS_BYTES_MAX;
 }
 
-/* Chooses followers from the front of the queue, which have waited longest. Those that do not fit
- * go to its end. has_capacity bounds the work for those that are taken, and the slice for those
- * that are lost. */
+/* Selects watchers from the front of the queue, where they have waited longest. Those that do not
+ * fit move to the back. has_capacity bounds the work for selected watchers, and the time slice
+ * bounds it for cancelled ones. */
 static void choose(struct hub_pass *pass, struct list *queue, struct hub_slice *slice)
 {
     struct hub *hub = pass->hub;
     int64_t compact_revision = keyspace_history(hub->options.keyspace)->compact_revision;
-    for (int i = 0; i < PASS_LOOKED_AT_MAX && has_capacity(pass); i++) {
+    for (int i = 0; i < PASS_EXAMINED_MAX && has_capacity(pass); i++) {
         struct list *node = list_pop_front(queue);
         if (!node)
             break;
-        struct watcher *f = LIST_ENTRY(node, struct watcher, link);
-        if (f->next_revision < compact_revision) {
-            uint64_t steps = hub_group_steps(f->group);
-            lose(hub, f, compact_revision);
+        struct watcher *w = LIST_ENTRY(node, struct watcher, link);
+        if (w->next_revision < compact_revision) {
+            uint64_t steps = hub_group_steps(w->group);
+            cancel_watcher(hub, w, compact_revision);
             if (hub_slice_spend(slice, steps))
                 break;
-        } else if (f->next_revision > hub_live_to(hub)) {
-            hub_place(hub, f);
-        } else if (!take(pass, f)) {
-            list_push_back(queue, &f->link);
+        } else if (w->next_revision > hub_live_to(hub)) {
+            hub_place(hub, w);
+        } else if (!try_add(pass, w)) {
+            list_push_back(queue, &w->link);
         }
     }
     for (struct hub_pass_range *r = pass->ranges; r; r = r->next)
         r->group->chosen = NULL;
 }
 
-/* ---- the end of a pass ---- */
+/* ---- finishing a pass ---- */
 
-/* Needs no slice: has_capacity has bounded the number of groups and the bytes of their keys. */
+/* Needs no time slice, since has_capacity bounds the number of groups and the size of their
+ * keys. */
 static void pass_free(struct hub_pass *pass)
 {
     kv_view_close(pass->view);
@@ -136,25 +137,25 @@ static void pass_free(struct hub_pass *pass)
     free(pass);
 }
 
-static void hand_out(struct hub_pass *pass, struct hub_pass_range *r, struct watcher *f)
+static void deliver_one(struct hub_pass *pass, struct hub_pass_range *r, struct watcher *w)
 {
     struct hub *hub = pass->hub;
     if (pass->result == WATCH_BATCH_FULL && pass->watcher_count == 1)
-        lose(hub, f, 0);
+        cancel_watcher(hub, w, 0);
     else if (pass->result != WATCH_BATCH_DONE ||
-             hub_deliver(hub, f, &r->range, pass->batch.revision))
-        hub_place(hub, f);
+             hub_deliver(hub, w, &r->range, pass->batch.revision))
+        hub_place(hub, w);
     else
-        list_push_back(&f->client->parked, &f->link);
+        list_push_back(&w->client->parked, &w->link);
 }
 
-/* False: the slice is over, and followers may be left. */
-static bool pass_hand_out(struct hub_pass *pass, struct hub_slice *slice)
+/* Returns false if the time slice ran out, in which case watchers may remain. */
+static bool pass_deliver(struct hub_pass *pass, struct hub_slice *slice)
 {
     for (; pass->unserved; pass->unserved = pass->unserved->next) {
         struct list *node;
         while ((node = list_pop_front(&pass->unserved->watchers))) {
-            hand_out(pass, pass->unserved, LIST_ENTRY(node, struct watcher, link));
+            deliver_one(pass, pass->unserved, LIST_ENTRY(node, struct watcher, link));
             uint64_t steps = hub_delivery_steps(&pass->batch, pass->unserved->group);
             if (hub_slice_spend(slice, steps) || pass->hub->is_paused)
                 return false;
@@ -163,12 +164,12 @@ static bool pass_hand_out(struct hub_pass *pass, struct hub_slice *slice)
     return true;
 }
 
-/* False: the slice is over. */
-static bool ready_hand_out(struct hub *hub, struct hub_slice *slice)
+/* Returns false if the time slice ran out. */
+static bool ready_deliver(struct hub *hub, struct hub_slice *slice)
 {
     while (!list_is_empty(&hub->ready)) {
         struct hub_pass *pass = LIST_ENTRY(hub->ready.next, struct hub_pass, link);
-        if (!pass_hand_out(pass, slice))
+        if (!pass_deliver(pass, slice))
             return false;
         list_remove(&pass->link);
         hub->pass_count--;
@@ -177,7 +178,7 @@ static bool ready_hand_out(struct hub *hub, struct hub_slice *slice)
     return true;
 }
 
-/* The pass has been read. Its events are copies, so it needs its view no longer. */
+/* Called once the pass has been read. Its events are copies, so the view can be closed. */
 static void pass_end(struct hub_pass *pass)
 {
     struct hub *hub = pass->hub;
@@ -197,7 +198,7 @@ static void pass_end(struct hub_pass *pass)
     list_push_back(&hub->ready, &pass->link);
 }
 
-/* ---- its way ---- */
+/* ---- running a pass ---- */
 
 static void pass_run(struct io_job *job)
 {
@@ -230,8 +231,8 @@ static struct hub_pass *pass_new(struct hub *hub)
     return pass;
 }
 
-/* Returns all followers to their queue. */
-static void pass_reclaim(struct hub_pass *pass, struct list *queue)
+/* Returns all watchers to their queue, and frees the pass. */
+static void pass_abort(struct hub_pass *pass, struct list *queue)
 {
     struct list *node;
     for (struct hub_pass_range *r = pass->ranges; r; r = r->next) {
@@ -250,7 +251,7 @@ static void pass_begin(struct hub *hub, struct list *queue, struct hub_slice *sl
     struct keyspace_read read;
     if (pass->watcher_count == 0 ||
         keyspace_read_begin(hub->options.keyspace, NULL, &read) != KEYSPACE_READ_OK) {
-        pass_reclaim(pass, queue);
+        pass_abort(pass, queue);
         return;
     }
     pass->view = read.view;
@@ -259,7 +260,7 @@ static void pass_begin(struct hub *hub, struct list *queue, struct hub_slice *sl
                       keyspace_history(hub->options.keyspace)->compact_revision);
     pass->result = kv_changes_need_store(&pass->batch.changes)
                        ? WATCH_BATCH_MORE
-                       : watch_batch_fill(&pass->batch, PASS_STEPS_NOW);
+                       : watch_batch_fill(&pass->batch, PASS_STEPS_INLINE);
     hub->pass_count++;
     if (pass->result == WATCH_BATCH_MORE)
         io_offload(hub->options.io, &pass->job);
@@ -267,7 +268,7 @@ static void pass_begin(struct hub *hub, struct list *queue, struct hub_slice *sl
         pass_end(pass);
 }
 
-/* False: the slice is over. */
+/* Returns false if the time slice ran out. */
 static bool resumed_place(struct hub *hub, struct hub_slice *slice)
 {
     struct list *node;
@@ -290,12 +291,12 @@ void hub_history_advance(struct hub *hub)
     struct hub_slice slice = hub_slice_begin(hub);
     bool is_placed = resumed_place(hub, &slice);
     struct list *queues[] = { &hub->near, &hub->far };
-    size_t first = hub->counters.history_reads % 2; /* they take turns at the last free pass */
+    size_t first = hub->counters.history_reads % 2; /* alternate, to share the last free pass */
     for (size_t i = first; i < first + 2; i++) {
         if (may_begin(hub, queues[i % 2]))
             pass_begin(hub, queues[i % 2], &slice);
     }
-    if (!ready_hand_out(hub, &slice) || !is_placed || may_begin(hub, &hub->near) ||
+    if (!ready_deliver(hub, &slice) || !is_placed || may_begin(hub, &hub->near) ||
         may_begin(hub, &hub->far))
         hub_want_turn(hub);
 }
@@ -303,6 +304,6 @@ void hub_history_advance(struct hub *hub)
 void hub_history_close(struct hub *hub)
 {
     struct hub_slice unlimited = { .io = hub->options.io, .end_us = UINT64_MAX };
-    bool is_done = ready_hand_out(hub, &unlimited);
+    bool is_done = ready_deliver(hub, &unlimited);
     ASSERT(is_done);
 }

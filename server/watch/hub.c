@@ -6,11 +6,11 @@
 #include "base/reclaim.h"
 
 enum {
-    POINT_BUCKETS = 1 << 18,  /* those that are never used take no memory */
-    LIVE_RECORDS_MAX = 16384, /* per batch; a batch ends with a whole revision */
+    POINT_BUCKETS = 1 << 18,  /* unused buckets take no physical memory */
+    LIVE_RECORDS_MAX = 16384, /* per batch, rounded up to a whole revision */
     LIVE_BYTES_MAX = 4 << 20,
     STEPS_BETWEEN_CLOCKS = 128,
-    STEPS_PER_DELIVERY = 8, /* without its bytes */
+    STEPS_PER_DELIVERY = 8, /* excluding the per-byte cost */
     NEAR_REVISIONS = 256,
 };
 
@@ -130,59 +130,59 @@ void hub_group_unref(struct hub *hub, struct hub_group *group)
     free(group);
 }
 
-/* ---- live followers ---- */
+/* ---- live watchers ---- */
 
-static void live_enter(struct hub *hub, struct watcher *f)
+static void live_enter(struct hub *hub, struct watcher *w)
 {
-    struct hub_group *group = f->group;
-    f->is_live = true;
-    f->client->behind_count--;
+    struct hub_group *group = w->group;
+    w->is_live = true;
+    w->client->behind_count--;
     hub->live_count++;
-    list_push_back(&group->live, &f->link);
+    list_push_back(&group->live, &w->link);
     if (list_is_empty(&group->link))
         list_push_back(&hub->live_groups, &group->link);
 }
 
-static void live_leave(struct hub *hub, struct watcher *f)
+static void live_leave(struct hub *hub, struct watcher *w)
 {
-    struct hub_group *group = f->group;
-    f->is_live = false;
-    f->client->behind_count++;
+    struct hub_group *group = w->group;
+    w->is_live = false;
+    w->client->behind_count++;
     hub->live_count--;
-    list_remove(&f->link);
+    list_remove(&w->link);
     if (list_is_empty(&group->live) && list_is_empty(&group->served))
         list_remove(&group->link);
 }
 
-void hub_place(struct hub *hub, struct watcher *f)
+void hub_place(struct hub *hub, struct watcher *w)
 {
-    int64_t missing = hub_live_to(hub) + 1 - f->next_revision;
+    int64_t missing = hub_live_to(hub) + 1 - w->next_revision;
     if (missing <= 0) {
-        live_enter(hub, f);
+        live_enter(hub, w);
         return;
     }
-    list_push_back(missing <= NEAR_REVISIONS ? &hub->near : &hub->far, &f->link);
+    list_push_back(missing <= NEAR_REVISIONS ? &hub->near : &hub->far, &w->link);
     hub_want_turn(hub);
 }
 
-bool hub_deliver(struct hub *hub, struct watcher *f, const struct hub_range *range,
+bool hub_deliver(struct hub *hub, struct watcher *w, const struct hub_range *range,
                  int64_t revision)
 {
     size_t skipped = 0;
     for (size_t end = range->event_count; skipped < end;) {
         size_t middle = skipped + (end - skipped) / 2;
-        if (range->events[middle]->revision < f->next_revision)
+        if (range->events[middle]->revision < w->next_revision)
             skipped = middle + 1;
         else
             end = middle;
     }
     struct hub_events events = { NULL, range->event_count - skipped, revision };
-    if (events.count > 0) /* else the range may have no array */
+    if (events.count > 0) /* otherwise the range may have no array */
         events.events = range->events + skipped;
     hub->counters.events += events.count;
-    int64_t next = events.count > 0 ? hub->options.on_events(f, &events) : revision + 1;
-    if (next > f->next_revision)
-        f->next_revision = next;
+    int64_t next = events.count > 0 ? hub->options.on_events(w, &events) : revision + 1;
+    if (next > w->next_revision)
+        w->next_revision = next;
     return next > revision;
 }
 
@@ -191,9 +191,9 @@ const struct key_range *hub_range_of(const struct watcher *watcher)
     return &watcher->group->range.node.range;
 }
 
-/* ---- what was just applied ---- */
+/* ---- newly applied changes ---- */
 
-/* Keeps the group until its events are handed out. */
+/* Keeps the group alive until its events are delivered. */
 static void on_found(struct hub_range *range)
 {
     group_of(range)->refs++;
@@ -206,7 +206,7 @@ static void group_served(struct hub *hub, struct hub_group *group)
     hub_group_unref(hub, group);
 }
 
-/* The next group that has events; NULL: none is left. */
+/* Returns the next group that has events, or NULL. */
 static struct hub_group *live_group(struct hub_live *live)
 {
     if (!live->group)
@@ -214,7 +214,7 @@ static struct hub_group *live_group(struct hub_live *live)
     return live->group;
 }
 
-/* Releases the current group. True: the slice is over. */
+/* Releases the current group. Returns true if the time slice ran out. */
 static bool live_group_end(struct hub *hub, struct hub_slice *slice)
 {
     uint64_t steps = hub_group_steps(hub->live.group);
@@ -239,12 +239,12 @@ static void live_end(struct hub *hub, int64_t revision)
     hub->revision = revision;
 }
 
-/* So many watches of each stream catch up first, ahead of the rest of a stream with thousands. */
+/* This many watches per stream catch up first, ahead of the rest of a stream that has thousands. */
 enum { PRIORITY_WATCHES_MAX = 16 };
 
-/* The applied changes are no longer in memory (a snapshot replaced the state), or there are too
- * many. So all live followers read them as history, each at its own pace. */
-static void live_give_up(struct hub *hub, struct hub_slice *slice)
+/* Moves all live watchers to history, where each catches up at its own pace. Used when there are
+ * too many changes, or they are no longer in memory (a snapshot replaced the state). */
+static void live_fall_back(struct hub *hub, struct hub_slice *slice)
 {
     while (live_group(&hub->live)) {
         if (live_group_end(hub, slice))
@@ -254,19 +254,19 @@ static void live_give_up(struct hub *hub, struct hub_slice *slice)
         if (hub_slice_spend(slice, 1))
             return;
         struct hub_group *group = LIST_ENTRY(hub->live_groups.next, struct hub_group, link);
-        struct watcher *f = LIST_ENTRY(group->live.next, struct watcher, link);
-        live_leave(hub, f);
-        if (f->next_revision <= hub->revision)
-            f->next_revision = hub->revision + 1;
-        if (f->client->behind_count <= PRIORITY_WATCHES_MAX)
-            list_push_front(&hub->far, &f->link);
+        struct watcher *w = LIST_ENTRY(group->live.next, struct watcher, link);
+        live_leave(hub, w);
+        if (w->next_revision <= hub->revision)
+            w->next_revision = hub->revision + 1;
+        if (w->client->behind_count <= PRIORITY_WATCHES_MAX)
+            list_push_front(&hub->far, &w->link);
         else
-            list_push_back(&hub->far, &f->link);
+            list_push_back(&hub->far, &w->link);
     }
     live_end(hub, hub->live.batch.changes.last);
 }
 
-/* False: not now. */
+/* Returns false if there is nothing to do now. */
 static bool live_begin(struct hub *hub)
 {
     struct hub_live *live = &hub->live;
@@ -304,17 +304,17 @@ static void live_find(struct hub *hub, struct hub_slice *slice)
     live_find_end(live, result == WATCH_BATCH_DONE ? HUB_LIVE_HANDING_OUT : HUB_LIVE_GIVING_UP);
 }
 
-/* True: all followers of this group have got their events. */
-static bool group_hand_out(struct hub *hub, struct hub_group *group, struct hub_slice *slice)
+/* Returns true once all watchers in the group have received their events. */
+static bool group_deliver(struct hub *hub, struct hub_group *group, struct hub_slice *slice)
 {
     const struct watch_batch *batch = &hub->live.batch;
     struct list *node;
     while ((node = list_pop_front(&group->live))) {
-        struct watcher *f = LIST_ENTRY(node, struct watcher, link);
+        struct watcher *w = LIST_ENTRY(node, struct watcher, link);
         list_push_back(&group->served, node);
-        if (!hub_deliver(hub, f, &group->range, batch->revision)) {
-            live_leave(hub, f);
-            list_push_back(&f->client->parked, &f->link);
+        if (!hub_deliver(hub, w, &group->range, batch->revision)) {
+            live_leave(hub, w);
+            list_push_back(&w->client->parked, &w->link);
         }
         if (hub_slice_spend(slice, hub_delivery_steps(batch, group)) || hub->is_paused)
             return false;
@@ -322,10 +322,10 @@ static bool group_hand_out(struct hub *hub, struct hub_group *group, struct hub_
     return true;
 }
 
-static void live_hand_out(struct hub *hub, struct hub_slice *slice)
+static void live_deliver(struct hub *hub, struct hub_slice *slice)
 {
     for (struct hub_group *group; (group = live_group(&hub->live));) {
-        if (!group_hand_out(hub, group, slice) || live_group_end(hub, slice))
+        if (!group_deliver(hub, group, slice) || live_group_end(hub, slice))
             return;
     }
     live_end(hub, hub->live.batch.revision);
@@ -340,9 +340,9 @@ static void live_advance(struct hub *hub)
     if (live->phase == HUB_LIVE_FINDING)
         live_find(hub, &slice);
     if (live->phase == HUB_LIVE_HANDING_OUT)
-        live_hand_out(hub, &slice);
+        live_deliver(hub, &slice);
     if (live->phase == HUB_LIVE_GIVING_UP)
-        live_give_up(hub, &slice);
+        live_fall_back(hub, &slice);
     if (live->phase != HUB_LIVE_IDLE ||
         hub->revision < keyspace_history(hub->options.keyspace)->revision)
         hub_want_turn(hub);
@@ -352,12 +352,12 @@ void hub_turn_end(struct hub *hub)
 {
     if (!hub->is_paused)
         live_advance(hub);
-    /* Followers that caught up now would only be sent back to history. */
+    /* Watchers that caught up now would only be moved back to history. */
     if (hub->live.phase != HUB_LIVE_GIVING_UP && !hub->is_paused)
         hub_history_advance(hub);
 }
 
-/* ---- for owners of followers ---- */
+/* ---- public interface ---- */
 
 struct hub *hub_open(const struct hub_options *options)
 {
@@ -394,7 +394,7 @@ void hub_close(struct hub *hub)
     hub_history_close(hub);
     ASSERT(hub->pass_count == 0);
     if (hub->live.phase != HUB_LIVE_IDLE)
-        live_give_up(hub, &(struct hub_slice){ .io = hub->options.io, .end_us = UINT64_MAX });
+        live_fall_back(hub, &(struct hub_slice){ .io = hub->options.io, .end_us = UINT64_MAX });
     watch_batch_done(&hub->live.batch);
     free(hub->index.buckets);
     free(hub);
@@ -406,7 +406,7 @@ void hub_client_init(struct hub_client *client)
     list_init(&client->parked);
 }
 
-bool hub_add(struct hub *hub, struct watcher *f, struct hub_client *client,
+bool hub_add(struct hub *hub, struct watcher *w, struct hub_client *client,
              const struct key_range *range, uint32_t kind, int64_t start_revision)
 {
     if (hub->counters.watchers == hub->options.watchers_max)
@@ -414,7 +414,7 @@ bool hub_add(struct hub *hub, struct watcher *f, struct hub_client *client,
     struct hub_group *group = group_ref(hub, range, kind);
     if (!group)
         return false;
-    *f = (struct watcher){
+    *w = (struct watcher){
         .client = client,
         .group = group,
         .next_revision = start_revision > 0 ? start_revision
@@ -422,20 +422,20 @@ bool hub_add(struct hub *hub, struct watcher *f, struct hub_client *client,
     };
     client->behind_count++;
     hub->counters.watchers++;
-    hub_place(hub, f);
+    hub_place(hub, w);
     return true;
 }
 
-void hub_remove(struct hub *hub, struct watcher *f)
+void hub_remove(struct hub *hub, struct watcher *w)
 {
-    if (f->is_live)
-        live_leave(hub, f);
+    if (w->is_live)
+        live_leave(hub, w);
     else
-        list_remove(&f->link);
-    f->client->behind_count--;
+        list_remove(&w->link);
+    w->client->behind_count--;
     hub->counters.watchers--;
-    hub_group_unref(hub, f->group);
-    /* When the server ends, nothing else would close the view. */
+    hub_group_unref(hub, w->group);
+    /* At shutdown, nothing else would close the view. */
     if (hub->live_count == 0 && hub->live.phase == HUB_LIVE_FINDING)
         live_find_end(&hub->live, HUB_LIVE_GIVING_UP);
 }

@@ -1,43 +1,43 @@
-/* hub.h: delivers the changes of keys to followers: first from history, then live.
+/* hub.h: delivers key changes to watchers, first from history and then live.
  *
- * A follower wants the events of one range, from some revision on. It gets each event once and in
- * order, and the events of one revision together. Live followers share one pass over the changes
- * that were just applied, and each event is encoded once. A client that takes no more events is
- * given none until it resumes. Meanwhile the feed remembers a revision for it, not events, and
- * reads history again from there.
+ * A watcher subscribes to the events of one range, starting at some revision. It receives each
+ * event once and in order, with the events of one revision together. Live watchers share one pass
+ * over the newly applied changes, and each event is encoded once. A client that cannot accept more
+ * events gets none until it resumes. The hub does not buffer events for it, but remembers a
+ * revision and later reads history from there.
  *
- * Owner:    the caller owns followers and clients; each must stay at its address until hub_remove,
+ * Owner:    the caller owns watchers and clients; each must stay at its address until hub_remove,
  *           or until on_lost has run.
- * Thread:   the loop's. Data that is not in memory is read by jobs.
- * Bounds:   watchers_max; the number of jobs and the size of what each reads are constants of
- *           hub.c. A turn works for half a millisecond on live events and as long on history,
- *           however many ranges match, and then asks for another one (I10). */
+ * Thread:   the event loop. Jobs read data that is not in memory.
+ * Bounds:   watchers_max; the number and size of jobs are constants in internal.h and history.c.
+ *           Each turn spends half a millisecond on live events and as much on history, however many
+ *           ranges match, and then requests another turn (I10). */
 #ifndef SERVER_WATCH_HUB_H
 #define SERVER_WATCH_HUB_H
 
 #include "server/node/node.h"
 #include "server/watch/batch.h"
 
-enum { HUB_KEYS_BYTES_MAX = 512 << 20 }; /* of all watched ranges: a key may have a megabyte */
+enum { HUB_KEYS_BYTES_MAX = 512 << 20 }; /* for all watched ranges; a key can be 1 MB */
 
 struct hub;
 struct hub_group;
 
-/* Takes the events for its followers: a stream of watches. Zero it, then call hub_client_init. */
+/* A watch stream, which receives the events of its watchers. Zero it, then call hub_client_init. */
 struct hub_client {
-    uint32_t behind_count; /* followers that lack events up to hub_revision */
-    struct list parked;    /* followers that wait for hub_resume */
+    uint32_t behind_count; /* watchers that lack events up to hub_revision */
+    struct list parked;    /* watchers waiting for hub_resume */
 };
 
 struct watcher {
     struct hub_client *client;
     struct hub_group *group;
     struct list link;
-    int64_t next_revision; /* earlier events were delivered, or are not for this follower */
+    int64_t next_revision; /* earlier events were delivered or not requested */
     bool is_live;
 };
 
-/* Events for one follower: whole revisions, ascending. */
+/* Events for one watcher: whole revisions, in ascending order. */
 struct hub_events {
     struct hub_event *const *events;
     size_t count;
@@ -46,56 +46,56 @@ struct hub_events {
 
 struct hub_options {
     struct io *io;
-    struct node *node; /* for errors of the store */
+    struct node *node; /* for reporting store errors */
     const struct keyspace *keyspace;
     uint32_t watchers_max;
-    size_t memory_max; /* of the events of one revision */
-    /* Takes whole revisions from the front, and returns the first revision that it did not take. It
-     * must neither add nor remove followers. */
+    size_t memory_max; /* for the events of one revision */
+    /* Consumes whole revisions from the front, and returns the first revision that it did not
+     * consume. Must not add or remove watchers. */
     int64_t (*on_events)(struct watcher *watcher, const struct hub_events *events);
-    /* The follower has been removed, because the events that it needs next were compacted.
-     * compact_revision 0: because one revision is larger than memory_max. */
+    /* Called after the watcher was removed because the events that it needs next were compacted or,
+     * if compact_revision is 0, because a single revision exceeds memory_max. */
     void (*on_lost)(struct watcher *watcher, int64_t compact_revision);
 };
 
 struct hub_counters {
     uint64_t watchers;
-    uint64_t behind;        /* followers that are behind */
-    uint64_t lost;          /* followers whose next events were compacted */
-    uint64_t events;        /* offered, counted once for each follower that wants one */
-    uint64_t history_reads; /* each serves some of the followers that are behind */
+    uint64_t behind;        /* lagging watchers */
+    uint64_t lost;          /* watchers whose next events were compacted */
+    uint64_t events;        /* offered, counted once per watcher */
+    uint64_t history_reads; /* each serves several lagging watchers */
 };
 
-/* NULL: no memory. */
+/* Returns NULL if out of memory. */
 struct hub *hub_open(const struct hub_options *options);
-void hub_close(struct hub *hub); /* no follower and no view may be left; feed may be NULL */
+void hub_close(struct hub *hub); /* no watchers or views may remain; accepts NULL */
 
 void hub_client_init(struct hub_client *client);
 
-/* Adds a follower from start_revision on; 0: only changes after now. range is copied and must not
- * be empty. kind: bits of enum hub_kind. False: watchers_max is reached, the ranges take too much
- * memory, or there is none. */
+/* Adds a watcher that starts at start_revision, or at the next change if that is 0. `range` is
+ * copied and must not be empty. `kind` is a mask of enum hub_kind. Returns false if watchers_max or
+ * HUB_KEYS_BYTES_MAX is reached, or if out of memory. */
 bool hub_add(struct hub *hub, struct watcher *watcher, struct hub_client *client,
              const struct key_range *range, uint32_t kind, int64_t start_revision) MUST_USE;
 void hub_remove(struct hub *hub, struct watcher *watcher);
 
-/* Valid as long as the follower. */
+/* The result lives as long as the watcher. */
 const struct key_range *hub_range_of(const struct watcher *watcher);
 
-/* Call when the client takes events again. */
+/* Call when the client can accept events again. */
 void hub_resume(struct hub *hub, struct hub_client *client);
 
-/* Call from on_events to keep its events valid: the feed does nothing more until hub_unpause. */
+/* Call from on_events to keep its events valid. The hub then does nothing until hub_unpause. */
 void hub_pause(struct hub *hub);
 void hub_unpause(struct hub *hub);
 
-/* Asks for another turn, right after this one. */
+/* Requests another turn right after this one. */
 void hub_want_turn(struct hub *hub);
 
 /* Call at the end of each turn, after node_turn_end. */
 void hub_turn_end(struct hub *hub);
 
-/* Followers that are not behind have got everything up to this revision. */
+/* Returns the revision up to which live watchers have received all events. */
 int64_t hub_revision(const struct hub *hub);
 
 struct hub_counters hub_counters(const struct hub *hub);

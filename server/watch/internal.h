@@ -1,17 +1,17 @@
-/* internal.h: shared by hub.c (followers, live events) and history.c (those that are behind). */
+/* internal.h: shared by hub.c (watchers and live events) and history.c (lagging watchers). */
 #ifndef SERVER_WATCH_INTERNAL_H
 #define SERVER_WATCH_INTERNAL_H
 
 #include "server/watch/hub.h"
 
 enum {
-    HUB_SLICE_US = 500, /* in one turn, for live events and again for history (I10) */
-    HUB_PASSES_MAX = 4, /* being read or handed out */
+    HUB_SLICE_US = 500, /* per turn, for live events and again for history (I10) */
+    HUB_PASSES_MAX = 4, /* being read or delivered */
     HUB_PASS_WATCHERS_MAX = 256,
-    HUB_MATCHES_MAX = 1 << 21, /* of one batch: at most 64 MiB */
+    HUB_MATCHES_MAX = 1 << 21, /* per batch; at most 64 MiB */
 };
 
-/* A time slice, which reads the clock only after every few steps. */
+/* A time slice that reads the clock only every few steps. */
 struct hub_slice {
     struct io *io;
     uint64_t end_us;
@@ -20,25 +20,25 @@ struct hub_slice {
 
 struct hub_slice hub_slice_begin(const struct hub *hub);
 
-/* Counts steps that were just done (see watch_batch_fill). True: the slice is over. */
+/* Counts steps that were just taken (see watch_batch_fill). Returns true if the slice ran out. */
 bool hub_slice_spend(struct hub_slice *slice, uint64_t steps);
 
-/* The steps of hashing, checking or freeing the group's keys. */
+/* Returns the cost in steps of hashing, comparing or freeing the group's keys. */
 uint64_t hub_group_steps(const struct hub_group *group);
 
-/* The most steps that delivering events of this batch to one follower of the group can take. */
+/* Returns the maximum cost in steps of delivering this batch to one watcher in the group. */
 uint64_t hub_delivery_steps(const struct watch_batch *batch, const struct hub_group *group);
 
 struct hub_pass_range;
 
-/* All followers that want the same events of the same keys. */
+/* All watchers with the same range and kind. */
 struct hub_group {
-    struct hub_range range; /* must be first; in feed->index */
-    struct list link;       /* in feed->live_groups while it has live followers */
+    struct hub_range range; /* must be first; in hub->index */
+    struct list link;       /* in hub->live_groups while it has live watchers */
     struct list live;
-    struct list served;            /* live followers that already got the events being handed out */
-    uint32_t refs;                 /* by followers, and by objects that hold events for them */
-    struct hub_pass_range *chosen; /* set while a pass is put together */
+    struct list served;            /* live watchers that already have the current batch */
+    uint32_t refs;                 /* from watchers, and from batches with events for them */
+    struct hub_pass_range *chosen; /* set while a pass is being assembled */
     size_t keys_bytes;
     uint8_t keys[];
 };
@@ -47,16 +47,15 @@ enum hub_live_phase {
     HUB_LIVE_IDLE,
     HUB_LIVE_FINDING,
     HUB_LIVE_HANDING_OUT,
-    HUB_LIVE_GIVING_UP, /* the events are dropped, and all live followers go to history */
+    HUB_LIVE_GIVING_UP, /* events are dropped, and live watchers move to history */
 };
 
-/* The changes that were applied since the last time, on their way to live followers. This may take
- * several turns. */
+/* Newly applied changes that are being delivered to live watchers, possibly over several turns. */
 struct hub_live {
     enum hub_live_phase phase;
     struct kv_view *view;
     struct watch_batch batch;
-    struct hub_group *group; /* whose followers get events now; NULL: take the next group */
+    struct hub_group *group; /* being served now; NULL: take the next group */
 };
 
 struct hub {
@@ -68,36 +67,35 @@ struct hub {
     size_t keys_bytes; /* of all groups */
     struct list live_groups;
     uint32_t live_count;
-    /* Followers that need history: in `near` most of it is in memory, in `far` it is not. The first
-     * in each has waited longest. */
+    /* FIFO queues of watchers that need history, which is mostly in memory for `near` but not for
+     * `far`. */
     struct list near;
     struct list far;
-    struct list resumed; /* followers that were parked, and are not placed yet */
-    struct list ready;   /* passes whose events are to be handed out */
+    struct list resumed; /* previously parked watchers, not yet placed */
+    struct list ready;   /* passes whose events await delivery */
     uint32_t pass_count;
-    uint32_t pass_watchers_max; /* shrinks while revisions do not fit into a pass */
+    uint32_t pass_watchers_max; /* shrinks while revisions do not fit in a pass */
     bool is_paused;
 };
 
-/* Live followers have got everything up to this revision, or will get it without further action. */
+/* Returns the revision up to which live watchers have received, or are about to receive, all
+ * events. */
 int64_t hub_live_to(const struct hub *hub);
 
 void hub_group_unref(struct hub *hub, struct hub_group *group);
 
-/* Gives the follower the events that were found for its range, up to `revision`. The caller then
- * puts the follower on the list where it belongs. False: its client takes no more, so it must be
- * parked. */
+/* Delivers the events found for the watcher's range, up to `revision`. The caller then moves the
+ * watcher to the right list. Returns false if its client is full, so that it must be parked. */
 bool hub_deliver(struct hub *hub, struct watcher *watcher, const struct hub_range *range,
                  int64_t revision);
 
-/* Places a follower that is on no list: among the live ones if it has everything, otherwise in a
- * queue for history. */
+/* Puts an unlinked watcher on the live list if it is caught up, or else in a history queue. */
 void hub_place(struct hub *hub, struct watcher *watcher);
 
-/* history.c: reads history for some of the followers that are behind. */
+/* history.c: reads history for some of the lagging watchers. */
 void hub_history_advance(struct hub *hub);
 
-/* Frees the passes that are ready. No follower may be left. */
+/* Frees the passes that are ready. No watchers may remain. */
 void hub_history_close(struct hub *hub);
 
 #endif

@@ -19,7 +19,7 @@ static struct range_node **bucket_of(const struct range_index *index, uint64_t h
     return &index->buckets[i < index->buckets_used ? i : i & (index->bucket_mask >> 1)];
 }
 
-/* Takes one more bucket into use, with the nodes that were in another one for want of it. */
+/* Adds one bucket by splitting the one that has held its nodes so far. */
 static void bucket_add(struct range_index *index)
 {
     size_t added = index->buckets_used++;
@@ -38,7 +38,7 @@ static void bucket_add(struct range_index *index)
     }
 }
 
-/* The link that points to the node. If there is no such node, the link that is NULL. */
+/* Returns the link that points to the node, or the final NULL link if there is no such node. */
 static struct range_node **point_link(const struct range_index *index, uint64_t hash,
                                       struct slice key, uint32_t kind)
 {
@@ -77,7 +77,7 @@ static uint64_t tiebreak_of(const struct range_index *index, const struct key_ra
                           : hash_u64(index->seed, hash ^ hash_bytes(index->seed, range->end));
 }
 
-/* Whole keys are compared only if the hashes are equal, which a client can arrange only by naming
+/* Whole keys are compared only if the hashes are equal, which a client can arrange only by watching
  * the same range. */
 static int order(const struct range_node *a, const struct range_node *b)
 {
@@ -105,33 +105,33 @@ static void farthest_update(struct range_node *node)
 
 /* Splits the tree into the nodes before `pivot` and those after it. */
 static void split(struct range_node *tree, const struct range_node *pivot,
-                  struct range_node **ret_before, struct range_node **ret_behind)
+                  struct range_node **ret_before, struct range_node **ret_after)
 {
     if (!tree) {
         *ret_before = NULL;
-        *ret_behind = NULL;
+        *ret_after = NULL;
         return;
     }
     if (order(pivot, tree) < 0) {
         split(tree->left, pivot, ret_before, &tree->left);
-        *ret_behind = tree;
+        *ret_after = tree;
     } else {
-        split(tree->right, pivot, &tree->right, ret_behind);
+        split(tree->right, pivot, &tree->right, ret_after);
         *ret_before = tree;
     }
     farthest_update(tree);
 }
 
-/* Merges two trees; all nodes of `before` must come before all nodes of `behind`. */
-static struct range_node *merge(struct range_node *before, struct range_node *behind)
+/* Merges two trees; all nodes of `before` must precede all nodes of `after`. */
+static struct range_node *merge(struct range_node *before, struct range_node *after)
 {
-    if (!before || !behind)
-        return before ? before : behind;
-    struct range_node *top = before->hash > behind->hash ? before : behind;
+    if (!before || !after)
+        return before ? before : after;
+    struct range_node *top = before->hash > after->hash ? before : after;
     if (top == before)
-        before->right = merge(before->right, behind);
+        before->right = merge(before->right, after);
     else
-        behind->left = merge(before, behind->left);
+        after->left = merge(before, after->left);
     farthest_update(top);
     return top;
 }
@@ -164,14 +164,14 @@ static struct range_node *tree_remove(struct range_node *tree, const struct rang
     return tree;
 }
 
-/* False only if the range ends at or before the key. */
+/* Returns false only if the range ends at or before the key. */
 static bool may_reach(const struct range_node *node, struct slice key)
 {
     int by = node->range.is_open ? -1 : prefix_compare(key, node->range.end);
     return by < 0 || (by == 0 && key.size >= RANGE_INDEX_PREFIX_BYTES);
 }
 
-/* The prefixes allow that the range contains the key. For a short key, that is exact. */
+/* Confirms a match of the prefixes, which is already exact for a short key. */
 static bool candidate_has(const struct range_node *node, struct slice key)
 {
     return key.size < RANGE_INDEX_PREFIX_BYTES || key_range_has(&node->range, key);
@@ -199,7 +199,7 @@ static const struct range_node *tree_match(const struct search *s, struct range_
     return NULL;
 }
 
-/* ---- both ---- */
+/* ---- public interface ---- */
 
 struct range_node *range_index_find(const struct range_index *index, const struct key_range *range,
                                     uint32_t kind)

@@ -1,15 +1,16 @@
-/* range_index.h: which of many key ranges contain a key, in time that grows with the matches.
+/* range_index.h: finds which of many key ranges contain a key, in time proportional to the number
+ * of matches.
  *
- * Single keys are in a hash table, which grows by one bucket at a time (linear hashing, Litwin
- * 1980), so that no addition takes long. Ranges are in a tree, sorted by their start, in which each
- * node knows how far its subtree reaches (an interval tree, balanced as a treap).
+ * Single keys are in a hash table that grows one bucket at a time (linear hashing, Litwin 1980), so
+ * that no insertion is slow. Ranges are in an interval tree, balanced as a treap: it is sorted by
+ * start key, and each node records the farthest end in its subtree.
  *
- * The tree orders ranges by the first RANGE_INDEX_PREFIX_BYTES of their bounds, and then by a hash.
- * So the cost of adding or removing a range does not depend on the length of other ranges' keys.
+ * The tree orders ranges by the first RANGE_INDEX_PREFIX_BYTES of their bounds and then by a hash,
+ * so the cost of adding or removing a range does not depend on the length of other ranges' keys.
  *
- * Owner:    the nodes, and the bytes of their ranges, are in their owners' objects; both must not
- *           change while the node is in an index.
- * Thread:   one at a time. Nothing is allocated after the start, so nothing fails. */
+ * Owner:    the caller embeds the nodes and owns the bytes of their ranges. Neither may change
+ *           while the node is in an index.
+ * Thread:   one at a time. Nothing is allocated after initialisation, so nothing can fail. */
 #ifndef SERVER_WATCH_RANGE_INDEX_H
 #define SERVER_WATCH_RANGE_INDEX_H
 
@@ -30,39 +31,39 @@ struct range_node {
 
 struct range_index {
     struct range_node **buckets; /* for single keys */
-    size_t bucket_count;         /* the most that there may be */
+    size_t bucket_count;         /* capacity */
     size_t buckets_used;
-    size_t bucket_mask; /* the smallest that has all buckets in use */
+    size_t bucket_mask; /* smallest mask that covers the buckets in use */
     size_t point_count; /* single keys */
     struct range_node *root;
-    struct hash_seed seed; /* so that nobody can choose keys that collide */
+    struct hash_seed seed; /* prevents clients from choosing colliding keys */
 };
 
-/* buckets: an array of bucket_count zeroed elements, owned by the caller. As many are used as there
- * have been single keys at a time. */
+/* `buckets` is an array of bucket_count zeroed elements, owned by the caller. The number in use
+ * follows the peak number of single keys. */
 void range_index_init(struct range_index *index, struct range_node **buckets, size_t bucket_count,
                       struct hash_seed seed);
 
-/* The node with exactly this range and kind; NULL: none. */
+/* Returns the node with exactly this range and kind, or NULL. */
 struct range_node *range_index_find(const struct range_index *index, const struct key_range *range,
                                     uint32_t kind);
 
-/* range and kind must be set, and must not be in the index yet. */
+/* The node's range and kind must be set, and that pair must not be in the index yet. */
 void range_index_add(struct range_index *index, struct range_node *node);
 void range_index_remove(struct range_index *index, struct range_node *node);
 
 typedef bool range_match_fn(void *owner, struct range_node *node, bool has_key);
 
-/* Runs fn for each node whose range contains the key: first for single keys, then for ranges in the
- * order of the tree. fn must not change the index. If it returns false for a range, the search
- * stops and returns that node; otherwise the result is NULL. The few nodes of a single key never
- * stop it.
+/* Runs fn for each node whose range contains the key: first single keys, then ranges in tree order.
+ * fn must not change the index. If it returns false for a range, the search stops and returns that
+ * node; otherwise the result is NULL. The few nodes for a single key never stop it.
  *
- * If the prefixes cannot tell, the whole key is compared. fn then runs even if the range does not
- * contain the key, with has_key false, so that the caller can count the work and stop.
+ * If the prefixes are inconclusive, the whole key is compared. fn then runs even if the range does
+ * not contain the key, with has_key false, so that the caller can count the work and stop.
  *
- * after: NULL, or the range, kind and tiebreak of the node at which an earlier search stopped. The
- * search continues after that position, even if the index has changed and the node is gone. */
+ * `after` is NULL, or holds the range, kind and tiebreak of the node at which an earlier search
+ * stopped. The search resumes after that position, even if the index has changed and the node is
+ * gone. */
 const struct range_node *range_index_match(const struct range_index *index, struct slice key,
                                            const struct range_node *after, range_match_fn *fn,
                                            void *owner);

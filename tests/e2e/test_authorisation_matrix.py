@@ -337,7 +337,7 @@ def repairing(world):
         content = path.read_bytes()
         if b"HFJBATCH" in content:
             path.write_bytes(content.replace(b"root", b"lost"))  # breaks those batches' checksums
-    return listening(node).wait_for("the data of this member is damaged")
+    return listening(node).wait_for("this member's data is damaged")
 
 
 def archived(world):

@@ -153,7 +153,7 @@ def test_a_member_far_behind_gets_an_encrypted_snapshot(tmp_path):
             node.stop()
         for node in cluster.nodes:
             node.start()
-        late.wait_for("a snapshot was installed")
+        late.wait_for("installed a snapshot")
         wait_until(lambda: get(late) == SECRET * 1000)
         late.kill()
         assert not is_on_disk(late, SECRET)

@@ -138,7 +138,7 @@ def test_no_room_for_a_snapshot_beside_the_old_data():
         fill(disks[2])
         filler = os.path.join(disks[2], "filler")
         os.truncate(filler, os.path.getsize(filler) - (8 << 20))
-        behind.start().wait_for("a snapshot was not taken", count=2)
+        behind.start().wait_for("cannot receive a snapshot", count=2)
         assert "enlarge the disk, or replace this member" in behind.log
         etcdctl(first.endpoint, "put", "k", "v")
         os.unlink(filler)

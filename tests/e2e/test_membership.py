@@ -298,7 +298,7 @@ def test_old_members_do_not_depose_the_only_one():
             n.start()
         for n in others:
             n.wait_ready()
-            wait_until(lambda n=n: "a member refuses this one" in n.log
+            wait_until(lambda n=n: "a member rejected our connection" in n.log
                        or n.log.count("connected to member") == 2, "they do not reach it")
         disk.tell("release")
         survivor.wait_for("this member is now the only member")
@@ -337,5 +337,5 @@ def test_a_lost_quorum_is_given_up():
         wait_until(lambda: all(m.get("votes") for m in state_of(survivor).values()), "n4 does not vote")
         survivor.stop()
         survivor.start().wait_ready()
-        assert "--force-new-cluster is ignored" in survivor.log
+        assert "ignoring --force-new-cluster" in survivor.log
         assert sorted(members(c)) == ["n1", "n4"] and get(survivor, "k") == "w"

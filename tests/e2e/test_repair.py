@@ -10,9 +10,9 @@ from harness.cluster import WAIT_S, Cluster, leader_of, wait_until
 from harness.disks import damage_store, flip, reads_everything
 from harness.faults import FAST, Rpc, Writers, flush, verify_all
 
-REPAIRED = "repaired: what was lost here is back"
-DAMAGED = "the data of this member is damaged"
-INSTALLED = "a snapshot was installed"
+REPAIRED = "repaired: the lost data has been restored"
+DAMAGED = "this member's data is damaged"
+INSTALLED = "installed a snapshot"
 
 PATIENCE_S = 2 * WAIT_S  # a snapshot of some hundred megabytes, on a busy disk
 

@@ -77,7 +77,7 @@ def test_a_standby_with_another_history_sets_its_data_aside(source, repository, 
         assert "another history than the promoted standby" in sibling.log
         for node in first, sibling:
             wait_until(lambda n=node: has_value(n, "key", "current"), "the histories are mixed")
-        sibling.wait_for("repaired: what was lost here is back")
+        sibling.wait_for("repaired: the lost data has been restored")
         sibling.kill()
         sibling.start().wait_ready()
         holdfastctl(sibling.endpoint, "put", "key", "after")
@@ -110,7 +110,7 @@ def test_a_late_standby_does_not_join_with_a_sibling_promotion(source, repositor
         promote("current", 1)
         late.start().wait_for("restarts as a member")
         wait_until(lambda: has_value(late, "key", "current"), "the histories are mixed")
-        late.wait_for("repaired: what was lost here is back")
+        late.wait_for("repaired: the lost data has been restored")
         late.kill()
         late.start().wait_ready()
         assert late.log.count("has set its data aside") <= 1

@@ -61,7 +61,7 @@ def test_sigterm_of_the_leader_hands_over():
         rest = [n for n in trio.nodes if n is not leader]
         Client(leader.endpoint).put(b"k", b"1")
         leader.stop()
-        assert "handing leadership over" in leader.log
+        assert "transferring leadership before shutting down" in leader.log
         new = leader_of(trio)
         new.wait_for('"role":"leader"')
         said = new.log[:new.log.index('"role":"leader"')]

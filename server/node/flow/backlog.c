@@ -4,9 +4,9 @@
 #include "server/machine/machine.h"
 
 enum {
-    GROWTH_BYTES = 64 << 20,    /* of the store, before a new entry is applied */
-    OPERATION_BYTES = 64 << 10, /* can be read in the time of one operation */
-    SCANS_MIN = 16,             /* that fit into the backlog, however large the store is */
+    GROWTH_BYTES = 64 << 20,    /* possible store growth before the entry is applied */
+    OPERATION_BYTES = 64 << 10, /* bytes that take as long to read as one operation */
+    SCANS_MIN = 16,             /* scans that fit in the backlog, however large the store */
 };
 
 static uint64_t min_of(uint64_t a, uint64_t b)
@@ -19,8 +19,8 @@ struct backlog_cost backlog_cost_of(struct keyspace_cost cost, size_t command_by
 {
     uint64_t scan_bytes = min_of(store_bytes + GROWTH_BYTES, BACKLOG_READ_BYTES_MAX / SCANS_MIN);
     uint64_t scans = min_of(cost.ranges, CHECK_TXN_OVERLAP_MAX);
-    /* The check of a lease skips its keys (lease_access.h), but not its rows that were removed
-     * since the last flush. A key has one lease, and each lease is checked once. */
+    /* Checking a lease skips its keys (lease_access.h), but not rows removed since the last flush.
+     * A key has at most one lease, and each lease is checked once. */
     uint64_t lease_bytes = min_of((uint64_t)cost.leases * GROWTH_BYTES, scan_bytes);
     uint64_t read_bytes = scans * scan_bytes + lease_bytes + cost.values * value_bytes_max;
     return (struct backlog_cost){

@@ -1,12 +1,14 @@
-/* backlog.h: the worst-case cost of the entries that a leader has proposed and not yet applied.
+/* backlog.h: the worst-case cost of the entries that a leader has proposed but not yet applied.
  *
- * A committed entry cannot be withdrawn, and an alarm takes effect only after all entries before
- * it. So the leader reserves what each entry may cost until it has applied that entry, whatever
- * becomes of the call, and proposes no more than the limits allow. An entry is admitted while the
- * resources that it needs are below their limits. It may exceed them, so a large one never starves.
+ * A committed entry cannot be withdrawn, and an alarm takes effect only after all earlier entries.
+ * The leader therefore reserves each entry's maximum cost until it has applied that entry, whatever
+ * happens to the request, and proposes no more than the limits allow. An entry is admitted while
+ * the resources that it needs are below their limits. It may then exceed them, so a large entry
+ * never starves.
  *
- * Pure. Owner: the node. Thread: the loop's.
- * Bounds: BACKLOG_BATCHES_MAX; further batches are merged into the newest, and released with it. */
+ * Pure. Owner: the node. Thread: the event loop.
+ * Bounds:   BACKLOG_BATCHES_MAX; further batches are merged into the newest and released with
+ *           it. */
 #ifndef SERVER_NODE_FLOW_BACKLOG_H
 #define SERVER_NODE_FLOW_BACKLOG_H
 
@@ -21,15 +23,15 @@ enum {
     BACKLOG_BATCHES_MAX = 64,
 };
 #define BACKLOG_READ_BYTES_MAX ((uint64_t)32 << 30)
-/* Root goes first, but cannot overtake entries in the log. This bounds its wait for those of users.
- */
+/* Root has priority but cannot overtake entries already in the log. This bounds how long it waits
+ * for other users' entries. */
 #define BACKLOG_USER_READ_BYTES_MAX ((uint64_t)4 << 30)
 
 struct backlog_cost {
     uint64_t log_bytes;       /* of the commands themselves */
     uint64_t copied_bytes;    /* stored values that are written again */
-    uint64_t read_bytes;      /* stored data that is visited; stands for time */
-    uint64_t user_read_bytes; /* the same plus its operations; the caller clears it for root */
+    uint64_t read_bytes;      /* stored data that is scanned; a proxy for time */
+    uint64_t user_read_bytes; /* the same plus operations; the caller clears it for root */
 };
 
 struct backlog {

@@ -1,12 +1,13 @@
-/* cold.h: whether pages of the store are in memory, or would make the loop wait for a disk (I10).
+/* cold.h: tracks whether the store's pages are in memory, or would block the event loop on disk I/O
+ * (I10).
  *
- * LMDB reads through a memory map and cannot tell in advance whether a page is in memory. But the
- * system counts how often a thread had to wait for a page. So the loop reads the store itself as
- * long as that count does not change. After a wait, jobs read in its place, in parallel, until
- * COLD_PROBES reads in a row have not waited.
+ * LMDB reads through a memory map and cannot tell in advance whether a page is resident, but the
+ * kernel counts each thread's major page faults. The event loop reads the store directly as long as
+ * its count stays the same. After a fault, jobs do the reads instead, in parallel, until
+ * COLD_PROBES consecutive reads complete without one.
  *
- * Pure. A value; a zeroed struct is warm.
- * Thread:   the loop's. */
+ * Pure. A value type; a zeroed struct is warm.
+ * Thread:   the event loop. */
 #ifndef SERVER_NODE_FLOW_COLD_H
 #define SERVER_NODE_FLOW_COLD_H
 
@@ -17,12 +18,12 @@ enum { COLD_PROBES = 256 };
 
 struct cold {
     bool is_cold;
-    uint32_t warm_reads; /* in a row, since the last read that waited */
-    uint64_t loop_waits; /* the loop's count as of its last turn */
+    uint32_t warm_reads; /* consecutive reads since the last fault */
+    uint64_t loop_waits; /* the event loop's fault count as of its last turn */
 };
 
-/* Call at the end of a turn, or within one, with the count of the loop's thread. A count that is
- * older than the last one says nothing. */
+/* Call during or at the end of a turn with the event loop's fault count. Stale counts are
+ * ignored. */
 static inline void cold_on_turn(struct cold *c, uint64_t loop_waits)
 {
     if (loop_waits <= c->loop_waits)
@@ -32,7 +33,7 @@ static inline void cold_on_turn(struct cold *c, uint64_t loop_waits)
     c->loop_waits = loop_waits;
 }
 
-/* Call when a job has made this many reads. */
+/* Call when a job has completed `reads` reads. */
 static inline void cold_on_reads(struct cold *c, uint32_t reads, bool has_waited)
 {
     c->warm_reads = has_waited ? 0 : c->warm_reads + reads;

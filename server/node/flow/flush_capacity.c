@@ -8,18 +8,17 @@ uint32_t flush_capacity_most(uint32_t held, uint32_t progress)
         FREE = 450,
         PACED = 400,
         ALL = 1000
-    }; /* permille of what the flush does not hold; the
-        * rest is spare */
+    }; /* permille of the memory not held by the flush; the rest is headroom */
     bool holds_most = held > FLUSH_CAPACITY_WHOLE - FLUSH_CAPACITY_LEAST;
     uint64_t left = holds_most ? FLUSH_CAPACITY_LEAST : FLUSH_CAPACITY_WHOLE - held;
-    uint64_t most = left * (FREE + (uint64_t)progress * PACED / ALL) / ALL;
-    return most < UINT32_MAX ? (uint32_t)most : UINT32_MAX;
+    uint64_t limit = left * (FREE + (uint64_t)progress * PACED / ALL) / ALL;
+    return limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX;
 }
 
-uint64_t flush_capacity_entries(uint32_t most, uint32_t fill, uint64_t applied, uint64_t came)
+uint64_t flush_capacity_entries(uint32_t limit, uint32_t fill, uint64_t applied, uint64_t accepted)
 {
     if (fill == 0 || applied == 0)
         return UINT64_MAX;
-    uint64_t expected = came * fill / applied;
-    return expected < most ? (most - expected) * applied / fill : 0;
+    uint64_t expected = accepted * fill / applied;
+    return expected < limit ? (limit - expected) * applied / fill : 0;
 }

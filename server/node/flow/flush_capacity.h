@@ -1,12 +1,12 @@
-/* flush_capacity.h: how full memory may get while a flush empties another part of it.
+/* flush_capacity.h: limits how fast memory may fill while a flush is draining part of it.
  *
- * A leader that fills memory faster than it is flushed would stop when memory is full, and stand
- * still until the flush is done. So once nearly half of the memory that the flush does not hold is
- * full, the rest may fill only as the flush advances. The faster memory fills, the more the next
- * flush has to write, and the less each of its rows costs.
+ * A leader that fills memory faster than it is flushed would eventually stall until the flush
+ * finishes. So once nearly half of the memory not held by the flush is full, the rest may fill only
+ * in step with the flush's progress. The faster memory fills, the more the next flush has to write,
+ * and the less each row costs.
  *
- * Pure. Thread: any. All numbers are in permille, either of the amount at which a flush is due, or
- * of a flush. */
+ * Pure. Thread: any. All quantities are in permille, either of the flush threshold or of a flush's
+ * progress. */
 #ifndef SERVER_NODE_FLOW_FLUSH_CAPACITY_H
 #define SERVER_NODE_FLOW_FLUSH_CAPACITY_H
 
@@ -14,20 +14,19 @@
 
 enum {
     FLUSH_CAPACITY_WHOLE = 3000, /* all memory */
-    /* The least that may come during a flush that holds more than the rest of memory, as after a
-     * replay. How much may be allocated at all is bounded elsewhere (raft_log_room,
-     * admits_proposals). */
+    /* The minimum that may be added during a flush that holds nearly all memory, as after a replay.
+     * Total allocation is bounded elsewhere (raft_log_room, admits_proposals). */
     FLUSH_CAPACITY_LEAST = 500,
 };
 
-/* The most that may have come since the flush began. `held` is what the flush took along.
- * `progress` is how far it is, a little above 1000 if that is an estimate. Never 0. */
+/* Returns how much may have been added since the flush started; never 0. `held` is the amount being
+ * flushed. `progress` may slightly exceed 1000 if it is an estimate. */
 uint32_t flush_capacity_most(uint32_t held, uint32_t progress);
 
-/* How many entries may be added so that no more than `most` comes. `applied` entries have filled
- * memory so far. `came` counts these and the ones that are still to be applied, which will take as
- * much room each. Without the latter, writes would stop and go: each stop would last until a flush
- * has made room for all that is on its way. */
-uint64_t flush_capacity_entries(uint32_t most, uint32_t fill, uint64_t applied, uint64_t came);
+/* Returns how many more entries may be accepted without exceeding `limit`. `applied` entries have
+ * filled memory to `fill`. `accepted` also counts entries that are not applied yet, which are
+ * assumed to be the same size. Ignoring those would make writes bursty, with each stall lasting
+ * until a flush has freed space for everything in flight. */
+uint64_t flush_capacity_entries(uint32_t limit, uint32_t fill, uint64_t applied, uint64_t accepted);
 
 #endif

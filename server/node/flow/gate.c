@@ -15,21 +15,21 @@ enum {
     JOBS = FLUSH | LOG_READ | SNAPSHOT_READ | JOB,
 };
 
-/* The activities that prevent each activity from beginning. */
-static const uint32_t shut_by[GATE_COUNT] = {
-    /* The state is about to be replaced, so what is applied now would be lost. */
+/* For each activity, the activities that block it from starting. */
+static const uint32_t blocked_by[GATE_COUNT] = {
+    /* The state is about to be replaced, so anything applied now would be lost. */
     [GATE_APPLY] = INSTALL_WAITS | INSTALL,
     [GATE_JOURNAL] = JOURNAL | INSTALL,
     [GATE_FLUSH] = FLUSH | INSTALL_WAITS | INSTALL,
     [GATE_LOG_READ] = INSTALL,
     [GATE_SNAPSHOT_READ] = INSTALL,
-    /* Only one old store at a time is kept for its last readers. */
+    /* Only one old store at a time is kept open for its remaining readers. */
     [GATE_INSTALL] = JOURNAL | FLUSH | LOG_READ | SNAPSHOT_READ | OLD_STORE | INSTALL,
 };
 
 bool gate_admits(const struct gate *gate, enum gate_activity activity)
 {
-    return (gate->busy & shut_by[activity]) == 0;
+    return (gate->busy & blocked_by[activity]) == 0;
 }
 
 void gate_enter(struct gate *gate, enum gate_activity activity)

@@ -1,10 +1,10 @@
-/* gate.h: which activities of a member may run at the same time, in one table (gate.c).
+/* gate.h: which of a member's activities may run concurrently, defined by one table (gate.c).
  *
- * Each activity reports when it begins and when it has ended. An activity that must not run beside
- * another one asks first. Nothing queues here: an activity that may not begin tries again in a
- * later turn, which the end of the other one begins.
+ * Each activity reports when it starts and ends, and one that conflicts with others checks first.
+ * Nothing queues here: a blocked activity retries in a later turn, which the end of the conflicting
+ * activity triggers.
  *
- * Pure. Owner: the node. Thread: the loop's. Bounds: GATE_UNDER_WAY_MAX of one kind at a time. */
+ * Pure. Owner: the node. Thread: the event loop. Bounds: GATE_ACTIVE_MAX of each kind at a time. */
 #ifndef SERVER_NODE_FLOW_GATE_H
 #define SERVER_NODE_FLOW_GATE_H
 
@@ -14,24 +14,24 @@
 enum { GATE_UNDER_WAY_MAX = UINT16_MAX };
 
 enum gate_activity {
-    GATE_APPLY,         /* entries are applied, in one go */
+    GATE_APPLY,         /* applying entries, synchronously */
     GATE_JOURNAL,       /* a journal write */
-    GATE_FLUSH,         /* a job writes memory to the store */
-    GATE_LOG_READ,      /* jobs read old entries for slow members */
-    GATE_SNAPSHOT_READ, /* jobs read chunks for members */
+    GATE_FLUSH,         /* a job writes a memtable to the store */
+    GATE_LOG_READ,      /* jobs read old entries for lagging members */
+    GATE_SNAPSHOT_READ, /* jobs read snapshot chunks for members */
     GATE_OLD_STORE,     /* readers still use the store that a snapshot has replaced */
-    GATE_INSTALL_WAITS, /* a snapshot is complete and waits for its turn */
-    GATE_INSTALL,       /* from the reset of the journal until the core has the new position */
-    GATE_JOB,           /* any other job: it excludes nothing, but the node closes only after it */
+    GATE_INSTALL_WAITS, /* a received snapshot is waiting to be installed */
+    GATE_INSTALL,       /* from the journal reset until the core has the new position */
+    GATE_JOB,           /* any other job; blocks nothing except closing the node */
     GATE_COUNT
 };
 
 struct gate {
     uint16_t under_way[GATE_COUNT];
-    uint32_t busy; /* one bit for each activity that is under way */
+    uint32_t busy; /* one bit per running activity */
 };
 
-/* Whether this activity may begin now. */
+/* Whether the activity may start now. */
 bool gate_admits(const struct gate *gate, enum gate_activity activity);
 void gate_enter(struct gate *gate, enum gate_activity activity);
 void gate_leave(struct gate *gate, enum gate_activity activity);
@@ -41,7 +41,7 @@ static inline bool gate_is_busy(const struct gate *gate, enum gate_activity acti
     return gate->busy & (1u << activity);
 }
 
-/* No job is under way. */
+/* Whether no job is running. */
 bool gate_is_quiet(const struct gate *gate);
 
 #endif

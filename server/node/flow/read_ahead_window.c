@@ -7,7 +7,7 @@ bool read_ahead_window_is_due(struct read_ahead_window *t, uint64_t applied, uin
     if (t->asked < applied)
         t->asked = applied;
     if (t->asked > last)
-        t->asked = last; /* a new leader has replaced the end of the log */
+        t->asked = last; /* a new leader has truncated the log */
     return t->cold.is_cold && t->asked < last && t->running < READ_AHEAD_WINDOW_JOBS_MAX;
 }
 
@@ -17,7 +17,7 @@ int read_ahead_window_begin(struct read_ahead_window *t, uint64_t last)
     ASSERT(t->running < READ_AHEAD_WINDOW_JOBS_MAX);
     while (t->jobs[job].count > 0)
         job++;
-    /* The disk serves many reads at the same time, so all idle jobs take a part. */
+    /* The disk serves many reads in parallel, so spread the entries over all idle jobs. */
     uint32_t idle = READ_AHEAD_WINDOW_JOBS_MAX - t->running;
     uint64_t part = (last - t->asked + idle - 1) / idle;
     uint32_t count =

@@ -77,8 +77,8 @@ uint64_t reads_next_context(struct reads *set)
     return context;
 }
 
-/* The first read in `asked`, if its context is at most this one. */
-static struct read *asked_up_to(struct reads *set, uint64_t context)
+/* Returns the first submitted read, if its context is at most `context`. */
+static struct read *submitted_up_to(struct reads *set, uint64_t context)
 {
     if (list_is_empty(&set->asked))
         return NULL;
@@ -86,7 +86,7 @@ static struct read *asked_up_to(struct reads *set, uint64_t context)
     return read->context <= context ? read : NULL;
 }
 
-static void context_answered(struct reads *set, uint64_t context)
+static void context_resolved(struct reads *set, uint64_t context)
 {
     ASSERT(context < set->next_context);
     if (context > set->answered_context)
@@ -95,16 +95,16 @@ static void context_answered(struct reads *set, uint64_t context)
 
 void reads_on_confirmed(struct reads *set, uint64_t context, uint64_t index)
 {
-    context_answered(set, context);
+    context_resolved(set, context);
     struct read *read;
-    while ((read = asked_up_to(set, context)) != NULL) {
+    while ((read = submitted_up_to(set, context)) != NULL) {
         list_remove(&read->link);
         read->index = index;
         if (read->skips_apply) {
             list_push_back(&set->ready, &read->link);
             continue;
         }
-        /* A later answer may have a lower index (from a new leader): keep the list in order. */
+        /* A new leader may confirm with a lower index, so keep the list sorted. */
         struct list *before = set->confirmed.prev;
         while (before != &set->confirmed && LIST_ENTRY(before, struct read, link)->index > index)
             before = before->prev;
@@ -114,9 +114,9 @@ void reads_on_confirmed(struct reads *set, uint64_t context, uint64_t index)
 
 void reads_on_refused(struct reads *set, uint64_t context)
 {
-    context_answered(set, context);
+    context_resolved(set, context);
     struct read *read;
-    while ((read = asked_up_to(set, context)) != NULL) {
+    while ((read = submitted_up_to(set, context)) != NULL) {
         list_remove(&read->link);
         list_push_back(&set->gathered, &read->link);
     }
@@ -128,7 +128,7 @@ bool read_needs_no_keys(const struct read *read)
     return true;
 }
 
-/* The first read of the list, if it waits for at most this index. */
+/* Returns the first read in the list, if its index is at most `index`. */
 static struct read *reached(const struct list *list, uint64_t index)
 {
     if (list_is_empty(list))

@@ -1,11 +1,11 @@
-/* reads.h: linearizable reads under way: they gather, are confirmed as a batch, and then wait until
- * the state machine has reached their index (I11, thesis §6.4).
+/* reads.h: pending linearizable reads. They are gathered, confirmed as a batch, and then wait for
+ * the state machine to reach their read index (I11, thesis §6.4).
  *
  * Owner:    the caller embeds the read, and keeps it until `done` has run or reads_cancel has
  *           returned.
- * Thread:   the loop's.
- * Bounds:   count_max waiting reads, each for timeout_ms. READS_CONTEXTS_MAX batches are under way
- *           at a time; further reads gather for the next one. */
+ * Thread:   the event loop.
+ * Bounds:   count_max pending reads, each for timeout_ms. At most READS_CONTEXTS_MAX batches are in
+ *           flight; further reads join the next one. */
 #ifndef SERVER_NODE_FLOW_READS_H
 #define SERVER_NODE_FLOW_READS_H
 
@@ -15,19 +15,20 @@
 enum { READS_CONTEXTS_MAX = 4, READS_SLICE_US = 4000 };
 
 struct read {
-    /* Called exactly once, unless cancelled. ETCD_OK: read now, the state is new enough. */
+    /* Called exactly once, unless cancelled. ETCD_OK means that the state is now recent enough. */
     void (*done)(struct read *read, enum etcd_error error);
-    /* Whether the read may be served although a long delete before it is not complete. NULL: no. */
+    /* Whether the read may overtake an unfinished background delete. NULL: never. */
     bool (*may_overtake)(const struct read *read);
-    /* Runs right before a `done` with ETCD_OK, and may replace that with an error. NULL: none. */
+    /* Optional. Runs just before a successful `done`, and may turn the result into an error. */
     enum etcd_error (*authorise)(void *caller);
     void *caller;
-    /* `done` runs as soon as the read is confirmed, and compares `index` with the state itself. */
+    /* Run `done` as soon as the read is confirmed; it then checks `index` against the state
+     * itself. */
     bool skips_apply;
     /* Internal. */
     bool is_waiting;
-    uint64_t context; /* the context that Raft was asked with */
-    uint64_t index;   /* the index that it waits for */
+    uint64_t context; /* of its ReadIndex request */
+    uint64_t index;   /* the read index */
     struct timer timer;
     struct list link;
     struct reads *set;
@@ -35,11 +36,11 @@ struct read {
 
 struct reads {
     struct io *io;
-    struct list gathered;  /* Raft has not been asked yet */
+    struct list gathered;  /* not yet submitted to Raft */
     struct list asked;     /* by context, ascending */
     struct list ready;     /* confirmed, with skips_apply */
     struct list confirmed; /* by index, ascending */
-    struct list held;      /* the same, of reads that wait for the end of a long delete */
+    struct list held;      /* likewise, but waiting for a background delete */
     size_t count;
     size_t count_max;
     uint64_t next_context;
@@ -53,34 +54,36 @@ struct reads {
 
 void reads_init(struct reads *set, struct io *io, size_t count_max, uint32_t timeout_ms);
 
-/* Set `done` before. False: the limit is reached, and the read was not added. */
+/* Adds a read, whose `done` must be set. Returns false if the limit is reached. */
 bool reads_add(struct reads *set, struct read *read);
 
-/* The read needs nobody's confirmation, but waits until all entries up to the index have taken
+/* Adds a read that needs no confirmation, but waits until all entries up to `index` have taken
  * effect. */
 bool reads_hold(struct reads *set, struct read *read, uint64_t index);
 
-/* The context to ask Raft with now; 0: nothing has gathered, or enough batches are under way. */
+/* Returns the context for a new ReadIndex request, or 0 if no reads have gathered or too many
+ * batches are in flight. */
 uint64_t reads_next_context(struct reads *set);
 
-/* Raft's answer. It holds for every context up to this one, since those were asked earlier. */
+/* Handles Raft's confirmation, which also covers all earlier contexts. */
 void reads_on_confirmed(struct reads *set, uint64_t context, uint64_t index);
 
-/* No answer will come: the reads up to this context gather again. */
+/* Handles a failed ReadIndex request: the reads up to this context are gathered again. */
 void reads_on_refused(struct reads *set, uint64_t context);
 
-/* What `done` gets when the read may be served. */
+/* Returns the error to pass to `done` once the read may be served. */
 enum etcd_error read_authorise(const struct read *read);
 
-/* For `may_overtake` of reads that look at no keys. */
+/* A `may_overtake` callback for reads that access no keys. */
 bool read_needs_no_keys(const struct read *read);
 
-/* Runs `done` of the reads whose index is reached. Each may run a handler or check a request of
- * any size again, so this stops after READS_SLICE_US (I10). False: call again in the next turn. */
+/* Completes the reads whose index has been reached. Each may run a handler or recheck a request of
+ * any size, so this stops after READS_SLICE_US (I10). Returns false if it must be called again in
+ * the next turn. */
 bool reads_on_applied(struct reads *set, uint64_t index);
 
-/* All entries up to the index are applied, except a long delete: runs `done` of the reads that may
- * overtake it. Stops and returns as reads_on_applied does, which must have returned true. */
+/* Completes the reads that may overtake a background delete, when all other entries up to `index`
+ * are applied. Stops and returns like reads_on_applied, which must have returned true. */
 bool reads_on_detached(struct reads *set, uint64_t index);
 
 void reads_cancel(struct reads *set, struct read *read);

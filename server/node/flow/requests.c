@@ -9,8 +9,8 @@ void requests_init(struct requests *set, struct io *io, size_t count_max, uint32
     list_init(&set->queued);
     list_init(&set->sent);
     list_init(&set->passed);
-    /* Random, so that requests of two processes never have the same id in one log. 0 means that no
-     * request waits for the entry. */
+    /* Start at random, so that two processes do not use the same ID in one log. ID 0 marks an entry
+     * that no request waits for. */
     set->next_id = io->ops->random(io);
     if (set->next_id == 0)
         set->next_id = 1;
@@ -104,12 +104,12 @@ void requests_sent(struct requests *set, struct request *request, uint64_t term)
 static void request_requeue(struct requests *set, struct request *request)
 {
     list_remove(&request->link);
-    /* list_push_back before the first one puts it at the head: it has waited longest. */
+    /* Insert at the head of the queue, since it has waited longest. */
     list_push_back(set->queued.next, &request->link);
     request->state = REQUEST_QUEUED;
 }
 
-/* NULL: the refusal belongs to another try. */
+/* Returns NULL if the rejection refers to a different attempt. */
 static struct request *refused_find(const struct requests *set, uint64_t id, uint64_t term)
 {
     struct request *request = map_get(&set->by_id, id);
@@ -152,8 +152,8 @@ void requests_finish(struct requests *set, struct request *request)
 
 void requests_on_term_applied(struct requests *set, uint64_t term)
 {
-    /* Requests are sent in ascending terms, so the lost ones are in front. Requeueing the last one
-     * first keeps their order. */
+    /* Requests are sent in ascending terms, so the lost ones come first. Requeueing them in reverse
+     * preserves their order. */
     struct list *node = set->sent.next;
     while (node != &set->sent && LIST_ENTRY(node, struct request, link)->term < term)
         node = node->next;
@@ -174,7 +174,7 @@ bool requests_on_link_lost(struct requests *set, uint64_t term)
 void requests_on_reach(struct requests *set, uint64_t term, uint64_t losses, uint64_t index)
 {
     if (losses != set->losses)
-        return; /* the link was lost again, so the leader is asked again */
+        return; /* the link was lost again, so another query follows */
     set->reach.is_set = true;
     set->reach.loss = losses;
     set->reach.term = term;
@@ -186,7 +186,7 @@ void requests_on_applied(struct requests *set, uint64_t index)
     if (!set->reach.is_set || index < set->reach.index)
         return;
     set->reach.is_set = false;
-    /* Requeueing the last one first keeps their order. */
+    /* Requeueing in reverse preserves their order. */
     for (struct list *node = set->sent.prev; node != &set->sent;) {
         struct request *request = LIST_ENTRY(node, struct request, link);
         node = node->prev;
@@ -197,7 +197,7 @@ void requests_on_applied(struct requests *set, uint64_t index)
 
 void requests_on_skipped(struct requests *set, uint64_t term)
 {
-    /* Take them off the list first: requests that `done` sends are added to the end of it. */
+    /* Unlink them first, because `done` may append new requests to the list. */
     struct list skipped;
     list_init(&skipped);
     while (!list_is_empty(&set->passed))

@@ -11,8 +11,9 @@ void retention_init(struct retention *r, uint64_t entries_max, uint64_t bytes_ma
     *r = (struct retention){ .entries_max = entries_max, .bytes_max = bytes_max };
 }
 
-/* The oldest mark stays until the next one is past the limit, or many small flushes would never
- * reach it. Until then the two flushes count as one that are the smallest together. */
+/* Keeps the oldest mark until the next one is also past the limit; otherwise many small flushes
+ * would never add up to it. Until then, merges the two adjacent flushes with the smallest total
+ * size. */
 static uint32_t mark_to_forget(const struct retention *r)
 {
     uint32_t best = 0;
@@ -50,7 +51,7 @@ void retention_reset(struct retention *r)
 uint64_t retention_floor(const struct retention *r, uint64_t applied)
 {
     uint64_t floor = applied > r->entries_max ? applied - r->entries_max + 1 : 1;
-    /* The newest mark that has too many bytes after it. */
+    /* Find the newest mark that has too many bytes after it. */
     for (uint32_t i = r->restore_point_count; i-- > 0;) {
         if (r->bytes - r->marks[i].bytes_before <= r->bytes_max)
             continue;

@@ -38,7 +38,7 @@ void write_order_begin(struct write_order *o)
     }
 }
 
-/* The hash needs no key, since only root chooses the names of users. */
+/* The hash need not be keyed, since only root chooses user names. */
 size_t write_order_queue_of(struct slice user)
 {
     size_t hash = 0;

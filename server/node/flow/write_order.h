@@ -1,15 +1,14 @@
-/* write_order.h: which of the waiting writes is proposed or forwarded next.
+/* write_order.h: decides which pending write is proposed or forwarded next.
  *
- * The writes of one principal from one source form a queue, and keep their order. A queue is served
- * only if no queue of a higher priority can be, and those of equal priority are served round-robin.
- * A queue whose first write cannot be admitted is skipped, so it holds up no other, and keeps its
- * place for the next round.
+ * The writes of one principal from one source form a FIFO queue. Queues are served in strict
+ * priority order, and round-robin within a priority. A queue whose first write cannot be admitted
+ * is skipped, so that it blocks no other, and keeps its place for the next round.
  *
- * The writes stay in their owner's lists, where they may end at any time between two rounds. So
- * each round begins empty, and only the order of the queues outlasts it.
+ * The writes stay in their owner's lists, and may complete at any time between rounds. Each round
+ * therefore starts empty, and only the order of the queues carries over.
  *
- * Pure. Owner: the node, in place. Thread: the loop's.
- * Bounds: users are hashed to WRITE_ORDER_USER_QUEUES queues, so two of them may share one. */
+ * Pure. Owner: embedded in the node. Thread: the event loop.
+ * Bounds:   users are hashed to WRITE_ORDER_USER_QUEUES queues, so two users may share one. */
 #ifndef SERVER_NODE_FLOW_WRITE_ORDER_H
 #define SERVER_NODE_FLOW_WRITE_ORDER_H
 
@@ -34,7 +33,7 @@ struct waiting_write {
 
 struct write_order {
     struct write_queue {
-        struct list link; /* in `ready` or `skipped`, or in neither if it was found empty */
+        struct list link; /* in `ready` or `skipped`; unlinked once found empty */
         uint32_t first;   /* positions in `items` plus one; 0: none */
         uint32_t last;
     } queues[WRITE_PRIORITY_USER + WRITE_ORDER_USER_QUEUES][2];
@@ -45,20 +44,21 @@ struct write_order {
     uint32_t capacity;
 };
 
-/* Less than WRITE_ORDER_USER_QUEUES. */
+/* Returns the user's queue number, which is less than WRITE_ORDER_USER_QUEUES. */
 size_t write_order_queue_of(struct slice user);
 
 void write_order_init(struct write_order *o);
 void write_order_done(struct write_order *o);
 
-/* Begins a round, without any writes. */
+/* Starts an empty round. */
 void write_order_begin(struct write_order *o);
 
-/* False: memory is short. Add no more in this round, or later writes would overtake this one. */
+/* Returns false if out of memory. Add nothing more in this round, or later writes would overtake
+ * this one. */
 bool write_order_add(struct write_order *o, struct waiting_write write, struct slice user) MUST_USE;
 
-/* Offers each write to `take`, in order. After a write that it refuses, the rest of that queue is
- * left out. */
+/* Offers each write to `take`, in order. If `take` declines a write, the rest of that queue is
+ * skipped. */
 void write_order_serve(struct write_order *o,
                        bool (*take)(void *owner, const struct waiting_write *write), void *owner);
 

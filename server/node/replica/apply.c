@@ -1,5 +1,5 @@
-/* Applies committed entries to the state machine, a slice per turn, and hands the results to the
- * requests that wait for them here. */
+/* Applies committed entries to the state machine in time slices, and completes the local requests
+ * that are waiting for them. */
 #include "server/node/replica/apply.h"
 
 #include <stdlib.h>
@@ -16,35 +16,34 @@
 enum {
     SLICE_COPIED_BYTES_MAX = 1 << 20,
     REPLAY_US_MAX = 5 * 1000 * 1000,
-    SHARE_US_MAX = 20 * 1000, /* of one turn */
+    SHARE_US_MAX = 20 * 1000, /* per turn */
     CATCH_UP_AFTER_US = 200 * 1000,
     CATCH_UP_FACTOR = 5,
-    SLICE_US_MIN = 50, /* what a slice counts as, however coarse the clock is */
+    SLICE_US_MIN = 50, /* minimum charge per slice, in case the clock is coarse */
 };
 
 struct node_apply {
-    uint64_t to_index; /* committed, and durable here: may be applied */
+    uint64_t to_index; /* committed and locally durable, so it may be applied */
     uint64_t term;     /* of the last applied entry */
     uint64_t unflushed_bytes;
-    uint64_t unflushed_us; /* spent on applying since the last flush began */
-    uint64_t copied_bytes; /* the machine's count when the last flush began */
-    uint64_t
-        overtaking_bytes;   /* of entries that have overtaken a long delete: not flushed with it */
-    uint64_t long_index;    /* of the detached delete; 0: none */
-    uint64_t next_slice_ms; /* it pauses until then */
-    bool is_held;           /* the next entry waits for its end */
-    bool has_more;          /* the last slice ended only to let other work run, */
-    uint64_t yielded_us;    /* at this time */
-    uint64_t behind_us;     /* since when has_more has been set after every turn */
-    uint64_t membership_changes; /* the machine's count, as the parts were last told */
+    uint64_t unflushed_us;     /* apply time since the last flush started */
+    uint64_t copied_bytes;     /* the machine's count when the last flush started */
+    uint64_t overtaking_bytes; /* of entries that overtook a background delete; flushed after it */
+    uint64_t delete_index;     /* of the background delete; 0: none */
+    uint64_t next_slice_ms;    /* the delete is paused until then */
+    bool is_held;              /* the next entry must wait for the delete */
+    bool has_more;             /* the last slice ended only to yield, */
+    uint64_t yielded_us;       /* at this time */
+    uint64_t behind_us;        /* since when has_more has been set after every turn */
+    uint64_t membership_changes; /* the machine's count when modules were last notified */
     struct raft_state_hash hashes[NODE_HASHES];
-    int64_t revisions[NODE_HASHES]; /* beside the hashes */
-    struct node_log_news news;
-    struct node_log_news newest;     /* with what has overtaken a long delete */
-    struct raft_state_hash expected; /* the leader's, not reached here yet; index 0: none */
+    int64_t revisions[NODE_HASHES]; /* parallel to `hashes` */
+    struct node_log_news progress;
+    struct node_log_news newest;     /* includes entries that overtook a background delete */
+    struct raft_state_hash expected; /* the leader's, not yet reached; index 0: none */
     uint64_t disputed_by;            /* the leader whose hash differed from ours; 0: none */
     uint64_t disputed_index;
-    struct agreement agreement; /* on the leader: which members have the same state as we do */
+    struct agreement agreement; /* on the leader: which members' state matches ours */
     struct time_share user_times[WRITE_ORDER_USER_QUEUES];
     struct time_share expiry_time;
 };
@@ -55,7 +54,7 @@ void node_apply_begin(struct node *node, const struct machine_state *state)
     uint64_t index = state->applied.index;
     a->to_index = index;
     a->term = state->applied.term;
-    a->news.index = a->newest.index = index;
+    a->progress.index = a->newest.index = index;
     a->hashes[index % NODE_HASHES] = (struct raft_state_hash){ index, machine_state_hash(state) };
     a->revisions[index % NODE_HASHES] = state->revision;
 }
@@ -68,7 +67,7 @@ void node_apply_add(struct node *node, struct raft_range committed)
 
 /* ---- I5: equal state at equal index ---- */
 
-static void report_difference(struct node *node, uint64_t member, struct raft_state_hash ours)
+static void report_mismatch(struct node *node, uint64_t member, struct raft_state_hash ours)
 {
     if (!node->is_corrupt)
         LOG_ERRORF("state differs from another member's at the same index: one of them is corrupt",
@@ -80,7 +79,7 @@ static void report_difference(struct node *node, uint64_t member, struct raft_st
     node->apply->disputed_index = ours.index;
 }
 
-/* Equal hashes from before the difference prove nothing. */
+/* Matching hashes from before the mismatch prove nothing. */
 static void report_agreement(struct node *node, uint64_t index)
 {
     if (index >= node->apply->disputed_index)
@@ -94,7 +93,7 @@ static void remember_hash(struct node *node, struct raft_state_hash ours)
     if (node->apply->expected.index != ours.index)
         return;
     if (node->apply->expected.hash != ours.hash)
-        report_difference(node, node->status.leader, ours);
+        report_mismatch(node, node->status.leader, ours);
     else
         report_agreement(node, ours.index);
     node->apply->expected.index = 0;
@@ -115,7 +114,7 @@ void node_apply_compare(struct node *node, uint64_t member, struct raft_state_ha
         return;
     bool differs = ours.hash != theirs.hash;
     if (differs)
-        report_difference(node, member, ours);
+        report_mismatch(node, member, ours);
     else
         report_agreement(node, ours.index);
     if (node->status.role == RAFT_LEADER)
@@ -143,7 +142,7 @@ bool node_apply_is_disputed(const struct node *node)
 
 static void fail_machine(struct node *node, enum machine_err err)
 {
-    static const char what[] = "the log cannot be applied";
+    static const char what[] = "cannot apply the log";
     if (err == MACHINE_E_CORRUPT)
         node_fail_damaged(node, what, machine_strerror(err));
     else if (err == MACHINE_E_UNKNOWN)
@@ -161,7 +160,7 @@ static void finish_request(struct node *node, struct request *request)
     requests_finish(&node->requests, request);
 }
 
-/* The entry was verified when it came in, and is verified again before it takes effect. */
+/* The entry was verified on receipt, and is verified again before it takes effect. */
 static struct slice open_entry(const struct node *node, uint64_t index,
                                struct entry_header *ret_header)
 {
@@ -183,14 +182,15 @@ static void note_applied(struct node *node, uint64_t index, struct slice payload
         a->newest.index = index;
         a->newest.bytes += bytes;
     }
-    if (a->long_index == 0)
-        a->news = a->newest;
+    if (a->delete_index == 0)
+        a->progress = a->newest;
     remember_hash(
         node, (struct raft_state_hash){ index, machine_state_hash(machine_newest(node->machine)) });
 }
 
-/* Passes on what an entry has changed, once it has taken effect. */
-static void tell_applied(struct node *node, const struct entry_header *header, struct slice payload)
+/* Notifies the modules and the waiting request once an entry has taken effect. */
+static void notify_applied(struct node *node, const struct entry_header *header,
+                           struct slice payload)
 {
     note_applied(node, header->pos.index, payload);
     if (header->type == RAFT_ENTRY_CONFIG)
@@ -215,29 +215,29 @@ static bool is_expiry(const struct entry_header *header, struct slice payload)
            machine_command_case(payload) == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
 }
 
-/* MACHINE_OK: applied, go on with the next entry. Moves *now_us to the end of this work. */
+/* Returns MACHINE_OK if the next entry may follow. Advances *now_us past this work. */
 static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *now_us)
 {
     struct entry_header header;
     struct slice payload = open_entry(node, index, &header);
     struct request *request = requests_find(&node->requests, header.request_id);
-    bool is_answered = request != NULL;
+    bool is_local = request != NULL;
     enum machine_err err =
         machine_apply(node->machine, &header, payload, request ? &request->reply : NULL);
     if (err == MACHINE_OK)
-        tell_applied(node, &header, payload);
+        notify_applied(node, &header, payload);
     uint64_t began_us = *now_us;
     *now_us = node->io->ops->now_us(node->io);
     uint64_t spent_us = *now_us - began_us;
-    if (header.user.size > 0 && (is_answered || node->status.role == RAFT_LEADER))
+    if (header.user.size > 0 && (is_local || node->status.role == RAFT_LEADER))
         time_share_spend(node_apply_time_of(node, header.user), *now_us, spent_us);
-    else if (is_answered && is_expiry(&header, payload)) /* counted twice: a quarter, not half */
+    else if (is_local && is_expiry(&header, payload)) /* doubled, so the share is a quarter */
         time_share_spend(&node->apply->expiry_time, *now_us, 2 * spent_us);
     return err;
 }
 
-/* Looking up keys in random order costs a cache miss at every step. So the next few keys are looked
- * up together, before their entries are applied. */
+/* Looking up keys in random order costs a cache miss at every step, so the next few keys are looked
+ * up together before their entries are applied. */
 static void prefetch(const struct node *node, uint64_t index, uint64_t last)
 {
     struct slice payloads[KV_PREFETCH_MAX];
@@ -248,8 +248,8 @@ static void prefetch(const struct node *node, uint64_t index, uint64_t last)
         keyspace_prefetch(node->keyspace, payloads, count);
 }
 
-/* Reads the clock after every entry, and returns after a slice of a long one. So work that
- * the state machine miscounts delays the loop by one slice at most (I10). */
+/* Checks the clock after every entry, and returns after each slice of a long one. Work that the
+ * state machine underestimates therefore delays the event loop by at most one slice (I10). */
 static void apply_slice(struct node *node, uint64_t last)
 {
     uint64_t now_us = node->io->ops->now_us(node->io);
@@ -279,7 +279,7 @@ static void apply_slice(struct node *node, uint64_t last)
     }
 }
 
-static void tell_raft(struct node *node)
+static void notify_raft(struct node *node)
 {
     const struct machine_state *state = machine_newest(node->machine);
     struct raft_event applied = {
@@ -294,17 +294,15 @@ uint32_t node_apply_spill_memtables(const struct node *node)
     return kv_has_lower(node->kv) || gate_is_busy(&node->gate, GATE_FLUSH) ? 1 : 2;
 }
 
-/* A put with ignore_value is small in the log, so the caps of the log do not limit its copies. */
+/* A put with ignore_value is small in the log, so the log's limits do not bound what it copies. */
 static bool copies_fill_memtable(const struct node *node)
 {
     uint64_t copied = keyspace_counts(node->keyspace)->copied_bytes - node->apply->copied_bytes;
     return copied >= node->options.memtable_bytes_max && !machine_has_partial_entry(node->machine);
 }
 
-/* An entry that changes more than memory holds goes on after a flush, which is due now. Entries
- * that overtake a long delete are flushed after it, so they wait when they have filled their
- * memtable.
- */
+/* An entry whose changes exceed memory resumes after a flush, which is now due. Entries that
+ * overtake a background delete are flushed after it, so they wait once their memtable is full. */
 static bool waits_for_flush(const struct node *node)
 {
     size_t bytes = kv_active_bytes(node->kv);
@@ -315,23 +313,23 @@ static bool waits_for_flush(const struct node *node)
             bytes >= bytes_max * node_apply_spill_memtables(node));
 }
 
-/* ---- a long delete ---- */
+/* ---- background deletes ---- */
 
-/* The incomplete entry may turn out to be one. This cannot wait: if the delete spills at the end of
- * this turn, it can no longer be detached. */
+/* Turns the pending entry into a background delete if it qualifies. This cannot be postponed: if
+ * the delete spills at the end of this turn, it can no longer be detached. */
 static void delete_detach(struct node *node)
 {
     if (!machine_start_background_delete(node->machine))
         return;
     struct entry_header header;
     uint64_t index = machine_newest(node->machine)->applied.index;
-    node->apply->long_index = index;
+    node->apply->delete_index = index;
     note_applied(node, index, open_entry(node, index, &header));
     struct request *request = requests_find(&node->requests, header.request_id);
     if (request)
         requests_on_detached(&node->requests, request);
     node->counters.deletes_passed++;
-    tell_raft(node);
+    notify_raft(node);
 }
 
 static bool delete_may_continue(const struct node *node)
@@ -341,13 +339,13 @@ static bool delete_may_continue(const struct node *node)
            kv_next_bytes(node->kv) < node->options.memtable_bytes_max;
 }
 
-static void long_delete_end(struct node *node)
+static void delete_end(struct node *node)
 {
     struct entry_header header;
-    open_entry(node, node->apply->long_index, &header);
-    node->apply->long_index = 0;
+    open_entry(node, node->apply->delete_index, &header);
+    node->apply->delete_index = 0;
     node->apply->is_held = false;
-    node->apply->news = node->apply->newest;
+    node->apply->progress = node->apply->newest;
     struct request *request = requests_find(&node->requests, header.request_id);
     if (request)
         finish_request(node, request);
@@ -363,12 +361,12 @@ static void delete_schedule(struct node *node)
 static void delete_continue(struct node *node)
 {
     struct entry_header header;
-    open_entry(node, node->apply->long_index, &header);
+    open_entry(node, node->apply->delete_index, &header);
     struct request *request = requests_find(&node->requests, header.request_id);
     enum machine_err err =
         machine_continue_background_delete(node->machine, request ? &request->reply : NULL);
     if (err == MACHINE_OK)
-        long_delete_end(node);
+        delete_end(node);
     else if (err == MACHINE_MORE)
         delete_schedule(node);
     else if (err != MACHINE_FLUSH)
@@ -376,9 +374,9 @@ static void delete_continue(struct node *node)
     node->apply->has_more = err == MACHINE_MORE;
 }
 
-/* ---- a turn ---- */
+/* ---- per-turn work ---- */
 
-/* Returns the microseconds that it took. */
+/* Returns the elapsed time in microseconds. */
 static uint64_t apply_batch(struct node *node)
 {
     node->apply->has_more = false;
@@ -393,7 +391,7 @@ static uint64_t apply_batch(struct node *node)
         return 0;
     enum kv_err err = machine_batch_begin(node->machine);
     if (err == KV_E_BUSY) {
-        node_want_turn(node); /* all views are in use: the end of the next job frees one */
+        node_want_turn(node); /* no free view until the next job finishes */
         return 0;
     }
     if (err != KV_OK) {
@@ -412,15 +410,15 @@ static uint64_t apply_batch(struct node *node)
     if (node->has_failed)
         return took_us;
     if (machine_newest(node->machine)->applied.index > before)
-        tell_raft(node);
+        notify_raft(node);
     delete_detach(node);
     return took_us;
 }
 
-/* Every write, linearizable read and probe waits for apply. With one slice per turn, a client could
- * slow it down at will by making turns long. So while apply is behind, it runs for as long as it
- * has just had to wait. A follower cannot slow down what it is sent, so if it stays behind, apply
- * takes several times that, but only a small part of an election timeout. */
+/* Every write, linearizable read and probe waits for apply. With only one slice per turn, a client
+ * could slow apply at will by making turns long. While apply is behind, it therefore runs for as
+ * long as it just had to wait. A follower cannot throttle what it is sent, so if it stays behind,
+ * apply gets several times that, up to a small fraction of the election timeout. */
 static uint64_t share_us_of(const struct node *node, uint64_t now_us)
 {
     const struct node_apply *a = node->apply;
@@ -458,17 +456,17 @@ void node_apply_on_flushed(struct node *node)
     uint64_t index = machine_flush_pos(node->machine).index;
     if (!machine_on_flushed(node->machine))
         return;
-    if (index == node->apply->long_index) {
-        long_delete_end(node);
+    if (index == node->apply->delete_index) {
+        delete_end(node);
         return;
     }
     struct slice payload = open_entry(node, index, &header);
-    tell_applied(node, &header, payload);
-    tell_raft(node);
+    notify_applied(node, &header, payload);
+    notify_raft(node);
     node_want_turn(node);
 }
 
-/* ---- for others ---- */
+/* ---- accessors ---- */
 
 struct time_share *node_apply_time_of(struct node *node, struct slice user)
 {
@@ -485,19 +483,19 @@ const struct raft_state_hash *node_apply_hashes(const struct node *node)
     return node->apply->hashes;
 }
 
-bool node_digest_at(const struct node *node, uint64_t index, struct node_digest *ret_mark)
+bool node_digest_at(const struct node *node, uint64_t index, struct node_digest *ret_digest)
 {
     const struct node_apply *a = node->apply;
     if (a->hashes[index % NODE_HASHES].index != index)
         return false;
-    *ret_mark = (struct node_digest){ .revision = a->revisions[index % NODE_HASHES],
-                                      .state_hash = a->hashes[index % NODE_HASHES].hash };
+    *ret_digest = (struct node_digest){ .revision = a->revisions[index % NODE_HASHES],
+                                        .state_hash = a->hashes[index % NODE_HASHES].hash };
     return true;
 }
 
 struct node_log_news node_log_news(const struct node *node)
 {
-    return node->apply->news;
+    return node->apply->progress;
 }
 
 uint64_t node_apply_unflushed_bytes(const struct node *node)
@@ -523,7 +521,7 @@ void node_apply_on_flush_begun(struct node *node)
     }
     if (machine_has_partial_entry(node->machine) ||
         machine_newest(node->machine)->applied.index < a->to_index)
-        node_want_turn(node); /* there is room for more changes */
+        node_want_turn(node); /* memory is available again */
 }
 
 static void apply_on_replaced(struct node *node, struct raft_pos pos)
@@ -532,9 +530,9 @@ static void apply_on_replaced(struct node *node, struct raft_pos pos)
     *node->apply = (struct node_apply){
         .to_index = pos.index,
         .term = pos.term,
-        .news = { .index = pos.index, .bytes = node->apply->newest.bytes },
+        .progress = { .index = pos.index, .bytes = node->apply->newest.bytes },
     };
-    node->apply->newest = node->apply->news;
+    node->apply->newest = node->apply->progress;
     if (expected.index > pos.index)
         node->apply->expected = expected;
 }

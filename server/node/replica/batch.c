@@ -23,8 +23,8 @@ static size_t batch_place(const struct batch *b, struct entry_header *header, st
     return entry_size_bytes(header);
 }
 
-/* Users leave room for one request of root's. Their limit is a threshold that a write may cross, so
- * that small writes cannot starve a large one. */
+/* Users must leave headroom for one request from root. Their limit is a threshold that a write may
+ * cross, so that small writes cannot starve a large one. */
 bool batch_has_room(const struct node *node, const struct batch *b, enum write_priority priority,
                     struct entry_header header, struct slice payload)
 {

@@ -1,13 +1,13 @@
-/* commit_notice.h: when a leader tells the others that more is committed. */
+/* commit_notice.h: decides when a leader notifies its followers of a new commit index. */
 #ifndef SERVER_NODE_REPLICA_COMMIT_NOTICE_H
 #define SERVER_NODE_REPLICA_COMMIT_NOTICE_H
 
 #include "raft/raft.h"
 #include "server/node/replica/module.h"
 
-/* Sends any message of the core: at once, or together with the next one to that member. */
+/* Sends any message from the Raft core, either immediately or with the next one to that member. */
 void node_commit_notice_send(struct node *node, const struct raft_msg *msg);
-/* Other members wait for entries of ours up to this index. */
+/* Records that other members are waiting for entries up to this index to commit. */
 void node_commit_notice_await(struct node *node, uint64_t index);
 
 extern const struct node_module node_commit_notice_module;

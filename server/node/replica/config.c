@@ -1,9 +1,9 @@
-/* The memberships that the log contains, and the links that they need.
+/* The configurations in the log, and the peer links that they require.
  *
- * A configuration is in force as soon as its entry is appended (Raft §6); the state machine has it
- * once it is applied (node->membership). Links follow the configuration in force; what is served
- * and stored follows the applied one. While the newest configuration is not committed, the one
- * before it still counts, too: its members keep their links, since it may come back. */
+ * A configuration is in force as soon as its entry is appended (Raft §6), but the state machine
+ * only has it once it is applied (node->membership). Links follow the configuration in force, while
+ * what is served and stored follows the applied one. Until the newest configuration is committed,
+ * members of the previous one keep their links, since the change may be rolled back. */
 #include "server/node/replica/config.h"
 
 #include <stdlib.h>
@@ -17,18 +17,19 @@
 
 struct node_config {
     struct membership in_force;
-    struct membership before; /* the one before in_force, until that is committed; else empty */
+    struct membership before; /* the previous one until in_force commits; else empty */
     struct {
         uint64_t id;
-        bool is_stranger;          /* its URLs come from its own Hello, not from the log */
-        struct log_limit refusals; /* times that this member refused us */
-    } links[NODE_LINKS_MAX];       /* the members that peers knows, oldest first */
+        bool is_unknown;           /* URLs come from its Hello, not from the log */
+        struct log_limit refusals; /* rate-limits logging of its rejections */
+    } links[NODE_LINKS_MAX];       /* peers added to node->peers, oldest first */
     uint32_t link_count;
 };
 
-/* ---- what is in force ---- */
+/* ---- the configuration in force ---- */
 
-/* The payload of the configuration at the index, if it is in memory. Empty: it is applied. */
+/* Returns the payload of the configuration at `index`, or an empty slice if it is no longer in
+ * memory, which implies that it is applied. */
 static struct slice payload_at(const struct node *node, uint64_t index)
 {
     const struct raft_entry *entry = index > 0 ? raft_entry_at(node->raft, index) : NULL;
@@ -41,25 +42,25 @@ static struct slice payload_at(const struct node *node, uint64_t index)
     return payload;
 }
 
-/* A configuration that has left memory is applied, and so is one that is older than the log. */
+/* A configuration that has left memory, or predates the log, is already in the applied
+ * membership. */
 static void config_load(struct node *node, uint64_t index, struct membership *ret_membership)
 {
-    struct membership made;
-    membership_init(&made);
+    struct membership loaded;
+    membership_init(&loaded);
     struct slice payload = payload_at(node, index);
-    enum membership_err err = membership_copy(&made, &node->membership);
+    enum membership_err err = membership_copy(&loaded, &node->membership);
     if (err == MEMBERSHIP_OK && payload.size > 0)
-        err = membership_apply(&made, payload, index);
+        err = membership_apply(&loaded, payload, index);
     if (err != MEMBERSHIP_OK) {
-        /* A configuration that no state machine accepts stops every node, but only once it is
-         * applied. */
-        LOG_ERRORF("a configuration in the log cannot be read", log_number("index", index),
+        /* An invalid configuration stops every node, but only once it is applied. */
+        LOG_ERRORF("cannot read a configuration in the log", log_number("index", index),
                    log_text("why", membership_strerror(err)));
-        membership_done(&made);
+        membership_done(&loaded);
         return;
     }
     membership_done(ret_membership);
-    *ret_membership = made;
+    *ret_membership = loaded;
 }
 
 /* ---- links ---- */
@@ -87,8 +88,9 @@ static void link_drop(struct node *node, uint32_t i)
     peer_net_remove(node->peers, id);
 }
 
-/* While --force-new-cluster is carried out there are no links, except between founders: members
- * that still run could depose this one. A standby is no member, and has none either. */
+/* During --force-new-cluster there are no links, except between the initial members of a promoted
+ * group, because old members that are still running could depose this one. A standby is not a
+ * member and has no links either. */
 static bool link_add(struct node *node, uint64_t id, const char *const *urls, size_t url_count)
 {
     struct node_config *c = node->config;
@@ -98,7 +100,7 @@ static bool link_add(struct node *node, uint64_t id, const char *const *urls, si
         return false;
     enum peer_err err = peer_net_add(node->peers, id, urls, url_count);
     if (err != PEER_OK) {
-        LOG_WARNF("a member cannot be dialled", log_id("member", id),
+        LOG_WARNF("cannot dial a member", log_id("member", id),
                   log_text("why", peer_strerror(err)));
         return false;
     }
@@ -107,7 +109,7 @@ static bool link_add(struct node *node, uint64_t id, const char *const *urls, si
         c->links[i].id = id;
         c->links[i].refusals = (struct log_limit){ 0 };
     }
-    c->links[i].is_stranger = !node_config_is_member(node, id);
+    c->links[i].is_unknown = !node_config_is_member(node, id);
     return true;
 }
 
@@ -115,30 +117,31 @@ static void links_add_all(struct node *node, const struct membership *m)
 {
     for (uint32_t i = 0; i < m->member_count; i++) {
         const struct membership_member *member = &m->members[i];
-        bool is_there =
+        bool is_added =
             m != &node->config->in_force && membership_by_id(&node->config->in_force, member->id);
-        if (member->id != node->identity.member_id && !is_there)
+        if (member->id != node->identity.member_id && !is_added)
             IGNORE(!link_add(node, member->id, member->peer.urls, member->peer.count),
-                   "said in the log; the others go on");
+                   "already logged; continue with the others");
     }
 }
 
-/* Only the leader's link is of use among those to strangers. */
-static void strangers_drop(struct node *node)
+/* Drops the links to unknown peers, except to the leader. */
+static void unknown_peers_drop(struct node *node)
 {
     struct node_config *c = node->config;
     uint64_t leader = raft_status(node->raft).leader;
     for (uint32_t i = c->link_count; i-- > 0;) {
-        if (c->links[i].is_stranger && c->links[i].id != leader)
+        if (c->links[i].is_unknown && c->links[i].id != leader)
             link_drop(node, i);
     }
 }
 
-/* A stranger that the log now names has to connect again, and prove the host that the log gives. */
+/* An unknown peer that now appears in the log must reconnect and authenticate as the host that the
+ * log specifies. */
 static void links_refresh(struct node *node)
 {
     struct node_config *c = node->config;
-    strangers_drop(node);
+    unknown_peers_drop(node);
     for (uint32_t i = c->link_count; i-- > 0;) {
         if (!node_config_is_member(node, c->links[i].id))
             link_drop(node, i);
@@ -150,13 +153,13 @@ static void links_refresh(struct node *node)
         peer_net_set_own_urls(node->peers, own->peer.urls, own->peer.count);
 }
 
-/* The founders of a cluster are its members before the log says so. */
+/* The initial members of a promoted group count as members before the log records them. */
 static void initial_members_load(struct node *node)
 {
     struct node_config *c = node->config;
     membership_done(&c->before);
     if (membership_copy(&c->in_force, node_promoted_group(node)) != MEMBERSHIP_OK)
-        LOG_ERRORF("out of memory: the founders of the cluster cannot be dialled");
+        LOG_ERRORF("cannot dial the initial members of the cluster: out of memory");
 }
 
 void node_config_refresh(struct node *node)
@@ -198,12 +201,12 @@ bool node_config_refusal_is_news(struct node *node, uint64_t id, struct slice te
            log_limit_passes(&node->config->links[i].refusals, text, io_now_ms(node->io));
 }
 
-/* ---- members that we do not know yet ---- */
+/* ---- unknown peers ---- */
 
-/* Our log may lag, and the entry that names this member may come from a leader that we do not know
- * either. That is the only reason to listen to a stranger, so none is admitted while another member
- * leads. The next configuration drops the link if it does not name the member. When there is no
- * room, the oldest such link is dropped. */
+/* Our log may lag, and the entry that adds this peer may come from a leader that we do not know
+ * either. That is the only reason to accept an unknown peer, so none is accepted while another
+ * member is the leader. The next configuration drops the link unless it includes the peer. If the
+ * table is full, the oldest such link is evicted. */
 bool node_config_admit_stranger(struct node *node, const struct peer_hello *hello)
 {
     struct node_config *c = node->config;
@@ -212,13 +215,13 @@ bool node_config_admit_stranger(struct node *node, const struct peer_hello *hell
         hello->peer_url_count == 0)
         return false;
     for (uint32_t i = 0; i < c->link_count && c->link_count == NODE_LINKS_MAX; i++) {
-        if (c->links[i].is_stranger)
+        if (c->links[i].is_unknown)
             link_drop(node, i);
     }
     return link_add(node, hello->member_id, hello->peer_urls, hello->peer_url_count);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static void config_on_config(struct node *node, struct raft_pos pos)
 {
@@ -232,7 +235,7 @@ static void config_on_config(struct node *node, struct raft_pos pos)
 static void config_on_status(struct node *node, const struct raft_status *before)
 {
     if (node->status.leader != 0 && node->status.leader != before->leader)
-        strangers_drop(node);
+        unknown_peers_drop(node);
 }
 
 static bool config_open(struct node *node)

@@ -1,5 +1,5 @@
-/* config.h: the memberships that the log contains, ahead of the applied one, and the links that
- * they need. */
+/* config.h: the configurations in the log, which may be ahead of the applied membership, and the
+ * peer links that they require. */
 #ifndef SERVER_NODE_REPLICA_CONFIG_H
 #define SERVER_NODE_REPLICA_CONFIG_H
 
@@ -7,19 +7,19 @@
 #include "server/members/membership.h"
 #include "server/node/replica/module.h"
 
-/* The configuration in force has changed, or has been committed. */
+/* Call when the configuration in force has changed or has been committed. */
 void node_config_refresh(struct node *node);
 
 const struct membership *node_config_in_force(const struct node *node);
 
-/* Whether the configuration in force names the member, or the one before it while that is not
- * committed. Links also exist to strangers, whom only their own Hello has named. */
+/* Whether the member is in the configuration in force or, until that is committed, in the previous
+ * one. Links can also exist to unknown peers, which we know only from their Hello. */
 bool node_config_is_member(const struct node *node, uint64_t id);
 
 bool node_config_is_linked(const struct node *node, uint64_t id);
-/* Sends the formation to all members that peers knows. */
+/* Sends the formation record to all linked peers. */
 void node_config_announce(struct node *node, struct slice formation);
-/* Whether to log a member's refusal: we dial it again and again, and it refuses each time. */
+/* Whether to log a member's rejection, which it repeats each time we reconnect. */
 bool node_config_refusal_is_news(struct node *node, uint64_t id, struct slice text);
 bool node_config_admit_stranger(struct node *node, const struct peer_hello *hello);
 

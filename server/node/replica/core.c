@@ -20,25 +20,24 @@ enum {
 #define INFLIGHT_BYTES_MAX    ((uint64_t)16 << 20)
 
 struct node_core {
-    void *memory; /* the Raft core's */
+    void *memory; /* for the Raft core */
     struct timer timer;
-    struct timer start_timer; /* begins the first election without waiting for a time-out */
+    struct timer start_timer; /* starts the first election without waiting for a timeout */
     uint32_t starts;          /* rounds of the first election so far */
 };
 
 uint64_t node_uncommitted_bytes_max(const struct node *node)
 {
     uint64_t uncommitted = UNCOMMITTED_BYTES_MAX;
-    /* Entries without a quorum can be neither flushed nor freed: they must leave room in the
-     * ring. */
+    /* Uncommitted entries can be neither flushed nor freed, so they must not fill the journal. */
     uint64_t ring = node->options.journal_segment_bytes * node->options.journal_segment_count_max;
     if (uncommitted > ring / 4)
         uncommitted = ring / 4;
-    /* At least a few requests fit, whatever the size limit of one is. */
+    /* Allow at least a few requests of the maximum size. */
     if (uncommitted < 4ull * node->options.request_bytes_max)
         uncommitted = 4ull * node->options.request_bytes_max;
-    /* One batch must hold them, so that they can be written again (persist.c). The rest of that
-     * batch is for the first entries of later leaders, and for changes of the membership. */
+    /* They must fit in one journal batch, so that they can be rewritten (persist.c). The rest of
+     * that batch is reserved for later leaders' first entries and for membership changes. */
     uint64_t batch = journal_batch_bytes_max(node->journal) / 16 * 15;
     return uncommitted < batch ? uncommitted : batch;
 }
@@ -62,10 +61,10 @@ static struct raft_options raft_options_of(const struct node *node)
     };
 }
 
-/* What follows the flushed state may be of a cluster that this member has left, so it is not
- * committed before a leader, or the archive, says so. In a new cluster no old member's vote counts
- * any more, so none of their terms may come again (era.h). */
-static void leave_others(const struct node *node, struct raft_hard_state *hard)
+/* Entries after the flushed state may come from a cluster that this node has left, so they are not
+ * committed until a leader or the archive confirms them. The old members' votes do not count in a
+ * new cluster, so none of their terms may be reused (era.h). */
+static void adjust_hard_state(const struct node *node, struct raft_hard_state *hard)
 {
     if (node->is_forced || node_is_read_only(node))
         hard->commit = 0;
@@ -73,13 +72,13 @@ static void leave_others(const struct node *node, struct raft_hard_state *hard)
         return;
     uint64_t first = node_promoted_group(node) ? node->options.start.promoted.first_term
                                                : era_alone(hard->term, node->identity.member_id);
-    if (hard->term < first) /* the founders have voted since, if it is not */
+    if (hard->term < first) /* otherwise the initial members have already voted */
         *hard = (struct raft_hard_state){ .term = first };
 }
 
-/* --force-new-cluster: this member alone decides, whatever the log says, or the founders do
- * (force.c). */
-static void forget_others(const struct node *node, struct raft_config *config)
+/* During --force-new-cluster or a promotion, overrides the log's configuration with this member
+ * alone, or with the initial members (force.c). */
+static void override_config(const struct node *node, struct raft_config *config)
 {
     if (!node->is_forced)
         return;
@@ -97,7 +96,7 @@ static enum raft_err restore(const struct node *node, const struct raft_entry *e
         return raft_restore_entry(r, entry, NULL);
     if (!config_of_entry(entry->bytes, &config))
         return RAFT_E_STATE;
-    forget_others(node, &config);
+    override_config(node, &config);
     return raft_restore_entry(r, entry, &config);
 }
 
@@ -113,7 +112,7 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
                   bytes ? "out of memory" : "heartbeat or election timeout out of bounds");
         return bytes ? EXIT_CODE_FAILURE : EXIT_CODE_USAGE;
     }
-    leave_others(node, &recovery->hard);
+    adjust_hard_state(node, &recovery->hard);
     struct raft_start start = {
         .hard = recovery->hard,
         .config = membership_to_raft_config(&node->membership),
@@ -126,12 +125,12 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
         .campaign_floor =
             node_promoted_group(node) ? node->options.start.promoted.point : (struct raft_pos){ 0 },
     };
-    forget_others(node, &start.config);
+    override_config(node, &start.config);
     enum raft_err err = raft_open(&node->raft, node->core->memory, &options, &start);
     for (size_t i = 0; err == RAFT_OK && i < recovery->entry_count; i++)
         err = restore(node, &recovery->entries[i]);
     if (err != RAFT_OK) {
-        error_set(error, "the persisted log cannot be used: %s", raft_strerror(err));
+        error_set(error, "cannot use the persisted log: %s", raft_strerror(err));
         return err == RAFT_E_OPTIONS ? EXIT_CODE_USAGE : EXIT_CODE_CORRUPT;
     }
     node->status = raft_status(node->raft);
@@ -204,15 +203,15 @@ static void on_ready(struct node *node, const struct raft_ready *ready)
     if (ready->deadline_ms == UINT64_MAX)
         io_timer_cancel(node->io, &node->core->timer);
     else if (!io_timer_set(node->io, &node->core->timer, ready->deadline_ms))
-        node_fail(node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
-    /* Last, since it may step the core again, which invalidates this ready. */
+        node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
+    /* Must be last, since it may step the core again and invalidate `ready`. */
     if (ready->status_changed)
         on_status(node, &ready->status);
 }
 
-/* A late message or timer must not act on parts that are already closed, or that a snapshot is just
- * replacing. The event is then dropped, as if it had been lost on its way. */
-static bool is_deaf(const struct node *node, const struct raft_event *event)
+/* A late message or timer must not touch components that are already closed or are being replaced
+ * by a snapshot. Such an event is dropped, as if it had been lost in transit. */
+static bool must_drop(const struct node *node, const struct raft_event *event)
 {
     return node->has_failed || node->closing_parts > 0 ||
            (gate_is_busy(&node->gate, GATE_INSTALL) && event->type != RAFT_EV_LINK);
@@ -232,13 +231,13 @@ static enum raft_err step(struct node *node, struct raft_event *event)
 
 bool node_step(struct node *node, struct raft_event *event)
 {
-    return !is_deaf(node, event) && step(node, event) == RAFT_OK;
+    return !must_drop(node, event) && step(node, event) == RAFT_OK;
 }
 
 bool node_step_message(struct node *node, const struct raft_msg *msg)
 {
     struct raft_event event = { .type = RAFT_EV_MESSAGE, .message = *msg };
-    return is_deaf(node, &event) || step(node, &event) != RAFT_E_MESSAGE;
+    return must_drop(node, &event) || step(node, &event) != RAFT_E_MESSAGE;
 }
 
 static void on_start_timer(void *owner)
@@ -246,19 +245,18 @@ static void on_start_timer(void *owner)
     struct node *node = owner;
     struct raft_event started = { .type = RAFT_EV_STARTED };
     node_step(node, &started);
-    /* Our older log may have been refused, or the votes were split: try again after a random
-     * delay. */
+    /* Our log may have been too old, or the vote was split. Retry after a random delay. */
     if (node->status.leader != 0 || node->core->starts == STARTS_MAX)
         return;
     node->core->starts++;
-    uint64_t apart_ms = START_RETRY_MS + node->io->ops->random(node->io) % START_RETRY_MS;
-    node_core_start_at(node, io_now_ms(node->io) + apart_ms);
+    uint64_t delay_ms = START_RETRY_MS + node->io->ops->random(node->io) % START_RETRY_MS;
+    node_core_start_at(node, io_now_ms(node->io) + delay_ms);
 }
 
 void node_core_start_at(struct node *node, uint64_t at_ms)
 {
     IGNORE(!io_timer_set(node->io, &node->core->start_timer, at_ms),
-           "the election time-out remains");
+           "the election timeout still applies");
 }
 
 static void on_timer(void *owner)

@@ -1,4 +1,5 @@
-/* core.h: the interface to the Raft core: one event in, its effects out through a table. */
+/* core.h: the interface to the Raft core: feeds it events, and dispatches their effects through a
+ * table. */
 #ifndef SERVER_NODE_REPLICA_CORE_H
 #define SERVER_NODE_REPLICA_CORE_H
 
@@ -10,11 +11,11 @@
 struct journal_recovery;
 struct store_state;
 
-/* What Raft asks for, in this order after each event (open.c fills the table in). Only on_status,
- * the last one, may step Raft. */
+/* Callbacks for Raft's effects, run in this order after each event (open.c defines the table). Only
+ * the last one, on_status, may step Raft. */
 struct core_effects {
     void (*persist)(struct node *node, const struct raft_ready *ready);
-    void (*on_config)(struct node *node); /* another membership is in force, or was committed */
+    void (*on_config)(struct node *node); /* a new configuration is in force or committed */
     void (*send)(struct node *node, const struct raft_msg *msg);
     void (*apply)(struct node *node, struct raft_range committed);
     void (*on_whole)(struct node *node);
@@ -23,18 +24,18 @@ struct core_effects {
     void (*on_status)(struct node *node, const struct raft_status *before);
 };
 
-/* False: Raft refused the event, or the node takes no events now. */
+/* Returns false if Raft rejected the event, or the node is not accepting events. */
 bool node_step(struct node *node, struct raft_event *event);
-/* Passes on a message from a member. False: the message is impossible. */
+/* Steps Raft with a message from a member. Returns false if the message is invalid. */
 bool node_step_message(struct node *node, const struct raft_msg *msg);
 
-/* Bytes of entries that may wait for a quorum. A single entry may be larger. */
+/* Returns the limit on uncommitted bytes. A single entry may exceed it. */
 uint64_t node_uncommitted_bytes_max(const struct node *node);
 
-/* Asks for votes at that time instead of waiting for the election time-out. */
+/* Campaigns at the given time instead of waiting for the election timeout. */
 void node_core_start_at(struct node *node, uint64_t at_ms);
 
-/* Opens Raft with what was recovered; on failure `error` says why. */
+/* Opens Raft with the recovered state. Sets `error` on failure. */
 enum exit_code node_core_recover(struct node *node, const struct store_state *state,
                                  struct journal_recovery *recovery, bool awaits_repair,
                                  struct error *error);

@@ -7,10 +7,10 @@
 #include "server/node/replica/flush.h"
 #include "server/node/replica/state.h"
 
-enum { HOLD_MS = 60000 }; /* by then the file's reader has extended the deadline */
+enum { HOLD_MS = 60000 }; /* initial hold, which the reader extends */
 
 struct node_exports {
-    struct list waiting; /* struct node_export */
+    struct list waiting; /* of struct node_export */
     struct export_limit limit;
 };
 
@@ -20,7 +20,7 @@ void node_export_begin(struct node *node, struct node_export *x)
     x->file = NULL;
     x->source = NULL;
     x->kv = NULL;
-    x->index = machine_newest(node->machine)->applied.index; /* with all that was acknowledged */
+    x->index = machine_newest(node->machine)->applied.index; /* covers all acknowledged writes */
     list_push_back(&node->exports->waiting, &x->link);
     node_want_turn(node);
 }
@@ -37,7 +37,7 @@ void node_export_end(struct node_export *x)
     x->kv = NULL;
 }
 
-/* An export waits for data that is not flushed yet. */
+/* Whether an export is waiting for unflushed data. */
 static bool export_wants_flush(const struct node *node)
 {
     const struct list *waiting = &node->exports->waiting;
@@ -81,7 +81,7 @@ static enum snapshot_err source_open(struct node *node, struct node_export *x, u
     return snapshot_source_open(&x->source, node->store, &options);
 }
 
-/* False: a flush is running, and its compaction does not know of this hold. */
+/* Returns false if a flush is running, since its compaction would not respect this hold. */
 static bool snapshot_open(struct node *node, struct node_export *x)
 {
     uint64_t until_ms = io_now_ms(node->io) + HOLD_MS;
@@ -98,7 +98,7 @@ static bool snapshot_open(struct node *node, struct node_export *x)
     return true;
 }
 
-/* Runs before the end of the turn, which may begin another flush. */
+/* Runs before the end of the turn, which may start another flush. */
 static void export_on_turn(struct node *node)
 {
     struct list *waiting = &node->exports->waiting;

@@ -1,5 +1,4 @@
-/* export.h: snapshot files for clients. Each waits for the flush that brings all of its data to the
- * disk. */
+/* export.h: snapshot exports for clients. Each waits until all of its data has been flushed. */
 #ifndef SERVER_NODE_REPLICA_EXPORT_H
 #define SERVER_NODE_REPLICA_EXPORT_H
 

@@ -1,20 +1,21 @@
 #include "server/node/replica/export_limit.h"
 
 enum {
-    GROWTH_BYTES_MIN = 1 << 20, /* a full store that takes no writes can still be backed up */
+    GROWTH_BYTES_MIN = 1 << 20, /* so that a full but idle store can still be backed up */
     TIGHT_PERCENT = 90,
 };
 
 void export_limit_begin(struct export_limit *limit, const struct export_space *space)
 {
     uint64_t used = space->used_bytes;
-    uint64_t room = space->disk_space_bytes;
+    uint64_t free_bytes = space->disk_space_bytes;
     uint64_t below_quota = space->quota_bytes > used ? space->quota_bytes - used : 0;
-    if (space->quota_bytes > 0 && below_quota < room)
-        room = below_quota;
-    uint64_t most = used + (room / 2 > GROWTH_BYTES_MIN ? room / 2 : GROWTH_BYTES_MIN);
-    if (space->compacted_revision >= limit->delayed_revision || most < limit->used_bytes_max)
-        limit->used_bytes_max = most;
+    if (space->quota_bytes > 0 && below_quota < free_bytes)
+        free_bytes = below_quota;
+    uint64_t bytes_max =
+        used + (free_bytes / 2 > GROWTH_BYTES_MIN ? free_bytes / 2 : GROWTH_BYTES_MIN);
+    if (space->compacted_revision >= limit->delayed_revision || bytes_max < limit->used_bytes_max)
+        limit->used_bytes_max = bytes_max;
 }
 
 static bool is_tight(const struct export_space *space)

@@ -23,9 +23,9 @@ static void read_done(struct io_job *job)
     struct node *node = read->node;
     gate_leave(&node->gate, GATE_LOG_READ);
     if (read->err == STORE_E_CORRUPT)
-        node_fail_damaged(node, "the log store cannot be read", store_strerror(read->err));
+        node_fail_damaged(node, "cannot read the log store", store_strerror(read->err));
     else if (read->err != STORE_OK && read->err != STORE_E_GONE)
-        node_fail(node, EXIT_CODE_IO, "the log store cannot be read", store_strerror(read->err));
+        node_fail(node, EXIT_CODE_IO, "cannot read the log store", store_strerror(read->err));
     if (read->err != STORE_OK)
         read->count = 0;
     for (size_t i = 0; i < read->count; i++)
@@ -40,7 +40,7 @@ static void read_begin(struct node *node, struct node_log_read *read)
     read->node = node;
     read->count = 0;
     read->block = NULL;
-    /* Whoever is behind has to be faster than the writers, also on a busy machine. */
+    /* A lagging reader must outpace the writers, even on a busy machine. */
     read->job = (struct io_job){ .run = read_run, .done = read_done, .lane = IO_LANE_COLD };
     list_init(&read->job.link);
     io_offload(node->io, &read->job);
@@ -50,13 +50,13 @@ bool node_log_read(struct node *node, struct node_log_read *read)
 {
     if (node->has_failed || node->is_closing || !gate_admits(&node->gate, GATE_LOG_READ) ||
         gate_is_busy(&node->gate,
-                     GATE_INSTALL_WAITS)) /* or reads that overlap would never let it */
+                     GATE_INSTALL_WAITS)) /* or overlapping reads would starve the install */
         return false;
     read_begin(node, read);
     return true;
 }
 
-/* ---- for Raft, whose slow members need them ---- */
+/* ---- fetches for lagging members ---- */
 
 struct fetch {
     struct node_log_read read;
@@ -68,8 +68,8 @@ static void fetch_done(struct node_log_read *read)
 {
     struct fetch *f = LIST_ENTRY(read, struct fetch, read);
     struct node *node = read->node;
-    bool is_there = read->count > 0;
-    /* Leave out entries of a flush that has committed but not reported yet: Raft must not know of
+    bool is_found = read->count > 0;
+    /* Omit entries from a flush that has committed but not yet completed, since Raft must not see
      * it. */
     uint64_t flushed = store_published(node->store)->applied.index;
     size_t count = read->count;
@@ -79,13 +79,13 @@ static void fetch_done(struct node_log_read *read)
         .type = RAFT_EV_FETCHED,
         .fetched = { .member = f->wanted.member,
                      .first_index = f->wanted.first_index,
-                     .entries = is_there ? f->entries : NULL,
+                     .entries = is_found ? f->entries : NULL,
                      .entry_count = (uint32_t)count },
     };
-    bool is_over = node->is_closing || node->has_failed;
-    if (!is_over && !node_step(node, &event))
+    bool is_stopping = node->is_closing || node->has_failed;
+    if (!is_stopping && !node_step(node, &event))
         node_fail_damaged(node, "the log store contradicts the log",
-                          "old entries have impossible positions");
+                          "old entries have invalid positions");
     for (size_t i = 0; i < read->count; i++)
         block_unref(f->entries[i].block);
     free(f);
@@ -95,7 +95,7 @@ void node_fetch_begin(struct node *node, const struct raft_fetch *wanted)
 {
     struct fetch *f = malloc(sizeof *f);
     if (!f) {
-        node_fail(node, EXIT_CODE_FAILURE, "old entries cannot be read", "out of memory");
+        node_fail(node, EXIT_CODE_FAILURE, "cannot read old entries", "out of memory");
         return;
     }
     f->wanted = *wanted;

@@ -1,4 +1,4 @@
-/* fetch.h: old entries for members that are far behind, read from the log store by jobs. */
+/* fetch.h: reads old entries from the log store, in jobs, for members that are far behind. */
 #ifndef SERVER_NODE_REPLICA_FETCH_H
 #define SERVER_NODE_REPLICA_FETCH_H
 
@@ -6,7 +6,7 @@
 
 struct node;
 
-/* Raft gets the entries, or learns that they are gone, with RAFT_EV_FETCHED. */
+/* Delivers the entries to Raft with RAFT_EV_FETCHED, or reports that they have been trimmed. */
 void node_fetch_begin(struct node *node, const struct raft_fetch *wanted);
 
 #endif

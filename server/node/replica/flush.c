@@ -1,4 +1,4 @@
-/* Flushes from memory to the store: when one is due, what it writes, and what it frees. */
+/* Flushes memtables to the store: when a flush is due, what it writes, and what it frees. */
 #include "server/node/replica/flush.h"
 
 #include <stdlib.h>
@@ -16,37 +16,37 @@
 
 enum {
     MEMBERSHIP_ENCODED_BYTES_MAX = 1 << 20,
-    REST_MS = 15000,
-    HOLD_MS = 5000,  /* a flush waits for the archive; usually a second or two */
-    HOLD_FILL = 500, /* permille of the memory at which the next flush is due */
+    IDLE_MS = 15000,
+    HOLD_MS = 5000,  /* limit on waiting for the archive; usually 1-2 s */
+    HOLD_FILL = 500, /* permille of the threshold for the next flush */
     /* A long key goes to the log store, the key tree and the rev tree, and needs a tombstone. */
     COPIES_ON_DISK = 4,
-    REST_SHARE = 4, /* of a memtable */
-    /* For an archive or a member that works, even on a full disk. Three times this must fit between
-     * "no room" and the alarm (server/daemon/disk_space.c): the limit, its rounding, and the next
-     * flush. */
+    IDLE_SHARE = 4, /* divisor: an idle node flushes above 1/4 of a memtable */
+    /* Retained for a working archive or member even on a full disk. Three times this (the limit,
+     * its rounding, and the next flush) must fit between the low-disk threshold and the alarm
+     * (server/daemon/disk_space.c). */
     LOG_KEPT_BYTES_MIN = 8 << 20,
 };
 
-/* The flush under way, while GATE_FLUSH is busy. There is one at a time. */
+/* At most one flush runs at a time, while GATE_FLUSH is busy. */
 struct node_flush {
-    struct retention retention;      /* for members that are away */
-    struct retention recent;         /* for members that will fall behind; limits only bytes */
-    struct retention slot_retention; /* for consumers of the log */
-    struct retention send_retention; /* for receivers of snapshots; only the disk limits it */
-    struct list waits;               /* struct node_wait: requests that wait for a compaction */
-    struct list give_backs;          /* struct node_wait: requests to give back free pages */
+    struct retention retention;      /* for lagging or unreachable members */
+    struct retention recent;         /* for members that may fall behind; bytes only */
+    struct retention slot_retention; /* for replication slots */
+    struct retention send_retention; /* for snapshot receivers; limited only by the disk */
+    struct list waits;               /* of struct node_wait, waiting for compaction */
+    struct list reclaims;            /* of struct node_wait, waiting to reclaim free pages */
     bool knows_disk_space;
     uint64_t disk_space_bytes;
     bool had_memtable;
     struct store_flush flush;
     struct raft_entry *entries; /* each with a block reference */
     struct arena membership;    /* encoded */
-    uint32_t fill;              /* memory_fill of what it writes, when it began */
+    uint32_t fill;              /* memory_fill when the flush started */
     uint64_t began_us;
-    bool is_held;        /* it is prepared, and waits for the archive */
-    uint64_t news_index; /* the archive needs the log up to here for that */
-    uint32_t progress;   /* as last seen, and when that was */
+    bool is_held;           /* prepared, but waiting for the archive */
+    uint64_t archive_index; /* the index that the archive must reach */
+    uint32_t progress;      /* last observed value, and when it changed */
     uint64_t progress_us;
 };
 
@@ -57,7 +57,7 @@ static bool journal_is_short(const struct node *node)
            usage.room_bytes < node->options.journal_segment_bytes * 2;
 }
 
-/* Above 1000 if the part is larger than the whole. */
+/* May exceed 1000. */
 static uint32_t permille(uint64_t part, uint64_t whole)
 {
     uint64_t share = part * 1000 / whole;
@@ -70,19 +70,19 @@ static uint32_t max_of(uint32_t a, uint32_t b)
 }
 
 /* Flushes shrink with the free space. Unflushed changes count against it several times over
- * (node_flush_owed_bytes), and would otherwise raise the alarm on a small disk. They also bound
- * what the requests that NOSPACE allows add to the journal and the log store. */
+ * (node_flush_owed_bytes), and would otherwise raise the alarm on a small disk. This limit also
+ * bounds what the requests allowed under NOSPACE add to the journal and the log store. */
 static uint64_t unflushed_bytes_max(const struct node *node)
 {
     enum { LOW_DISK_SHARE = 16, FREE_SHARE = 4 * COPIES_ON_DISK };
-    uint64_t most = node->options.unflushed_bytes_max;
-    uint64_t least = most / LOW_DISK_SHARE;
+    uint64_t limit = node->options.unflushed_bytes_max;
+    uint64_t minimum = limit / LOW_DISK_SHARE;
     uint64_t fitting = node_flush_disk_space(node) / FREE_SHARE;
-    return fitting > most ? most : fitting < least ? least : fitting;
+    return fitting > limit ? limit : fitting < minimum ? minimum : fitting;
 }
 
-/* How full memory is with what came after `from_index`: at 1000 a flush is due, at
- * FLUSH_CAPACITY_WHOLE memory is used up. */
+/* Returns the memory used by entries after `from_index`. A flush is due at 1000, and memory is
+ * exhausted at FLUSH_CAPACITY_WHOLE. */
 static uint32_t memory_fill(const struct node *node, uint64_t from_index)
 {
     uint64_t entries = machine_flush_pos(node->machine).index - from_index;
@@ -112,17 +112,17 @@ static bool memory_is_due(const struct node *node, uint64_t unflushed)
 bool node_flush_rests(const struct node *node)
 {
     uint64_t now_us = node->io->ops->now_us(node->io);
-    return now_us - node->flush->began_us > (uint64_t)REST_MS * 1000;
+    return now_us - node->flush->began_us > (uint64_t)IDLE_MS * 1000;
 }
 
-/* After a burst, its changes do not stay in memory until the next one. */
+/* Avoids keeping a burst's changes in memory until the next burst. */
 static bool memory_is_old(const struct node *node)
 {
-    return kv_active_bytes(node->kv) > node->options.memtable_bytes_max / REST_SHARE &&
+    return kv_active_bytes(node->kv) > node->options.memtable_bytes_max / IDLE_SHARE &&
            node_flush_rests(node);
 }
 
-/* An entry that changes more than memory holds: its changes so far, or its end. */
+/* Whether a pending entry whose changes exceed memory needs a flush, to spill or to complete. */
 static bool pending_is_due(const struct node *node)
 {
     uint32_t fill = memory_fill(node, store_published(node->store)->applied.index);
@@ -136,9 +136,9 @@ static bool writes_await_flush(const struct node *node)
            journal_is_short(node);
 }
 
-/* The threads of IO_LANE_BACKGROUND have a low priority: on a busy machine they hardly get on. A
- * flush must not wait for long reads either (IO_LANE_READ): meanwhile memory fills, and writes
- * stop. */
+/* IO_LANE_BACKGROUND threads have a low priority and make little progress on a busy machine. A
+ * flush must not queue behind long reads (IO_LANE_READ) either, or memory fills and writes
+ * stall. */
 static enum io_lane flush_lane(const struct node *node)
 {
     return writes_await_flush(node) || node_flush_has_reclaim_requests(node) ? IO_LANE_COLD
@@ -160,10 +160,10 @@ static void flush_free(struct node_flush *f)
 
 /* ---- waiting for the archive ----
  *
- * When another cluster takes over, it begins at the end of the archive. Then this member can follow
- * it, if its store has nothing that the archive had not: what is only in the journal is replaced
- * (server/node/follow.h). With more than that, it would need a copy of everything. So a flush waits
- * a moment until the archive has what it will publish, as long as memory has room. */
+ * After a failover, the new cluster starts from the end of the archive. This member can follow it
+ * only if its store contains nothing that the archive lacked; entries that are only in the journal
+ * can be replaced (server/node/follow.h). Otherwise it needs a full copy. So, while memory allows,
+ * a flush waits briefly until the archive has everything that it will publish. */
 
 static bool has_slot(const struct node *node)
 {
@@ -178,8 +178,8 @@ static bool is_archived(const struct node *node, uint64_t index)
                                                      o->log_slot_count) > index;
 }
 
-/* A member that stops flushes only this: another cluster may take over while it is down. */
-static bool is_level(const struct node *node)
+/* A stopping member flushes only if this holds, because a failover may happen while it is down. */
+static bool is_fully_archived(const struct node *node)
 {
     bool is_moved = machine_alarm_is_on(machine_alarms(node->machine), 0, MACHINE_ALARM_MOVED);
     return !has_slot(node) || (!is_moved && is_archived(node, node_log_news(node).index));
@@ -189,17 +189,17 @@ static void hold_end(struct node *node)
 {
     struct node_flush *f = node->flush;
     f->is_held = false;
-    if (node->has_failed || (node->is_closing && !is_level(node))) {
+    if (node->has_failed || (node->is_closing && !is_fully_archived(node))) {
         flush_free(f);
         gate_leave(&node->gate, GATE_FLUSH);
         return;
     }
     f->began_us = node->io->ops->now_us(node->io);
-    f->flush.lane = flush_lane(node); /* somebody may wait for it only since it was prepared */
+    f->flush.lane = flush_lane(node); /* it may have become urgent since it was prepared */
     store_flush_begin(node->store, &f->flush);
 }
 
-/* A flush that waits delays compaction while memory fills, and both count against the quota. */
+/* Holding a flush delays compaction while memory fills, and both count against the quota. */
 static bool quota_is_near(const struct node *node)
 {
     enum { MARGIN_MEMTABLES = 4 };
@@ -216,7 +216,7 @@ static bool disk_alarm_is_near(const struct node *node)
                COPIES_ON_DISK * (uint64_t)node->options.memtable_bytes_max;
 }
 
-/* Returns whether the flush still waits. */
+/* Returns whether the flush is still held. */
 static bool hold_review(struct node *node, bool is_awaited, uint32_t fill)
 {
     const struct node_flush *f = node->flush;
@@ -225,13 +225,13 @@ static bool hold_review(struct node *node, bool is_awaited, uint32_t fill)
         return false;
     bool is_moved = machine_alarm_is_on(machine_alarms(node->machine), 0, MACHINE_ALARM_MOVED);
     bool waits = is_moved
-                     ? has_slot(node) /* what comes now is this cluster's alone */
-                     : held_us < (uint64_t)HOLD_MS * 1000 && !is_archived(node, f->news_index) &&
+                     ? has_slot(node) /* later entries exist only in this cluster */
+                     : held_us < (uint64_t)HOLD_MS * 1000 && !is_archived(node, f->archive_index) &&
                            !quota_is_near(node) && !disk_alarm_is_near(node);
-    /* Without room, not even the entry that says how far the archive is can be proposed. */
-    bool lacks_room = fill >= HOLD_FILL || f->fill + fill >= FLUSH_CAPACITY_WHOLE ||
-                      (node->status.role == RAFT_LEADER && node_flush_capacity(node) == 0);
-    if (is_awaited || lacks_room || !waits) {
+    /* Without capacity, even the entry that advances the replication slot cannot be proposed. */
+    bool lacks_capacity = fill >= HOLD_FILL || f->fill + fill >= FLUSH_CAPACITY_WHOLE ||
+                          (node->status.role == RAFT_LEADER && node_flush_capacity(node) == 0);
+    if (is_awaited || lacks_capacity || !waits) {
         hold_end(node);
         return false;
     }
@@ -251,8 +251,8 @@ void node_flush_pace(struct node *node)
         store_flush_demand(node->store, is_awaited ? 1000 : fill);
 }
 
-/* In permille. The store reports no progress while a transaction commits, nor after the last row:
- * for that time, assume the same speed as before. */
+/* Returns the progress in permille. The store reports none while a transaction commits or after the
+ * last row, so extrapolate from the speed so far. */
 static uint32_t flush_progress(struct node *node)
 {
     enum { AHEAD_MAX = 200 };
@@ -272,8 +272,8 @@ static uint32_t flush_progress(struct node *node)
 uint64_t node_flush_capacity(struct node *node)
 {
     struct node_flush *f = node->flush;
-    /* What a long delete fills does not hold up writes that pass it. These have a memtable to
-     * themselves, and wait when it is full. */
+    /* Memory used by a background delete does not throttle the writes that overtake it. They have
+     * their own memtable, and wait when that is full. */
     if (!gate_is_busy(&node->gate, GATE_FLUSH) || kv_has_lower(node->kv))
         return UINT64_MAX;
     uint64_t flushing = f->flush.state.applied.index;
@@ -288,8 +288,8 @@ static bool compaction_is_due(const struct node *node)
     return store_may_compact(node->store, machine_state(node->machine)->compact_revision);
 }
 
-/* Answers the requests of the list that wait for this revision or an earlier one. */
-static void tell_waits(struct list *waits, int64_t compacted_revision)
+/* Completes the waits in the list that are for this revision or an earlier one. */
+static void complete_waits(struct list *waits, int64_t compacted_revision)
 {
     struct list ready;
     list_init(&ready);
@@ -312,50 +312,50 @@ void node_wait_compacted(struct node *node, struct node_wait *wait)
 {
     list_push_back(&node->flush->waits, &wait->link);
     if (store_published(node->store)->compacted_revision >= wait->revision)
-        tell_waits(&node->flush->waits, store_published(node->store)->compacted_revision);
+        complete_waits(&node->flush->waits, store_published(node->store)->compacted_revision);
 }
 
 void node_reclaim(struct node *node, struct node_wait *wait)
 {
     wait->revision = machine_state(node->machine)->compact_revision;
-    list_push_back(&node->flush->give_backs, &wait->link);
+    list_push_back(&node->flush->reclaims, &wait->link);
     node_want_turn(node);
 }
 
-/* What compactions leave is given back with them, not before. */
+/* Waits for compaction, so that the pages that it frees are reclaimed too. */
 static bool reclaim_is_due(const struct node *node)
 {
-    return !list_is_empty(&node->flush->give_backs) && !compaction_is_due(node);
+    return !list_is_empty(&node->flush->reclaims) && !compaction_is_due(node);
 }
 
-static void on_given_back(struct node *node, int error)
+static void log_reclaim(struct node *node, int error)
 {
     struct store_usage usage = store_usage(node->store);
     if (error != 0)
-        LOG_WARNF("the filesystem does not take free pages back: they stay in the store's file",
+        LOG_WARNF("cannot return free pages to the filesystem; they remain in the store's file",
                   log_text("error", strerror(error)));
     else
-        LOG_INFOF("free pages went back to the filesystem",
+        LOG_INFOF("returned free pages to the filesystem",
                   log_number("disk_bytes", usage.file_bytes),
                   log_number("in_use_bytes", usage.in_use_bytes));
 }
 
-/* Some requests need another flush: compaction goes first, and a flush gives back a limited number
- * of pages. */
-static void answer_give_backs(struct node *node, const struct store_flush *flush)
+/* Some requests need another flush, because compaction comes first and each flush reclaims a
+ * limited number of pages. */
+static void complete_reclaims(struct node *node, const struct store_flush *flush)
 {
     if (flush->reclaim && !flush->reclaim_pending) {
-        on_given_back(node, flush->reclaim_errno);
-        tell_waits(&node->flush->give_backs, flush->state.compact_revision);
+        log_reclaim(node, flush->reclaim_errno);
+        complete_waits(&node->flush->reclaims, flush->state.compact_revision);
     }
-    if (!list_is_empty(&node->flush->give_backs) && !node->is_closing)
+    if (!list_is_empty(&node->flush->reclaims) && !node->is_closing)
         node_want_turn(node);
 }
 
 static void on_flushed(struct store_flush *flush)
 {
     struct node *node = flush->owner;
-    const struct store_flush flushed = *flush; /* only its numbers are used */
+    const struct store_flush flushed = *flush; /* only its scalar fields are used */
     enum store_err err = flush->err;
     bool had_memtable = node->flush->had_memtable;
     uint64_t began_us = node->flush->began_us;
@@ -363,10 +363,10 @@ static void on_flushed(struct store_flush *flush)
     gate_leave(&node->gate, GATE_FLUSH);
     if (err != STORE_OK) {
         if (err == STORE_E_CORRUPT)
-            node_fail_damaged(node, "the store cannot be written", store_strerror(err));
+            node_fail_damaged(node, "cannot write to the store", store_strerror(err));
         else
             node_fail(node, err == STORE_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                      "the store cannot be written", store_strerror(err));
+                      "cannot write to the store", store_strerror(err));
         return;
     }
     node->counters.flushes++;
@@ -381,15 +381,15 @@ static void on_flushed(struct store_flush *flush)
     if (!node->is_closing)
         node_step(node, &event);
     journal_release(node->journal, published->applied.index);
-    tell_waits(&node->flush->waits, published->compacted_revision);
-    answer_give_backs(node, &flushed);
+    complete_waits(&node->flush->waits, published->compacted_revision);
+    complete_reclaims(node, &flushed);
     if (!node->is_closing && !node->has_failed)
         node_modules_on_flushed(node);
 }
 
 bool node_flush_has_reclaim_requests(const struct node *node)
 {
-    return !list_is_empty(&node->flush->waits) || !list_is_empty(&node->flush->give_backs);
+    return !list_is_empty(&node->flush->waits) || !list_is_empty(&node->flush->reclaims);
 }
 
 uint64_t node_flush_owed_bytes(const struct node *node)
@@ -403,13 +403,13 @@ uint64_t node_flush_disk_space(const struct node *node)
     return node->flush->knows_disk_space ? node->flush->disk_space_bytes : UINT64_MAX;
 }
 
-static uint64_t log_bytes_max(uint64_t most, uint64_t room_bytes)
+static uint64_t log_bytes_max(uint64_t limit, uint64_t room_bytes)
 {
-    uint64_t least = most < LOG_KEPT_BYTES_MIN ? most : LOG_KEPT_BYTES_MIN;
-    return room_bytes > most ? most : room_bytes < least ? least : room_bytes;
+    uint64_t minimum = limit < LOG_KEPT_BYTES_MIN ? limit : LOG_KEPT_BYTES_MIN;
+    return room_bytes > limit ? limit : room_bytes < minimum ? minimum : room_bytes;
 }
 
-/* The log does not count against the quota, and grows under NOSPACE, too. */
+/* The log does not count against the quota, and keeps growing under NOSPACE. */
 void node_flush_on_disk_space(struct node *node, uint64_t room_bytes)
 {
     struct node_flush *f = node->flush;
@@ -423,22 +423,22 @@ void node_flush_on_disk_space(struct node *node, uint64_t room_bytes)
     f->send_retention.bytes_max = log_bytes_max(UINT64_MAX, room_bytes);
 }
 
-/* Whether the disk has room for the unflushed entries from `first` on. The retention limit does not
- * ensure that: it is rounded up to whole flushes, and a flush cannot reuse the pages that it frees.
- */
+/* Whether the unflushed entries from `first` onwards fit on the disk. The retention limit does not
+ * ensure that: it is rounded up to whole flushes, and a flush cannot reuse the pages that it
+ * frees. */
 static bool log_fits_disk(const struct node *node, uint64_t first, uint64_t applied_index)
 {
-    uint64_t room = node_flush_disk_space(node);
+    uint64_t free_space = node_flush_disk_space(node);
     uint64_t flushed = store_published(node->store)->applied.index;
     uint64_t bytes = 0;
-    if (node_apply_unflushed_bytes(node) <= room)
+    if (node_apply_unflushed_bytes(node) <= free_space)
         return true;
     for (uint64_t index = applied_index; index >= first && index > flushed; index--)
         bytes += raft_entry_at(node->raft, index)->bytes.size;
-    return bytes <= room || bytes <= LOG_KEPT_BYTES_MIN;
+    return bytes <= free_space || bytes <= LOG_KEPT_BYTES_MIN;
 }
 
-/* The first index that a consumer of the log has not taken, unless that is too far back. */
+/* Returns the first index that a replication slot still needs, within the retention limit. */
 static uint64_t slot_keep_index(const struct node *node, uint64_t applied_index)
 {
     const struct node_options *o = &node->options;
@@ -452,9 +452,8 @@ static uint64_t slot_keep_index(const struct node *node, uint64_t applied_index)
     return keep < floor ? floor : keep;
 }
 
-/* The log is kept for members that are behind, within limits, and for members that a snapshot is
- * being sent to, as far as the disk allows. A little more is kept for members that will fall
- * behind. */
+/* Retains the log for lagging members, within limits, and for snapshot receivers as far as the disk
+ * allows. A little more is kept for members that may fall behind later. */
 static uint64_t log_keep_index(const struct node *node, uint64_t applied_index)
 {
     uint64_t keep = raft_keep_index(node->raft);
@@ -478,8 +477,8 @@ static uint64_t log_keep_index(const struct node *node, uint64_t applied_index)
     return keep < recent ? keep : recent;
 }
 
-/* Takes references to the entries that the log store does not have yet and is to keep. Entries that
- * it would drop at once are not written to it. */
+/* Takes references to the entries that the log store lacks and must retain. Entries that it would
+ * trim immediately are not written. */
 static bool take_entries(struct node *node, struct node_flush *f)
 {
     struct raft_pos begin = store_published(node->store)->applied;
@@ -513,8 +512,8 @@ static bool flush_prepare(struct node *node, struct node_flush *f)
     retention_on_flush(&f->recent, index, flushed_bytes);
     retention_on_flush(&f->slot_retention, index, flushed_bytes);
     retention_on_flush(&f->send_retention, index, flushed_bytes);
-    /* Consumers of the log may have overtaken a long delete, whose flush does not publish that.
-     * After a crash they go on from where the published state has them. */
+    /* Replication slots may have advanced past a background delete, whose flush does not publish
+     * that. After a crash, their consumers resume from the position in the published state. */
     f->flush.log_keep_index =
         kv_has_lower(node->kv) ? published->log_start.index + 1 : log_keep_index(node, index);
     if (!take_entries(node, f))
@@ -544,20 +543,20 @@ static void flush_begin(struct node *node)
     f->fill = memory_fill(node, store_published(node->store)->applied.index);
     if (!flush_prepare(node, f)) {
         flush_free(f);
-        node_fail(node, EXIT_CODE_FAILURE, "a flush cannot begin", "out of memory");
+        node_fail(node, EXIT_CODE_FAILURE, "cannot start a flush", "out of memory");
         return;
     }
     node_apply_on_flush_begun(node);
     gate_enter(&node->gate, GATE_FLUSH);
     f->began_us = node->io->ops->now_us(node->io);
-    f->news_index = node_log_news(node).index;
+    f->archive_index = node_log_news(node).index;
     f->is_held = true;
     node_flush_pace(node);
 }
 
-/* The journal is short of room although everything that can be flushed has been: entries without a
- * quorum, or the hard states of many elections, hold old segments. The tail is written again behind
- * them, so that they can be freed. */
+/* Handles a journal that is low on space although everything possible has been flushed, because
+ * uncommitted entries or the hard states of many elections pin old segments. Rewrites the tail so
+ * that those segments can be freed. */
 static void relieve_journal(struct node *node)
 {
     struct journal_usage usage = journal_usage(node->journal);
@@ -567,8 +566,8 @@ static void relieve_journal(struct node *node)
     node_persist_rewrite(node);
 }
 
-/* An entry of which a part was flushed takes effect only after one more flush. So the others wait
- * for the end of an entry that is half applied. */
+/* A partly flushed entry takes effect only after one more flush, so ordinary flushes wait until a
+ * partly applied entry is complete. */
 static bool flush_is_held(const struct node *node)
 {
     return node->is_closing || !gate_admits(&node->gate, GATE_FLUSH) ||
@@ -585,19 +584,20 @@ void node_flush_if_due(struct node *node)
     if (unflushed == 0)
         relieve_journal(node);
     if (!memory_is_due(node, unflushed) && !memory_is_old(node) && !pending_is_due(node) &&
-        !compaction_is_due(node) && list_is_empty(&node->flush->give_backs) &&
+        !compaction_is_due(node) && list_is_empty(&node->flush->reclaims) &&
         !node_modules_want_flush(node))
         return;
     flush_begin(node);
 }
 
-/* The segments in use hold entries that have no quorum yet: this node goes on once there is a
- * quorum, or room on the disk. */
-static void say_full(struct node *node, uint32_t segments_in_use)
+/* The segments in use hold uncommitted entries. The node continues once there is a quorum or free
+ * disk space. */
+static void log_journal_full(struct node *node, uint32_t segments_in_use)
 {
     if (node_persist_full_is_news(node))
-        LOG_WARNF("no room for the next journal segment: writes wait; free some of the disk",
-                  log_number("segments_in_use", segments_in_use));
+        LOG_WARNF(
+            "no space for the next journal segment; writes are blocked until disk space is freed",
+            log_number("segments_in_use", segments_in_use));
 }
 
 void node_flush_for_room(struct node *node)
@@ -609,30 +609,30 @@ void node_flush_for_room(struct node *node)
         flush_begin(node);
         return;
     }
-    /* Everything is flushed, so old segments can be freed now. The node stops only if the tail
-     * alone was in use and still no segment could be made. The usage is read before the release:
-     * one that frees ten of twelve segments leaves two as well, and is no reason to stop. */
+    /* Everything is flushed, so old segments can be freed now. The node stops only if just the tail
+     * was in use and a segment still could not be created. Read the usage before the release:
+     * freeing ten of twelve segments also leaves two, but is no reason to stop. */
     uint32_t in_use = journal_usage(node->journal).segments_in_use;
     journal_release(node->journal, flushed);
     if (in_use <= 2)
-        node_fail(node, EXIT_CODE_NO_SPACE, "the journal cannot grow",
-                  "no room on the disk; free some and start this node again");
+        node_fail(node, EXIT_CODE_NO_SPACE, "cannot extend the journal",
+                  "the disk is full; free some space and restart this node");
     else if (journal_usage(node->journal).segments_in_use < in_use)
-        node_want_turn(node); /* the write is tried again */
+        node_want_turn(node); /* retry the write */
     else
-        say_full(node, in_use);
+        log_journal_full(node, in_use);
 }
 
 void node_flush_last(struct node *node)
 {
     uint64_t applied = machine_state(node->machine)->applied.index;
-    bool was_dropped = kv_frozen(node->kv) != NULL; /* a flush that was held: see hold_end */
-    if (gate_admits(&node->gate, GATE_FLUSH) && is_level(node) && !was_dropped &&
+    bool was_dropped = kv_frozen(node->kv) != NULL; /* a held flush; see hold_end */
+    if (gate_admits(&node->gate, GATE_FLUSH) && is_fully_archived(node) && !was_dropped &&
         applied > store_published(node->store)->applied.index)
         flush_begin(node);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static void flush_on_replaced(struct node *node, struct raft_pos pos)
 {
@@ -641,7 +641,7 @@ static void flush_on_replaced(struct node *node, struct raft_pos pos)
     retention_reset(&node->flush->recent);
     retention_reset(&node->flush->slot_retention);
     retention_reset(&node->flush->send_retention);
-    tell_waits(&node->flush->waits, store_published(node->store)->compacted_revision);
+    complete_waits(&node->flush->waits, store_published(node->store)->compacted_revision);
 }
 
 static bool flush_open(struct node *node)
@@ -656,7 +656,7 @@ static bool flush_open(struct node *node)
     if (node->options.log_slot_count > 0)
         retention_init(&node->flush->slot_retention, UINT64_MAX, node->options.log_slot_bytes_max);
     list_init(&node->flush->waits);
-    list_init(&node->flush->give_backs);
+    list_init(&node->flush->reclaims);
     return true;
 }
 

@@ -1,40 +1,40 @@
-/* flush.h: when memory is flushed to the store, and how fast. */
+/* flush.h: decides when, and how fast, memtables are flushed to the store. */
 #ifndef SERVER_NODE_REPLICA_FLUSH_H
 #define SERVER_NODE_REPLICA_FLUSH_H
 
 #include "server/node/replica/module.h"
 
 void node_flush_if_due(struct node *node);
-/* So little was written for a while that no flush was due. Memory for more need not be kept. */
+/* Whether no flush has been needed for a while, so that spare memory can be released. */
 bool node_flush_rests(const struct node *node);
 
-/* The journal is full: flushes whatever there is, or stops the node if a flush cannot help. */
+/* Call when the journal is full. Flushes whatever there is, or stops the node if that cannot
+ * help. */
 void node_flush_for_room(struct node *node);
 
-/* Tells the flush under way how urgent it is. */
+/* Updates the urgency of the running flush. */
 void node_flush_pace(struct node *node);
 
-/* How many entries the leader may propose now, so that memory does not run out before the running
- * flush ends. UINT64_MAX: no flush is running. */
+/* Returns how many entries the leader may propose without exhausting memory before the running
+ * flush ends, or UINT64_MAX if no flush is running. */
 uint64_t node_flush_capacity(struct node *node);
 
-/* False while free space is short and the next flush has enough entries, including the unapplied
- * ones.
- */
+/* Returns false while free space is low and the next flush is already large enough, counting
+ * unapplied entries. */
 bool node_flush_admits(const struct node *node, uint64_t unapplied_bytes);
 
-/* The last flush of an orderly stop, so that the next start has nothing to replay. With an archive,
- * there is one only if that has everything: another cluster may take over from its end meanwhile.
- */
+/* Starts the final flush of a clean shutdown, so that the next start has nothing to replay. With an
+ * archive, it is skipped unless everything is archived, because a failover may start a new cluster
+ * from the end of the archive while this node is down. */
 void node_flush_last(struct node *node);
 
-/* The disk has so much room left. The log that is kept for others may be as large as that, so it
- * takes half of what was free without it. */
-void node_flush_on_disk_space(struct node *node, uint64_t room_bytes);
-uint64_t node_flush_disk_space(const struct node *node); /* the last of these; UINT64_MAX: none */
+/* Reports the free disk space. The log retained for others may grow to that size, so it uses at
+ * most half of what would be free without it. */
+void node_flush_on_disk_space(struct node *node, uint64_t free_bytes);
+uint64_t node_flush_disk_space(const struct node *node); /* as last reported, or UINT64_MAX */
 
-/* Disk space that writes which cannot be refused may still take: the flush of what is in memory,
- * and the deletion of every key. */
+/* Returns the disk space owed to writes that cannot be rejected: flushing what is in memory, and
+ * deleting every key. */
 uint64_t node_flush_owed_bytes(const struct node *node);
 
 /* Whether a physical Compact or a Defragment is waiting. */

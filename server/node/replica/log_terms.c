@@ -1,9 +1,9 @@
-/* The terms of the entries in the log, and where a new era begins in it. */
+/* The terms of log entries, and the point in the log where a new era starts. */
 #include "server/members/era.h"
 #include "server/node/node.h"
 #include "server/node/replica/state.h"
 
-enum { RUNS_MAX = 64 }; /* of one term each; the fork is looked for soon after it */
+enum { RUNS_MAX = 64 }; /* runs of one term; the fork is looked up soon after it happens */
 
 const struct raft_entry *node_log_tail(const struct node *node, uint64_t index)
 {

@@ -1,9 +1,9 @@
-/* module.h: one concern of a member: its state, and its reactions to events.
+/* module.h: a module implements one concern of a member, with its own state and event hooks.
  *
- * A module is a file with private state (struct node_x, known to x.c alone) and a table of hooks,
- * any of which may be NULL. Whoever opens the node passes the list of modules (node_options). Hooks
- * run on the loop, in the order of that list, and may step Raft. So after calling them, the caller
- * must not rely on anything that it read before. */
+ * A module is a file with private state (struct node_x, known only to x.c) and a table of hooks,
+ * any of which may be NULL. The caller of node_open passes the list of modules (node_options).
+ * Hooks run on the event loop in list order, and may step Raft, so their caller must not rely on
+ * anything that it read before calling them. */
 #ifndef SERVER_NODE_REPLICA_MODULE_H
 #define SERVER_NODE_REPLICA_MODULE_H
 
@@ -19,42 +19,42 @@ struct node;
 struct raft_status;
 
 struct node_module {
-    /* The steps of node_open, in order. They may block. The first error ends the start. */
+    /* The steps of node_open, in order. They may block. The first error aborts startup. */
     bool (*open)(struct node *node); /* allocates its state; false: out of memory */
-    enum exit_code (*before_recovery)(struct node *node, struct error *error); /* has an identity */
+    enum exit_code (*before_recovery)(struct node *node, struct error *error); /* identity is set */
     enum exit_code (*after_recovery)(struct node *node, struct error *error);
     /* Installs the handlers of the module's own peer messages. Their `owner` is the node. */
     void (*configure_peers)(struct node *node, struct peer_options *options);
-    void (*on_peers_open)(struct node *node); /* the node listens and dials */
+    void (*on_peers_open)(struct node *node); /* the node is listening and dialling */
     enum exit_code (*check_start)(struct node *node, struct error *error);
 
-    /* Returns the reason to refuse a peer, or NULL (peer_handlers). The first refusal counts. */
+    /* Returns the reason to reject a peer, or NULL (peer_handlers). The first rejection wins. */
     const char *(*check_hello)(struct node *node, const struct peer_hello *hello,
                                enum peer_unwelcome *ret_why);
-    void (*on_hello)(struct node *node, const struct peer_hello *hello); /* it was accepted */
+    void (*on_hello)(struct node *node, const struct peer_hello *hello); /* after it is accepted */
     void (*on_refused)(struct node *node, uint64_t member, enum peer_unwelcome why); /* by a peer */
     void (*on_raft_refused)(struct node *node, const struct raft_msg *msg); /* by our Raft core */
 
-    /* Role, term or leader has changed: node->status is the new status, `before` the old one. */
+    /* The role, term or leader has changed from `before` to node->status. */
     void (*on_status)(struct node *node, const struct raft_status *before);
     void (*on_link)(struct node *node, uint64_t member, bool is_up);
     void (*on_config)(struct node *node, struct raft_pos pos); /* a configuration was applied */
     void (*on_members)(struct node *node); /* the applied membership has changed */
-    /* A snapshot has replaced the applied state; the core does not know yet. */
+    /* A snapshot has replaced the applied state. The Raft core has not been notified yet. */
     void (*on_replaced)(struct node *node, struct raft_pos pos);
     void (*on_flushed)(struct node *node);
 
-    /* Runs in each turn before clients' requests are proposed, and may propose an entry itself.
-     * True holds back those requests, and skips this hook of the remaining modules. */
+    /* Runs in each turn before client requests are proposed, and may propose an entry itself.
+     * Returning true holds back those requests and skips this hook in the remaining modules. */
     bool (*before_proposals)(struct node *node);
     void (*on_turn)(struct node *node);              /* after committed entries were applied */
-    uint64_t (*keep_index)(const struct node *node); /* log index it needs; UINT64_MAX: none */
-    bool (*wants_flush)(const struct node *node);    /* a flush has to begin */
-    bool (*awaits_flush)(const struct node *node);   /* the flush under way has to hurry */
+    uint64_t (*keep_index)(const struct node *node); /* oldest entry needed, or UINT64_MAX */
+    bool (*wants_flush)(const struct node *node);    /* a flush should start */
+    bool (*awaits_flush)(const struct node *node);   /* the running flush is urgent */
     bool (*is_ready)(const struct node *node);       /* false delays node_options.on_serving */
 
-    void (*leave)(struct node *node); /* node_close began; leadership is being handed over */
-    void (*stop)(struct node *node);  /* the node closes: nothing new begins, requests fail */
+    void (*leave)(struct node *node); /* node_close was called; before the leadership transfer */
+    void (*stop)(struct node *node);  /* start no new work, and fail pending requests */
     void (*done)(struct node *node);  /* frees the state, which may be NULL */
 };
 

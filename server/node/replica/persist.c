@@ -1,7 +1,7 @@
-/* Writes what Raft asks to persist to the journal, one write at a time.
+/* Writes Raft's entries and hard state to the journal, one write at a time.
  *
- * While a write is under way, later entries gather. They stay in Raft's window until they are
- * flushed, so only their range of indexes has to be remembered. */
+ * Later entries accumulate while a write is in progress. They stay in Raft's window until they are
+ * flushed, so only their index range has to be remembered. */
 #include "server/node/replica/persist.h"
 
 #include <stdlib.h>
@@ -10,11 +10,11 @@
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
 
-/* Half of Raft's window, and the first entries of later leaders. */
+/* Half of Raft's window, plus later leaders' first entries. */
 enum { REWRITE_ENTRIES_MAX = (1 << 17) + 4096 };
 enum { SLOWEST_KEPT_US = 5 * 1000 * 1000 };
 
-/* The slowest write of the last seconds. */
+/* The slowest write of the last few seconds. */
 struct slowest_write {
     uint64_t ended_us;
     uint64_t took_us;
@@ -25,14 +25,14 @@ struct node_persist {
     struct raft_range range; /* pending entries; empty: only the hard state is pending */
     struct raft_hard_state hard;
     uint64_t seq;         /* the newest pending persist_seq */
-    uint64_t writing_seq; /* persist_seq that the write under way makes durable; 0: none */
-    uint64_t began_us;    /* when the write under way began */
+    uint64_t writing_seq; /* persist_seq of the write in progress; 0: none */
+    uint64_t began_us;    /* when that write started */
     struct slowest_write slowest;
-    struct slice *slices; /* of the write under way, REWRITE_ENTRIES_MAX */
+    struct slice *slices; /* of that write; REWRITE_ENTRIES_MAX elements */
     struct raft_pos *positions;
-    bool wants_rewrite; /* write the live tail again, so that old segments can be freed */
-    bool is_rewriting;  /* the write under way is such a rewrite */
-    bool has_said_full;
+    bool wants_rewrite; /* rewrite the live tail so that old segments can be freed */
+    bool is_rewriting;  /* the write in progress is such a rewrite */
+    bool has_logged_full;
 };
 
 void node_persist_begin(struct node *node, struct raft_hard_state recovered)
@@ -58,7 +58,7 @@ void node_persist_add(struct node *node, const struct raft_ready *ready)
     p->is_pending = true;
     if (range_is_empty(ready->persist))
         return;
-    /* New entries replace pending ones from their first index on. */
+    /* New entries replace the pending ones from their first index onwards. */
     if (range_is_empty(p->range) || ready->persist.first <= p->range.first)
         p->range = ready->persist;
     else
@@ -81,8 +81,8 @@ uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us)
     const struct node_persist *p = node->persist;
     uint64_t slowest_us = p->slowest.ended_us >= since_us ? p->slowest.took_us : 0;
     bool is_writing = gate_is_busy(&node->gate, GATE_JOURNAL);
-    uint64_t under_way_us = is_writing ? node->io->ops->now_us(node->io) - p->began_us : 0;
-    return slowest_us > under_way_us ? slowest_us : under_way_us;
+    uint64_t current_us = is_writing ? node->io->ops->now_us(node->io) - p->began_us : 0;
+    return slowest_us > current_us ? slowest_us : current_us;
 }
 
 static void on_written(void *owner, enum journal_err err)
@@ -96,7 +96,7 @@ static void on_written(void *owner, enum journal_err err)
     }
     note_time(node);
     gate_leave(&node->gate, GATE_JOURNAL);
-    p->has_said_full = false;
+    p->has_logged_full = false;
     if (p->is_rewriting) {
         p->is_rewriting = false;
         journal_release(node->journal, store_published(node->store)->applied.index);
@@ -107,7 +107,7 @@ static void on_written(void *owner, enum journal_err err)
     node_step(node, &durable);
 }
 
-/* A batch with as many entries of the range as fit. */
+/* Returns a batch with as many entries of the range as fit. */
 static struct journal_batch batch_of(struct node *node, struct raft_range range,
                                      uint32_t entries_max)
 {
@@ -134,12 +134,12 @@ static struct journal_batch batch_of(struct node *node, struct raft_range range,
     return batch;
 }
 
-/* Takes the live tail as a whole or not at all. Split into two batches it could get lost (I1):
+/* Batches the whole live tail, or fails. Splitting it into two batches could lose entries (I1):
  *   1. entries 1 to 5,000 are durable and acknowledged;
- *   2. entries 1 to 4,096 are written again;
+ *   2. entries 1 to 4,096 are rewritten;
  *   3. the node crashes;
- *   4. recovery takes that batch for the continuation of the log, and ends at 4,096.
- * node_uncommitted_bytes_max keeps the tail that small. */
+ *   4. recovery treats that batch as the new end of the log, and stops at 4,096.
+ * node_uncommitted_bytes_max keeps the tail small enough. */
 static bool batch_of_tail(struct node *node, struct journal_batch *ret_batch)
 {
     uint64_t first = store_published(node->store)->applied.index + 1;
@@ -155,15 +155,14 @@ static bool batch_of_tail(struct node *node, struct journal_batch *ret_batch)
 static struct journal_batch batch_of_pending(struct node *node)
 {
     struct node_persist *p = node->persist;
-    /* Entries that a conflict has cut off, and that nothing has replaced yet, are no longer in the
-     * log. */
+    /* Skip entries that a conflict has truncated and nothing has replaced yet. */
     uint64_t last = raft_last_pos(node->raft).index;
     if (p->range.last > last)
         p->range.last = last;
     return batch_of(node, p->range, NODE_BATCH_ENTRIES_MAX);
 }
 
-/* False: there was nothing to write again, or no room. */
+/* Returns false if there was nothing to rewrite, or no space. */
 static bool tail_write(struct node *node)
 {
     struct node_persist *p = node->persist;
@@ -171,11 +170,11 @@ static bool tail_write(struct node *node)
     if (!p->wants_rewrite || !batch_of_tail(node, &batch))
         return false;
     if (journal_write(node->journal, &batch, on_written, node) != JOURNAL_OK)
-        return false; /* the write of pending entries fails in the same way, and reports it */
+        return false; /* the write of pending entries will hit and report this error */
     gate_enter(&node->gate, GATE_JOURNAL);
     p->began_us = node->io->ops->now_us(node->io);
     p->is_rewriting = true;
-    p->is_pending = false; /* what was pending is part of the tail */
+    p->is_pending = false; /* the tail includes the pending entries */
     p->writing_seq = p->seq;
     return true;
 }
@@ -186,24 +185,24 @@ bool node_persist_write(struct node *node)
     if (!gate_admits(&node->gate, GATE_JOURNAL))
         return !gate_is_busy(&node->gate, GATE_JOURNAL) || !journal_usage(node->journal).is_stuck;
     bool is_written = tail_write(node);
-    p->wants_rewrite = false; /* requested again as long as room is short */
+    p->wants_rewrite = false; /* requested again while space is low */
     if (is_written || !p->is_pending)
         return true;
     struct journal_batch batch = batch_of_pending(node);
     enum journal_err err = journal_write(node->journal, &batch, on_written, node);
     if (err == JOURNAL_E_FULL)
-        return false; /* the end of the flush begins a turn, which tries this write again */
+        return false; /* retried in the turn that follows the flush */
     if (err != JOURNAL_OK) {
-        node_fail(node, EXIT_CODE_IO, "the journal cannot be written", journal_strerror(err));
+        node_fail(node, EXIT_CODE_IO, "cannot write to the journal", journal_strerror(err));
         return true;
     }
     gate_enter(&node->gate, GATE_JOURNAL);
     p->began_us = node->io->ops->now_us(node->io);
     p->range.first += batch.entry_count;
     p->is_pending = !range_is_empty(p->range);
-    /* Report a part of the pending entries, too. A follower that catches up gets more entries while
-     * it writes. If it reported nothing before all of them are written, it would never apply, flush
-     * and free its journal. */
+    /* Report partial progress too. A follower that is catching up keeps receiving entries while it
+     * writes. If it reported nothing until all were written, it would never apply, flush or free
+     * its journal. */
     p->writing_seq = p->is_pending ? raft_persist_seq_at(node->raft, p->range.first) - 1 : p->seq;
     return true;
 }
@@ -236,9 +235,9 @@ enum journal_err node_persist_reset(struct node *node, struct raft_pos pos, jour
 
 bool node_persist_full_is_news(struct node *node)
 {
-    bool is_news = !node->persist->has_said_full;
-    node->persist->has_said_full = true;
-    return is_news;
+    bool is_first = !node->persist->has_logged_full;
+    node->persist->has_logged_full = true;
+    return is_first;
 }
 
 static bool persist_open(struct node *node)

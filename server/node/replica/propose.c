@@ -1,6 +1,6 @@
-/* Turns requests into proposals. On the leader, all requests of a turn become one batch of entries,
- * in one block. On a follower, each request is forwarded to the leader, with the term in which the
- * leader may take it. */
+/* Turns requests into proposals. On the leader, all requests of a turn become one batch of entries
+ * in a single block. A follower forwards each request to the leader, tagged with the only term in
+ * which it may be accepted. */
 #include "server/node/replica/propose.h"
 
 #include <stdlib.h>
@@ -19,20 +19,20 @@
 #include "server/node/replica/write_policy.h"
 
 enum {
-    FORWARDED_BYTES_MAX = 64 << 20,    /* while a journal write or the backlog delays them */
-    FORWARDED_RESERVE_BYTES = 4 << 20, /* on top of that, for each higher priority */
-    FORWARDED_BYTES_MIN = 4096,        /* the least charge, since every batch walks all of them */
-    READING_WRITES_MAX = 256,          /* of one user, between sending and applying them here */
-    CHECK_US_MAX = 5 * 1000,           /* per turn, for the forwarded commands of users */
+    FORWARDED_BYTES_MAX = 64 << 20,    /* queued behind a journal write or the backlog */
+    FORWARDED_RESERVE_BYTES = 4 << 20, /* extra, for each higher priority */
+    FORWARDED_BYTES_MIN = 4096,        /* minimum charge, since every batch scans them all */
+    READING_WRITES_MAX = 256,          /* per user, sent but not yet applied locally */
+    CHECK_US_MAX = 5 * 1000,           /* per turn, for validating users' forwarded commands */
     SHARE_RETRY_MS = 1,
     CONFIG_BYTES_MAX = 1 << 20,
-    FORWARD_RETRY_MS = 10, /* after the leader refused one */
-    /* Memory for a decoded forwarded command: as much as the largest command may take at the member
-     * that received it first. */
+    FORWARD_RETRY_MS = 10, /* after a rejection by the leader */
+    /* Memory for decoding a forwarded command: as much as the largest command may use on the member
+     * that first received it. */
     SCRATCH_BYTES_MAX = 256 << 20,
 };
 
-/* A write that another member forwarded; kept until it is proposed or refused. */
+/* A write forwarded by another member, kept until it is proposed or rejected. */
 struct forwarded {
     struct list link;
     uint64_t member;
@@ -53,7 +53,7 @@ struct forward_query {
     struct peer_forward_query query;
 };
 
-/* For the users of one queue (write_order.h). */
+/* Usage by the users that share one queue (write_order.h). */
 struct user_usage {
     size_t forwarded_bytes;
     uint32_t reading_writes; /* see reading_writes_count */
@@ -62,10 +62,10 @@ struct user_usage {
 
 struct node_propose {
     struct batch batch;      /* under construction */
-    struct batch noop_batch; /* separate: a step that proposes `batch` may need a NOOP */
-    uint64_t noop_term;      /* the last term that we led and whose NOOP is in the log */
+    struct batch noop_batch; /* separate, since proposing `batch` may trigger a NOOP */
+    uint64_t noop_term;      /* last term for which we appended a NOOP */
     struct arena scratch;    /* for decoding one forwarded command */
-    struct list forwarded;   /* struct forwarded */
+    struct list forwarded;   /* of struct forwarded */
     size_t forwarded_bytes;
     uint64_t checked_us; /* in this turn */
     struct user_usage users[WRITE_ORDER_USER_QUEUES];
@@ -74,12 +74,12 @@ struct node_propose {
     struct write_order order;
     struct write_throttle throttle;
     bool has_counted_reading;                     /* in this round of serve_writes */
-    bool query_is_due;                            /* a link was lost with forwards under way */
-    struct forward_query queries[NODE_LINKS_MAX]; /* by other members, until the turn's end */
+    bool query_is_due;                            /* a link was lost with forwards in flight */
+    struct forward_query queries[NODE_LINKS_MAX]; /* handled at the end of the turn */
     uint32_t query_count;
 };
 
-/* Proposes a single entry, whose commit the other members are told of at once. */
+/* Proposes a single entry, whose commit is announced to the other members without delay. */
 static bool propose_alone(struct node *node, struct batch *b, enum raft_entry_type type,
                           struct slice payload)
 {
@@ -179,11 +179,11 @@ static void forwarded_refuse_all(struct node *node, enum peer_refusal why)
                          why);
 }
 
-/* The term may have changed since these writes came:
+/* The term may have changed since these writes arrived:
  *   1. a member forwards a write in term 5;
  *   2. we lose leadership and win it again in term 7, all in one turn;
  *   3. the member sees that term 7 is applied, and forwards the write again.
- * If we took the first one in term 7, both would be applied. */
+ * If we accepted the first copy in term 7, both would be applied. */
 static void refuse_other_terms(struct node *node)
 {
     for (struct list *at = node->propose->forwarded.next; at != &node->propose->forwarded;) {
@@ -194,8 +194,8 @@ static void refuse_other_terms(struct node *node)
     }
 }
 
-/* Refuses commands that are newer than the cluster's feature level: an older member would stop at
- * them. */
+/* Rejects commands that are newer than the cluster's feature level, since they would stop an older
+ * member. */
 static void refuse_other_levels(struct node *node)
 {
     uint32_t level = machine_state(node->machine)->feature_level;
@@ -207,7 +207,7 @@ static void refuse_other_levels(struct node *node)
         if (machine_command_level(slice_of(f->bytes + f->user_bytes, f->command_bytes)) > level)
             forwarded_refuse(node, f, PEER_REFUSED_LEVEL);
     }
-    /* Take them off the list first: requests that `done` sends are added to the end of it. */
+    /* Unlink them first, because `done` may append new requests to the list. */
     struct list refused;
     list_init(&refused);
     for (struct list *at = node->requests.queued.next; at != &node->requests.queued;) {
@@ -225,9 +225,9 @@ static void refuse_other_levels(struct node *node)
     }
 }
 
-/* In the log, a bad command could stop every member. So the leader checks it again, as the member
- * that received it first did (I9). */
-static bool command_is_sound(struct node *node, struct slice bytes, struct keyspace_cost *ret_cost)
+/* An invalid command in the log could stop every member, so the leader repeats the validation done
+ * by the member that received it (I9). */
+static bool command_is_valid(struct node *node, struct slice bytes, struct keyspace_cost *ret_cost)
 {
     struct arena *scratch = &node->propose->scratch;
     ProtobufCMessage *command;
@@ -240,8 +240,8 @@ static bool command_is_sound(struct node *node, struct slice bytes, struct keysp
     return true;
 }
 
-/* Only copies the command. Its sender decides what decoding it costs, and acknowledgements wait on
- * the same connection, so it is checked when its turn comes. */
+/* Only copies the command. Its sender controls the cost of decoding it, and acknowledgements share
+ * this connection, so validation is deferred until the write is scheduled. */
 void node_on_forward(void *owner, uint64_t member, const struct peer_forward *forward)
 {
     struct node *node = owner;
@@ -255,12 +255,12 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
                                                        forward->auth_revision, forward->user);
     size_t reserves = (size_t)(WRITE_PRIORITY_USER - priority) + is_alarm;
     size_t bytes_max = FORWARDED_BYTES_MAX + reserves * FORWARDED_RESERVE_BYTES;
-    /* A user has to leave as much to the others as it holds. */
+    /* A user must leave as much free for others as it holds itself. */
     bool is_limited = priority == WRITE_PRIORITY_USER && forward->user.size > 0;
     size_t left_bytes = is_limited ? usage->forwarded_bytes : 0;
-    bool has_room = node->propose->forwarded_bytes + bytes + left_bytes <= bytes_max &&
-                    forward->command.size <= node->options.request_bytes_max + 1024u;
-    if (leads && has_room)
+    bool has_capacity = node->propose->forwarded_bytes + bytes + left_bytes <= bytes_max &&
+                        forward->command.size <= node->options.request_bytes_max + 1024u;
+    if (leads && has_capacity)
         f = malloc(sizeof *f + forward->user.size + forward->command.size);
     if (!f) {
         struct peer_forward_refused refused = {
@@ -292,7 +292,7 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
     usage->forwarded_bytes += bytes;
 }
 
-/* Their senders have stopped waiting. */
+/* Rejects the forwarded writes whose senders have timed out. */
 static void refuse_expired(struct node *node)
 {
     while (!list_is_empty(&node->propose->forwarded)) {
@@ -334,7 +334,7 @@ static bool batch_admit(struct node *node, const struct waiting_write *write,
     return true;
 }
 
-/* False: the write has to wait, and a turn is scheduled to try again. */
+/* Returns false if the write has to wait, and schedules a turn to retry. */
 static bool has_time_left(struct node *node, const struct waiting_write *write, struct slice user)
 {
     if (write->priority != WRITE_PRIORITY_USER || user.size == 0 ||
@@ -357,9 +357,9 @@ static void reading_writes_count(struct node *node)
     node->propose->has_counted_reading = true;
 }
 
-/* Only the member that answers a write carries out its reads, and it does so in apply. The leader's
- * backlog does not see that work, so each member limits what a user can have on its way. False: as
- * in has_time_left. */
+/* The reads within a write are executed during apply, and only by the member that responds to it.
+ * The leader's backlog does not see that work, so each member limits how many such writes a user
+ * can have in flight. Returns false like has_time_left. */
 static bool may_send(struct node *node, const struct waiting_write *write)
 {
     const struct request *request = write->request;
@@ -393,7 +393,7 @@ static bool gather_forwarded(struct node *node, const struct waiting_write *writ
             return false;
         }
         uint64_t began_us = node->io->ops->now_us(node->io);
-        f->is_checked = command_is_sound(node, command, &f->cost);
+        f->is_checked = command_is_valid(node, command, &f->cost);
         uint64_t now_us = node->io->ops->now_us(node->io);
         node->propose->checked_us += now_us - began_us;
         time_share_spend(node_apply_time_of(node, header.user), now_us, now_us - began_us);
@@ -443,8 +443,8 @@ static void serve_writes(struct node *node, bool (*take)(void *, const struct wa
     write_order_serve(&p->order, take, node);
 }
 
-/* These entries are in the log now: remove them from the lists that they came from. */
-static void batch_was_taken(struct node *node, const struct batch *b, uint64_t term)
+/* Removes the batch's writes from their queues, now that they are in the log. */
+static void batch_on_proposed(struct node *node, const struct batch *b, uint64_t term)
 {
     bool has_forwarded = false;
     for (uint32_t i = 0; i < b->count; i++) {
@@ -458,16 +458,16 @@ static void batch_was_taken(struct node *node, const struct batch *b, uint64_t t
         node_commit_notice_await(node, raft_last_pos(node->raft).index);
 }
 
-/* When memory is full ahead of the flush, proposals wait; applying never does. */
+/* If memory fills faster than it is flushed, proposals wait. Apply never does. */
 static bool admits_proposals(const struct node *node)
 {
     return kv_memtable_bytes(node->kv) < 3 * node->options.memtable_bytes_max;
 }
 
-/* One batch means one journal write and one append to each follower. Requests that come in during a
- * write are gathered. Proposed at once they would not be applied earlier: they need a journal write
- * here, which cannot begin before this one ends. But every few entries would cost a message, a
- * write and an answer of their own. */
+/* Each batch costs one journal write and one append to each follower, so requests that arrive
+ * during a write are gathered. Proposing them immediately would not apply them sooner, since their
+ * journal write cannot start until this one ends, but every few entries would need their own
+ * message, write and acknowledgement. */
 static void propose_as_leader(struct node *node)
 {
     struct batch *b = &node->propose->batch;
@@ -478,14 +478,14 @@ static void propose_as_leader(struct node *node)
     if (gate_is_busy(&node->gate, GATE_JOURNAL))
         return;
     while (node->status.role == RAFT_LEADER && admits_proposals(node)) {
-        uint64_t room = node_flush_capacity(node);
-        if (room == 0) {
+        uint64_t capacity = node_flush_capacity(node);
+        if (capacity == 0) {
             node_want_turn_in(node, 1);
             return;
         }
         batch_begin(node, b);
-        if (room < b->count_max)
-            b->count_max = (uint32_t)room;
+        if (capacity < b->count_max)
+            b->count_max = (uint32_t)capacity;
         b->store_bytes = node_used_bytes(node);
         node_throttle_review(node, &node->propose->throttle);
         node->propose->awaits_apply = false;
@@ -493,11 +493,12 @@ static void propose_as_leader(struct node *node)
         uint64_t term = node->status.term;
         if (b->count == 0)
             return;
-        /* Change the lists only after the step: its effects must not find them half empty. */
+        /* Update the lists only after the step, so that its effects do not see them half
+         * updated. */
         if (!batch_propose(node, b))
             break;
         backlog_on_proposed(&node->propose->backlog, b->first.index + b->count - 1, &b->cost);
-        batch_was_taken(node, b, term);
+        batch_on_proposed(node, b, term);
     }
     forwarded_refuse_all(node, node->status.role == RAFT_LEADER ? PEER_REFUSED_BUSY
                                                                 : PEER_REFUSED_NOT_LEADER);
@@ -512,20 +513,20 @@ void node_on_forward_query(void *owner, uint64_t member, const struct peer_forwa
     for (struct list *at = node->propose->forwarded.next; at != &node->propose->forwarded;) {
         struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
         at = at->next;
-        if (f->member == member) /* the answer must not wait for a user who is held back */
+        if (f->member == member) /* do not delay the response for a throttled user */
             forwarded_refuse(node, f, PEER_REFUSED_BUSY);
     }
     while (i < node->propose->query_count && node->propose->queries[i].member != member)
         i++;
     if (i == NODE_LINKS_MAX)
-        return; /* the member's requests wait for their time-out */
+        return; /* the member's requests will time out */
     if (i == node->propose->query_count)
         node->propose->query_count++;
     node->propose->queries[i] = (struct forward_query){ member, *query };
 }
 
-/* Everything that was forwarded before these queries is in the log, or refused. */
-static void answer_queries(struct node *node)
+/* Everything forwarded before these queries is now either in the log or rejected. */
+static void respond_to_queries(struct node *node)
 {
     for (uint32_t i = 0; i < node->propose->query_count; i++) {
         const struct forward_query *q = &node->propose->queries[i];
@@ -540,13 +541,13 @@ static void answer_queries(struct node *node)
 void node_on_forward_reach(void *owner, uint64_t member, const struct peer_forward_reach *reach)
 {
     struct node *node = owner;
-    (void)member; /* in one term one member leads, and answers */
+    (void)member; /* only the term's leader responds */
     requests_on_reach(&node->requests, reach->term, reach->context, reach->last_index);
 }
 
 /* ---- on a follower ---- */
 
-/* The sender and the reason do not matter: a term has only one leader. */
+/* The sender does not matter, since a term has only one leader. */
 void node_on_forward_refused(void *owner, uint64_t member,
                              const struct peer_forward_refused *refused)
 {
@@ -557,7 +558,7 @@ void node_on_forward_refused(void *owner, uint64_t member,
                                ETCD_E_NOT_CAPABLE);
         return;
     }
-    /* Only its own user backs off, or a stream of refusals would hold up everyone's writes. */
+    /* Only the affected user backs off, or a stream of rejections would delay everyone's writes. */
     const struct request *request = requests_find(&node->requests, refused->request_id);
     if (request)
         usage_of(node, request->user)->forward_not_before_ms =
@@ -610,11 +611,11 @@ void node_propose_on_link_lost(struct node *node)
         node->propose->query_is_due = true;
 }
 
-/* ---- the turn ---- */
+/* ---- per-turn work ---- */
 
 bool node_propose_has_begun(struct node *node)
 {
-    /* If there was no room for the NOOP when the term began, propose it now: it must come first. */
+    /* If the NOOP did not fit when the term started, propose it now, since it must come first. */
     if (node->propose->noop_term != node->status.term)
         propose_noop(node);
     return node->propose->noop_term == node->status.term;
@@ -628,7 +629,7 @@ static void lead_proposals(struct node *node, bool is_held)
         forwarded_refuse_all(node, PEER_REFUSED_BUSY);
     else
         propose_as_leader(node);
-    answer_queries(node);
+    respond_to_queries(node);
 }
 
 void node_propose_gathered(struct node *node, bool is_held)
@@ -654,7 +655,7 @@ void node_propose_on_applied(struct node *node)
         node_want_turn(node);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static void propose_on_status(struct node *node, const struct raft_status *before)
 {

@@ -6,21 +6,20 @@
 #include "server/members/membership.h"
 #include "server/node/replica/module.h"
 
-/* Called once per turn. is_held: a raise of the feature level or a change of the membership comes
- * first. */
+/* Called once per turn. `is_held` means that a feature level or membership change must go first. */
 void node_propose_gathered(struct node *node, bool is_held);
 
 /* Call after apply: releases what the applied entries had reserved (server/node/flow/backlog.h). */
 void node_propose_on_applied(struct node *node);
 
-/* The first entry of our term is in the log: others may follow. */
+/* Whether the first entry of our term is in the log, so that others may follow. */
 bool node_propose_has_begun(struct node *node);
-/* Both return false if Raft does not take the entry now. */
+/* These return false if Raft does not accept the entry now. */
 bool node_propose_level(struct node *node, uint32_t level);
-bool node_propose_raise(struct node *node, uint64_t by); /* also begins an auth range */
+bool node_propose_raise(struct node *node, uint64_t by); /* also starts a new auth range */
 bool node_propose_config(struct node *node, const struct membership *next);
 
-/* Requests that other members forward, and their answers to forwarded ones: see peer_handlers. */
+/* Handlers for forwarded requests and the responses to them; see peer_handlers. */
 void node_on_forward(void *owner, uint64_t member, const struct peer_forward *forward);
 void node_on_forward_refused(void *owner, uint64_t member,
                              const struct peer_forward_refused *refused);

@@ -20,7 +20,7 @@ struct read_ahead_job {
 };
 
 struct node_read_ahead {
-    struct read_ahead_window read_ahead_window;
+    struct read_ahead_window window;
     struct read_ahead_job jobs[READ_AHEAD_WINDOW_JOBS_MAX];
 };
 
@@ -46,14 +46,14 @@ static void read_ahead_done(struct io_job *io_job)
     kv_view_close(job->view);
     for (uint32_t i = 0; i < job->entry_count; i++)
         block_unref(job->entries[i].block);
-    read_ahead_window_end(&t->read_ahead_window, (int)(job - t->jobs), job->has_waited);
+    read_ahead_window_end(&t->window, (int)(job - t->jobs), job->has_waited);
     gate_leave(&job->node->gate, GATE_JOB);
 }
 
-/* Takes over the view. */
+/* Takes ownership of the view. */
 static void read_ahead_begin(struct node *node, int number, struct kv_view *view)
 {
-    const struct read_ahead_window_job *run = &node->read_ahead->read_ahead_window.jobs[number];
+    const struct read_ahead_window_job *run = &node->read_ahead->window.jobs[number];
     struct read_ahead_job *job = &node->read_ahead->jobs[number];
     job->job =
         (struct io_job){ .run = read_ahead_run, .done = read_ahead_done, .lane = IO_LANE_COLD };
@@ -74,7 +74,7 @@ static void read_ahead_begin(struct node *node, int number, struct kv_view *view
 
 void node_read_ahead_ahead(struct node *node)
 {
-    struct read_ahead_window *t = &node->read_ahead->read_ahead_window;
+    struct read_ahead_window *t = &node->read_ahead->window;
     uint64_t applied = machine_newest(node->machine)->applied.index;
     uint64_t last = raft_last_pos(node->raft).index;
     while (read_ahead_window_is_due(t, applied, last)) {
@@ -85,7 +85,7 @@ void node_read_ahead_ahead(struct node *node)
             continue;
         }
         if (err == KV_E_BUSY)
-            node_want_turn(node); /* the end of a read frees a view */
+            node_want_turn(node); /* retry once a read frees a view */
         else
             node_fail_store(node, node->kv, err);
         return;
@@ -94,20 +94,20 @@ void node_read_ahead_ahead(struct node *node)
 
 uint64_t node_read_ahead_limit(const struct node *node, uint64_t last)
 {
-    return read_ahead_window_limit(&node->read_ahead->read_ahead_window, last);
+    return read_ahead_window_limit(&node->read_ahead->window, last);
 }
 
 void node_read_ahead_on_turn(struct node *node)
 {
-    cold_on_turn(&node->read_ahead->read_ahead_window.cold, node->io->ops->page_waits(node->io));
+    cold_on_turn(&node->read_ahead->window.cold, node->io->ops->page_waits(node->io));
 }
 
 uint64_t node_page_waits(const struct node *node)
 {
-    return node->read_ahead->read_ahead_window.cold.loop_waits;
+    return node->read_ahead->window.cold.loop_waits;
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static bool read_ahead_open(struct node *node)
 {

@@ -14,12 +14,12 @@ struct node_repair {
     struct node *node;
     struct io_job job; /* saves or clears the mark */
     bool is_saving;
-    bool is_over; /* the repair is done, but Raft has not been told yet */
+    bool is_finished; /* the repair is done, but Raft has not been notified */
     enum repair_mark_err err;
     struct error text; /* the reason, for on_fatal */
 };
 
-/* This node is the only voter: no other member could restore its data. */
+/* Whether this node is the only voter, so that no other member could restore its data. */
 static bool is_alone(const struct node *node)
 {
     const struct membership *m = node_config_in_force(node);
@@ -44,7 +44,7 @@ static void job_end(struct node *node)
     gate_leave(&node->gate, GATE_JOB);
 }
 
-/* ---- damaged ---- */
+/* ---- marking damage ---- */
 
 static void mark_run(struct io_job *job)
 {
@@ -70,12 +70,12 @@ static void fail_marked(struct node *node, enum repair_cause cause, const char *
         node_fail(node, EXIT_CODE_CORRUPT, what, why);
         return;
     }
-    node->has_failed = true; /* stops all output at once, even while the mark is being written */
+    node->has_failed = true; /* stop all output now, before the mark is written */
     error_set(&node->repairing->text,
-              "%s: %s; this node starts again and gets its data from the others", what, why);
+              "%s: %s; restarting this node to repair its data from the other members", what, why);
     node->repair = (struct repair_mark){ REPAIR_STORE_LOST, cause };
     if (!node->repairing->is_saving)
-        job_begin(node, mark_run, mark_done); /* else clear_done does it */
+        job_begin(node, mark_run, mark_done); /* otherwise clear_done starts it */
 }
 
 void node_fail_store(struct node *node, const struct kv *kv, enum kv_err err)
@@ -83,9 +83,9 @@ void node_fail_store(struct node *node, const struct kv *kv, enum kv_err err)
     if (kv && kv != node->kv)
         return;
     if (err == KV_E_CORRUPT)
-        node_fail_damaged(node, "the store cannot be read", kv_strerror(err));
+        node_fail_damaged(node, "cannot read the store", kv_strerror(err));
     else
-        node_fail(node, EXIT_CODE_IO, "the store cannot be read", kv_strerror(err));
+        node_fail(node, EXIT_CODE_IO, "cannot read the store", kv_strerror(err));
 }
 
 enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_err err)
@@ -105,24 +105,23 @@ void node_fail_damaged(struct node *node, const char *what, const char *why)
 
 void node_fail_strayed(struct node *node)
 {
-    fail_marked(node, REPAIR_CAUSE_DIVERGED, "the new cluster began without this standby",
+    fail_marked(node, REPAIR_CAUSE_DIVERGED, "the new cluster started without this standby",
                 repair_cause_text(REPAIR_CAUSE_DIVERGED));
 }
 
-/* A founder or joiner that has set its data aside has confirmed nothing under its new ID. It must
- * not go on alone, though: the cluster would be empty. */
+/* A former standby that has set its data aside has acknowledged nothing under its new ID, so it may
+ * vote. It must not continue alone, though, or the cluster would be empty. */
 bool node_repair_is_needed(const struct node *node)
 {
-    bool goes_on_alone = node->is_forced && !node_promoted_group(node);
+    bool is_sole_member = node->is_forced && !node_promoted_group(node);
     return node->repair.state != REPAIR_NONE &&
-           (node->repair.cause != REPAIR_CAUSE_UNVERIFIED || goes_on_alone);
+           (node->repair.cause != REPAIR_CAUSE_UNVERIFIED || is_sole_member);
 }
 
-/* ---- repaired ---- */
+/* ---- completing a repair ---- */
 
-/* The data that was set aside is removed before the mark: if the mark were gone first, the next
- * start would use that data again. As long as the mark exists this node does not vote, so going
- * back to an older state would do no harm. */
+/* Remove the old data before the mark, or the next start could reinstate that data. This node does
+ * not vote while the mark exists, so reverting to an older state is harmless until then. */
 static void clear_run(struct io_job *job)
 {
     struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
@@ -140,12 +139,12 @@ static void clear_done(struct io_job *job)
         return;
     }
     if (node->repairing->err != REPAIR_MARK_OK) {
-        node_fail(node, EXIT_CODE_IO, "the repair mark cannot be removed",
+        node_fail(node, EXIT_CODE_IO, "cannot remove the repair mark",
                   repair_mark_strerror(node->repairing->err));
         return;
     }
     node->repair.state = REPAIR_NONE;
-    node->repairing->is_over = true;
+    node->repairing->is_finished = true;
 }
 
 void node_repair_on_whole(struct node *node)
@@ -153,24 +152,24 @@ void node_repair_on_whole(struct node *node)
     job_begin(node, clear_run, clear_done);
 }
 
-/* Raft takes no events while a snapshot is installed: then this is tried again in a later turn. */
+/* Raft accepts no events while a snapshot is being installed; in that case a later turn retries. */
 static void repair_on_turn(struct node *node)
 {
     struct raft_event repaired = { .type = RAFT_EV_REPAIRED };
     if (node->repair.state == REPAIR_CATCH_UP && !node_repair_is_needed(node) && !node->is_forced &&
         !node_is_read_only(node) && !node->repairing->is_saving && !node->has_failed &&
         !node->is_leaving && membership_by_id(&node->membership, node->identity.member_id))
-        node_repair_on_whole(node); /* it has applied the start of the new cluster */
-    if (!node->repairing->is_over || !node_step(node, &repaired))
+        node_repair_on_whole(node); /* it has applied the new cluster's first configuration */
+    if (!node->repairing->is_finished || !node_step(node, &repaired))
         return;
-    node->repairing->is_over = false;
+    node->repairing->is_finished = false;
     node->counters.repairs_finished++;
-    LOG_INFOF("repaired: what was lost here is back from the other members",
+    LOG_INFOF("repaired: the lost data has been restored from the other members",
               log_text("cause", repair_cause_text(node->repair.cause)),
               log_number("last-index", raft_last_pos(node->raft).index));
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 bool node_repair_is_saving(const struct node *node)
 {

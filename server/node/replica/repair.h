@@ -1,25 +1,26 @@
-/* repair.h: damage that is found while the node runs, and the end of a repair (I7; recover.c begins
- * the repair). */
+/* repair.h: handles damage found at run time, and completes a repair that recover.c started
+ * (I7). */
 #ifndef SERVER_NODE_REPLICA_REPAIR_H
 #define SERVER_NODE_REPLICA_REPAIR_H
 
 #include "server/node/replica/module.h"
 
-/* A row of the store is damaged. The node stops, and is marked so that its next start gets all data
- * from the other members. If there are no others, it just stops. */
+/* Stops the node because a row of the store is damaged, and marks it so that the next start copies
+ * all data from the other members. Without other voters, it only stops. */
 void node_fail_damaged(struct node *node, const char *what, const char *why);
 
-/* The store has what the cluster lacks, of one that this member has followed before. The same
- * follows. */
+/* Like node_fail_damaged, for a store that holds entries of a previous cluster that the current one
+ * lacks. */
 void node_fail_strayed(struct node *node);
 
-/* Whether the node may have lost entries that it had confirmed, and so must not vote. */
+/* Whether the node may have lost entries that it acknowledged, and so must not vote. */
 bool node_repair_is_needed(const struct node *node);
 
-/* Raft has all data back: removes what was set aside, then the mark, and then tells Raft. */
+/* Call once Raft has recovered all data. Removes the data that was set aside, then the mark, and
+ * then notifies Raft. */
 void node_repair_on_whole(struct node *node);
 
-/* A job is writing or removing the mark. */
+/* Whether a job is writing or removing the mark. */
 bool node_repair_is_saving(const struct node *node);
 
 extern const struct node_module node_repair_module;

@@ -1,13 +1,11 @@
-/* Replaces the state with a complete snapshot (storage/snapshot/switch.h describes the steps on
- * the disk, and what a crash after each one leaves).
+/* Replaces the state with a fully received snapshot. storage/snapshot/switch.h describes the steps
+ * on disk, and the result of a crash after each one.
  *
- * This is done only if the log does not contain the snapshot's position: then nothing of the log
- * is needed, and it begins anew. From the reset of the journal until the core knows of the
- * snapshot, the core takes no events: entries that it appended in between would follow a log
- * that the journal has dropped.
+ * A snapshot is installed only if the log does not contain its position, so the whole log can be
+ * discarded. From the journal reset until the core learns of the snapshot, the core accepts no
+ * events, because any entries that it appended would follow a log that the journal has dropped.
  *
- * Reads that are under way keep the old store open until the last one has ended (struct
- * retired). */
+ * Reads in progress keep the old store open until the last one finishes (struct retired). */
 #include "server/node/replica/snapshot_install.h"
 
 #include <stdlib.h>
@@ -20,7 +18,7 @@
 #include "server/node/replica/state.h"
 #include "storage/snapshot/switch.h"
 
-/* The old store, until the last read of it has ended: while GATE_OLD_STORE is busy. */
+/* The old store, kept until its last read finishes (while GATE_OLD_STORE is busy). */
 struct retired {
     struct node *node;
     struct store *store;
@@ -31,10 +29,10 @@ struct retired {
 
 struct node_snapshot_install {
     struct node *node;
-    uint64_t persist_seq; /* the core's persist_seq that the reset of the journal covers */
-    bool is_switching;    /* the job is putting the new environment in place and opening it */
+    uint64_t persist_seq; /* the core's persist_seq that the journal reset covers */
+    bool is_switching;    /* the job is moving the new store into place and opening it */
     struct io_job job;
-    struct store *store; /* what the job opened */
+    struct store *store; /* opened by the job */
     struct kv *kv;
     struct store_state published;
     enum store_err err;
@@ -42,7 +40,7 @@ struct node_snapshot_install {
     struct retired retired;
 };
 
-/* ---- the store before ---- */
+/* ---- the old store ---- */
 
 static void retired_run(struct io_job *job)
 {
@@ -74,7 +72,7 @@ bool node_snapshot_old_store_is_read(const struct node *node)
     return retired->kv && !retired->is_closing && kv_views_open(retired->kv) > 0;
 }
 
-/* ---- waiting for the moment ---- */
+/* ---- waiting to install ---- */
 
 static void install_drop(struct node *node, enum peer_snapshot_status status)
 {
@@ -95,7 +93,7 @@ static void on_reset(void *owner, enum journal_err err)
         node_fail(node, err == JOURNAL_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
                   "a journal write failed", journal_strerror(err));
     else if (!node->has_failed && !node->is_closing)
-        switch_begin(node); /* else the next start switches */
+        switch_begin(node); /* otherwise the next start does the switch */
 }
 
 static void reset_begin(struct node *node)
@@ -108,24 +106,24 @@ static void reset_begin(struct node *node)
         return;
     }
     if (err != JOURNAL_OK) {
-        node_fail(node, EXIT_CODE_IO, "the journal cannot be written", journal_strerror(err));
+        node_fail(node, EXIT_CODE_IO, "cannot write to the journal", journal_strerror(err));
         return;
     }
     gate_leave(&node->gate, GATE_INSTALL_WAITS);
     gate_enter(&node->gate, GATE_INSTALL);
 }
 
-/* Checked before the reset of the journal, since after it the core has to accept the snapshot. */
-static bool is_possible(const struct node *node, const struct node_received *received)
+/* Must be checked before the journal reset, after which the core has to accept the snapshot. */
+static bool is_installable(const struct node *node, const struct node_received *received)
 {
     struct membership membership;
     membership_init(&membership);
-    bool is_good =
+    bool is_valid =
         membership_decode(&membership, received->meta->state.membership) == MEMBERSHIP_OK;
     struct raft_config_at config = { .index = membership.config_index,
                                      .config = membership_to_raft_config(&membership) };
     membership_done(&membership);
-    return is_good && raft_snapshot_check(node->raft, received->pos, &config) == RAFT_OK;
+    return is_valid && raft_snapshot_check(node->raft, received->pos, &config) == RAFT_OK;
 }
 
 static void install_advance(struct node *node)
@@ -140,9 +138,9 @@ static void install_advance(struct node *node)
         return;
     }
     if (!gate_admits(&node->gate, GATE_INSTALL))
-        return; /* whatever is in the way begins a turn when it ends */
-    if (!is_possible(node, &received)) {
-        LOG_WARNF("a snapshot is not installed: it contradicts the log",
+        return; /* the blocking activity triggers a turn when it ends */
+    if (!is_installable(node, &received)) {
+        LOG_WARNF("cannot install a snapshot: it contradicts the log",
                   log_id("member", received.member), log_number("index", received.pos.index));
         node->counters.snapshots_failed++;
         install_drop(node, PEER_SNAPSHOT_FAILED);
@@ -176,7 +174,7 @@ static void opened_close(struct node_snapshot_install *install)
     install->store = NULL;
 }
 
-/* Replaces the state machine. False: out of memory, or worse. */
+/* Switches the state machine to the new store. Returns false on failure, such as out of memory. */
 static bool machine_replace(struct node *node)
 {
     struct node_snapshot_install *install = node->snapshot_install;
@@ -194,7 +192,7 @@ static bool machine_replace(struct node *node)
     return true;
 }
 
-static void core_renew(struct node *node)
+static void notify_core(struct node *node)
 {
     const struct machine_state *state = machine_state(node->machine);
     struct raft_event installed = {
@@ -207,11 +205,10 @@ static void core_renew(struct node *node)
         },
     };
     if (!node_step(node, &installed)) {
-        node_fail(node, EXIT_CODE_CORRUPT, "a snapshot cannot be installed",
-                  "it contradicts the log");
+        node_fail(node, EXIT_CODE_CORRUPT, "cannot install a snapshot", "it contradicts the log");
         return;
     }
-    /* Only now: what the core asked to persist before belongs to the log that is gone. */
+    /* Report this only now, since what the core asked to persist belongs to the discarded log. */
     struct raft_event durable = { .type = RAFT_EV_DURABLE,
                                   .persist_seq = node->snapshot_install->persist_seq };
     node_step(node, &durable);
@@ -223,18 +220,17 @@ static void install_finish(struct node *node)
     struct node_received received = node_snapshot_received(node);
     struct peer_snapshot_ack ack = { .snapshot_id = received.id,
                                      .status = PEER_SNAPSHOT_INSTALLED };
-    /* The snapshot may contain a forwarded write that the leader applied before it sent the
-     * snapshot. This node never sees the write's entry, so if the write were sent again it could be
-     * applied twice. */
+    /* The snapshot may include a forwarded write that the leader has already applied. This node
+     * never sees that entry, so resending the write could apply it twice. */
     requests_on_skipped(&node->requests, pos.term);
     node_modules_on_replaced(node, pos);
-    core_renew(node);
+    notify_core(node);
     journal_release(node->journal, pos.index);
     node_modules_on_members(node);
     node_snapshot_receive_end(node, true);
     peer_net_send_snapshot_ack(node->peers, received.member, &ack);
     node->counters.snapshots_received++;
-    LOG_INFOF("a snapshot was installed", log_id("member", received.member),
+    LOG_INFOF("installed a snapshot", log_id("member", received.member),
               log_number("index", pos.index),
               log_number("revision", (uint64_t)machine_state(node->machine)->revision));
     node_want_turn(node);
@@ -248,7 +244,7 @@ static void switch_done(struct io_job *job)
     gate_leave(&node->gate, GATE_INSTALL);
     gate_leave(&node->gate, GATE_JOB);
     if (node->has_failed || node->is_closing) {
-        opened_close(install); /* the snapshot is on the disk; the next start opens it */
+        opened_close(install); /* the snapshot is on disk; the next start opens it */
         return;
     }
     if (install->err != STORE_OK || !machine_replace(node)) {
@@ -256,7 +252,7 @@ static void switch_done(struct io_job *job)
             error_is_set(&install->error) ? install->error.message : store_strerror(install->err);
         opened_close(install);
         node_fail(node, install->err == STORE_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                  "an installed snapshot cannot be opened", why);
+                  "cannot open an installed snapshot", why);
         return;
     }
     install_finish(node);
@@ -270,7 +266,7 @@ static void switch_begin(struct node *node)
     node_job_begin(node, &install->job, switch_run, switch_done);
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 bool node_snapshot_install_switches(const struct node *node)
 {

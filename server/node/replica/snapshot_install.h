@@ -4,10 +4,10 @@
 
 #include "server/node/replica/module.h"
 
-/* The journal has been reset, and a job is replacing the store with the new environment. */
+/* Whether the journal has been reset and a job is switching to the new store. */
 bool node_snapshot_install_switches(const struct node *node);
 
-/* The old store is still read, by jobs whose calls may be over. */
+/* Whether jobs are still reading the old store, possibly for requests that have already ended. */
 bool node_snapshot_old_store_is_read(const struct node *node);
 
 extern const struct node_module node_snapshot_install_module;

@@ -9,15 +9,15 @@
 #include "server/node/replica/state.h"
 
 enum {
-    SILENT_MS = 5000,   /* without a chunk: another sender's snapshot may replace it */
-    GIVE_UP_MS = 60000, /* without a chunk: it is dropped in any case */
+    SILENT_MS = 5000,   /* idle time after which another snapshot may replace it */
+    GIVE_UP_MS = 60000, /* idle time after which it is dropped */
 };
 
 enum receive_state {
     RECEIVE_NONE,
-    RECEIVE_TAKES,
-    RECEIVE_INSTALLS, /* complete, and about to become the store */
-    RECEIVE_ENDS,     /* the sink is closing */
+    RECEIVE_RUNNING,
+    RECEIVE_INSTALLING, /* complete, and about to become the store */
+    RECEIVE_CLOSING,    /* the sink is closing */
 };
 
 struct chunk {
@@ -35,7 +35,7 @@ struct node_snapshot_receive {
     struct snapshot_sink *sink;
     struct snapshot_add add;
     bool is_adding;
-    bool ends;         /* close the sink as soon as the chunk under way is added */
+    bool must_close;   /* close the sink once the current chunk is added */
     uint64_t next_seq; /* the next chunk to accept */
     uint64_t heard_ms;
     struct chunk chunks[NODE_SNAPSHOT_WINDOW]; /* the first one is being added */
@@ -44,20 +44,20 @@ struct node_snapshot_receive {
 
 static void receive_pump(struct node *node);
 
-static void answer(struct node *node, uint64_t member, uint64_t id, uint64_t next_seq,
-                   enum peer_snapshot_status status)
+static void send_ack(struct node *node, uint64_t member, uint64_t id, uint64_t next_seq,
+                     enum peer_snapshot_status status)
 {
     struct peer_snapshot_ack ack = { .snapshot_id = id, .next_seq = next_seq, .status = status };
     peer_net_send_snapshot_ack(node->peers, member, &ack);
 }
 
-static void answer_current(struct node *node, enum peer_snapshot_status status)
+static void ack_current(struct node *node, enum peer_snapshot_status status)
 {
     const struct node_snapshot_receive *r = node->snapshot_receive;
-    answer(node, r->member, r->id, r->next_seq - r->chunk_count, status);
+    send_ack(node, r->member, r->id, r->next_seq - r->chunk_count, status);
 }
 
-/* ---- the end ---- */
+/* ---- ending a transfer ---- */
 
 static void chunks_free(struct node_snapshot_receive *r)
 {
@@ -74,13 +74,13 @@ static void on_ended(void *owner)
     gate_leave(&node->gate, GATE_JOB);
 }
 
-/* keep: leaves a complete environment on the disk, since the journal may refer to it. */
+/* `keep` leaves a complete environment on disk, since the journal may refer to it. */
 static void sink_end(struct node *node, bool keep)
 {
     struct node_snapshot_receive *r = node->snapshot_receive;
     ASSERT(!r->is_adding);
     chunks_free(r);
-    r->state = RECEIVE_ENDS;
+    r->state = RECEIVE_CLOSING;
     gate_enter(&node->gate, GATE_JOB);
     snapshot_sink_end(r->sink, keep, on_ended, node);
 }
@@ -88,10 +88,10 @@ static void sink_end(struct node *node, bool keep)
 void node_snapshot_receive_end(struct node *node, bool keep)
 {
     struct node_snapshot_receive *r = node->snapshot_receive;
-    if (r->state == RECEIVE_NONE || r->state == RECEIVE_ENDS)
+    if (r->state == RECEIVE_NONE || r->state == RECEIVE_CLOSING)
         return;
     if (r->is_adding)
-        r->ends = true;
+        r->must_close = true;
     else
         sink_end(node, keep);
 }
@@ -99,49 +99,50 @@ void node_snapshot_receive_end(struct node *node, bool keep)
 static void receive_fail(struct node *node, const char *why)
 {
     node->counters.snapshots_failed++;
-    LOG_WARNF("a snapshot was not taken", log_id("member", node->snapshot_receive->member),
+    LOG_WARNF("cannot receive a snapshot", log_id("member", node->snapshot_receive->member),
               log_text("why", why));
-    answer_current(node, PEER_SNAPSHOT_FAILED);
+    ack_current(node, PEER_SNAPSHOT_FAILED);
     sink_end(node, false);
 }
 
 static void receive_drop(struct node *node, const char *why)
 {
     node->counters.snapshots_failed++;
-    LOG_WARNF("a snapshot is not taken to its end",
-              log_id("member", node->snapshot_receive->member), log_text("why", why));
+    LOG_WARNF("abandoned an incoming snapshot", log_id("member", node->snapshot_receive->member),
+              log_text("why", why));
     node_snapshot_receive_end(node, false);
 }
 
-/* ---- chunks into the sink ---- */
+/* ---- writing chunks ---- */
 
-/* NULL: the snapshot's metadata matches its announcement, and it can be installed. */
-static const char *meta_judge(struct node *node)
+/* Returns NULL if the snapshot's metadata matches its announcement and it can be installed, or else
+ * the reason. */
+static const char *meta_check(struct node *node)
 {
     const struct snapshot_meta *meta = snapshot_sink_meta(node->snapshot_receive->sink);
     struct raft_pos pos = node->snapshot_receive->pos;
     if (meta->state.applied.index != pos.index || meta->state.applied.term != pos.term)
-        return "it is of another position than announced";
+        return "its position differs from the announced one";
     if (meta->state.feature_level > machine_level_max())
-        return "it is of a newer feature level; install the version that the other members run";
+        return "it has a newer feature level; install the version that the other members run";
     struct membership membership;
     membership_init(&membership);
     struct raft_config config;
-    bool is_good = membership_decode(&membership, meta->state.membership) == MEMBERSHIP_OK &&
-                   config_of_payload(meta->state.membership, &config) &&
-                   membership.config_index <= pos.index;
+    bool is_valid = membership_decode(&membership, meta->state.membership) == MEMBERSHIP_OK &&
+                    config_of_payload(meta->state.membership, &config) &&
+                    membership.config_index <= pos.index;
     membership_done(&membership);
-    return is_good ? NULL : "its membership cannot be read";
+    return is_valid ? NULL : "its membership cannot be read";
 }
 
 static void on_complete(struct node *node)
 {
-    const char *why = meta_judge(node);
+    const char *why = meta_check(node);
     if (why) {
         receive_fail(node, why);
         return;
     }
-    node->snapshot_receive->state = RECEIVE_INSTALLS;
+    node->snapshot_receive->state = RECEIVE_INSTALLING;
     gate_enter(&node->gate, GATE_INSTALL_WAITS);
     node_want_turn(node);
 }
@@ -150,8 +151,8 @@ static const char *why_of(enum snapshot_err err)
 {
     if (err != SNAPSHOT_E_NOSPACE)
         return snapshot_strerror(err);
-    return "no room on the disk for it beside the old data: enlarge the disk, or replace this "
-           "member (runbook.md, HoldfastSnapshotsFail)";
+    return "not enough disk space to hold it next to the old data; enlarge the disk, or replace "
+           "this member (runbook.md, HoldfastSnapshotsFail)";
 }
 
 static void on_added(struct snapshot_add *add)
@@ -163,7 +164,7 @@ static void on_added(struct snapshot_add *add)
     block_unref(r->chunks[0].block);
     r->chunk_count--;
     memmove(&r->chunks[0], &r->chunks[1], r->chunk_count * sizeof r->chunks[0]);
-    if (r->ends || node->has_failed || node->is_closing) {
+    if (r->must_close || node->has_failed || node->is_closing) {
         sink_end(node, node->has_failed || node->is_closing);
         return;
     }
@@ -172,7 +173,7 @@ static void on_added(struct snapshot_add *add)
         return;
     }
     r->heard_ms = io_now_ms(node->io);
-    answer_current(node, PEER_SNAPSHOT_OK);
+    ack_current(node, PEER_SNAPSHOT_OK);
     if (add->complete)
         on_complete(node);
     else
@@ -182,7 +183,7 @@ static void on_added(struct snapshot_add *add)
 static void receive_pump(struct node *node)
 {
     struct node_snapshot_receive *r = node->snapshot_receive;
-    if (r->state != RECEIVE_TAKES || r->is_adding || r->chunk_count == 0)
+    if (r->state != RECEIVE_RUNNING || r->is_adding || r->chunk_count == 0)
         return;
     r->is_adding = true;
     gate_enter(&node->gate, GATE_JOB);
@@ -194,26 +195,26 @@ static void receive_pump(struct node *node)
     snapshot_sink_add(r->sink, &r->add);
 }
 
-static void take(struct node *node, const struct peer_snapshot_chunk *chunk)
+static void accept_chunk(struct node *node, const struct peer_snapshot_chunk *chunk)
 {
     struct node_snapshot_receive *r = node->snapshot_receive;
     r->heard_ms = io_now_ms(node->io);
     if (chunk->seq < r->next_seq) {
-        answer_current(node, PEER_SNAPSHOT_OK); /* a repeated chunk: our answer to it was lost */
+        ack_current(node, PEER_SNAPSHOT_OK); /* a duplicate: our ack was lost */
         return;
     }
     if (chunk->seq > r->next_seq) {
-        answer(node, r->member, r->id, r->next_seq, PEER_SNAPSHOT_RESUME_AT);
+        send_ack(node, r->member, r->id, r->next_seq, PEER_SNAPSHOT_RESUME_AT);
         return;
     }
     if (r->chunk_count == NODE_SNAPSHOT_WINDOW || !chunk->block)
-        return; /* the sender repeats it */
+        return; /* the sender will resend it */
     r->chunks[r->chunk_count++] = (struct chunk){ block_ref(chunk->block), chunk->bytes };
     r->next_seq++;
     receive_pump(node);
 }
 
-/* ---- which one ---- */
+/* ---- choosing among snapshots ---- */
 
 static void receive_begin(struct node *node, uint64_t member,
                           const struct peer_snapshot_chunk *chunk)
@@ -233,20 +234,20 @@ static void receive_begin(struct node *node, uint64_t member,
     r->id = chunk->snapshot_id;
     r->term = chunk->term;
     r->pos = chunk->pos;
-    r->ends = false;
+    r->must_close = false;
     r->next_seq = 0;
     r->chunk_count = 0;
     if (snapshot_sink_open(&r->sink, &options) != SNAPSHOT_OK) {
-        answer(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_BUSY);
+        send_ack(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_BUSY);
         return;
     }
-    r->state = RECEIVE_TAKES;
+    r->state = RECEIVE_RUNNING;
     IGNORE(
         !io_timer_set(node->io, &node->snapshot_receive->timer, io_now_ms(node->io) + GIVE_UP_MS),
-        "it stays until the next one comes");
+        "it then stays until the next snapshot");
     LOG_INFOF("receiving a snapshot", log_id("member", member),
               log_number("index", chunk->pos.index));
-    take(node, chunk);
+    accept_chunk(node, chunk);
 }
 
 /* The snapshot is not needed if its position is committed here, or if the log contains the position
@@ -264,12 +265,14 @@ static void on_other(struct node *node, uint64_t member, const struct peer_snaps
     if (is_idle && chunk->seq == 0) {
         receive_begin(node, member, chunk);
     } else if (is_idle) {
-        answer(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_FAILED); /* its start is lost */
-    } else if (r->state == RECEIVE_TAKES &&
+        send_ack(node, member, chunk->snapshot_id, 0,
+                 PEER_SNAPSHOT_FAILED); /* its start was lost */
+    } else if (r->state == RECEIVE_RUNNING &&
                (chunk->term > r->term || io_now_ms(node->io) - r->heard_ms >= SILENT_MS)) {
-        receive_drop(node, "another one takes its place"); /* the sender's next try begins it */
-    } else if (r->state == RECEIVE_TAKES) {
-        answer(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_BUSY);
+        /* The sender's retry starts the new one. */
+        receive_drop(node, "it was superseded by another snapshot");
+    } else if (r->state == RECEIVE_RUNNING) {
+        send_ack(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_BUSY);
     }
 }
 
@@ -277,20 +280,20 @@ void node_on_snapshot_chunk(void *owner, uint64_t member, const struct peer_snap
 {
     struct node *node = owner;
     if (node->has_failed || node->is_leaving || !node->may_vote || chunk->term != node->status.term)
-        return; /* if this leader's first heartbeat is still to come, it sends the chunk again */
+        return; /* resent once we have seen this leader's heartbeat */
     if (node->status.role == RAFT_LEADER)
         return;
     if (node->status.leader != 0 && node->status.leader != member)
-        return; /* a term has one leader, and only that one sends its state */
+        return; /* only the term's leader sends snapshots */
     const struct node_snapshot_receive *r = node->snapshot_receive;
     bool is_current = r->state != RECEIVE_NONE && r->id == chunk->snapshot_id &&
                       r->member == member && r->pos.index == chunk->pos.index;
-    if (is_current && r->state == RECEIVE_TAKES && !r->ends)
-        take(node, chunk);
+    if (is_current && r->state == RECEIVE_RUNNING && !r->must_close)
+        accept_chunk(node, chunk);
     else if (is_current)
         return; /* it is being installed or dropped */
     else if (node_snapshot_is_needless(node, chunk->pos))
-        answer(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_INSTALLED);
+        send_ack(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_INSTALLED);
     else
         on_other(node, member, chunk);
 }
@@ -299,17 +302,17 @@ static void on_timer(void *owner)
 {
     struct node *node = owner;
     struct node_snapshot_receive *r = node->snapshot_receive;
-    if (r->state != RECEIVE_TAKES)
+    if (r->state != RECEIVE_RUNNING)
         return;
     if (io_now_ms(node->io) - r->heard_ms >= GIVE_UP_MS) {
-        receive_drop(node, "its sender is silent");
+        receive_drop(node, "the sender timed out");
         return;
     }
     IGNORE(!io_timer_set(node->io, &node->snapshot_receive->timer, r->heard_ms + GIVE_UP_MS),
-           "it stays until the next one comes");
+           "it then stays until the next snapshot");
 }
 
-/* ---- for others ---- */
+/* ---- accessors ---- */
 
 struct node_received node_snapshot_received(const struct node *node)
 {
@@ -320,15 +323,15 @@ struct node_received node_snapshot_received(const struct node *node)
 uint64_t node_snapshot_receive_chunks(const struct node *node)
 {
     const struct node_snapshot_receive *r = node->snapshot_receive;
-    return r->state == RECEIVE_TAKES ? r->next_seq : 0;
+    return r->state == RECEIVE_RUNNING ? r->next_seq : 0;
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static void receive_on_status(struct node *node, const struct raft_status *before)
 {
     (void)before;
-    if (node->status.role == RAFT_LEADER && node->snapshot_receive->state == RECEIVE_TAKES)
+    if (node->status.role == RAFT_LEADER && node->snapshot_receive->state == RECEIVE_RUNNING)
         node_snapshot_receive_end(node, false);
 }
 

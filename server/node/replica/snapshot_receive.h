@@ -1,5 +1,5 @@
-/* snapshot_receive.h: receives a snapshot from a leader, one at a time, into a new environment
- * beside the store. When it is complete, snapshot_install.h takes over (GATE_INSTALL_WAITS). */
+/* snapshot_receive.h: receives one snapshot at a time from the leader, into a new LMDB environment
+ * next to the store. Once complete, it is passed to snapshot_install.h (GATE_INSTALL_WAITS). */
 #ifndef SERVER_NODE_REPLICA_SNAPSHOT_RECEIVE_H
 #define SERVER_NODE_REPLICA_SNAPSHOT_RECEIVE_H
 
@@ -18,13 +18,13 @@ void node_on_snapshot_chunk(void *owner, uint64_t member, const struct peer_snap
 
 /* Valid while GATE_INSTALL_WAITS or GATE_INSTALL is busy. */
 struct node_received node_snapshot_received(const struct node *node);
-/* keep: leaves a complete snapshot on the disk, since the journal may refer to it. */
+/* `keep` leaves a complete snapshot on disk, since the journal may refer to it. */
 void node_snapshot_receive_end(struct node *node, bool keep);
 
-/* The log already contains the position, or it is committed here. */
+/* Whether the position is already in the log or committed locally. */
 bool node_snapshot_is_needless(const struct node *node, struct raft_pos pos);
 
-/* Chunks received so far. 0: no snapshot is being received. */
+/* Returns the number of chunks received so far, or 0 if no snapshot is being received. */
 uint64_t node_snapshot_receive_chunks(const struct node *node);
 
 extern const struct node_module node_snapshot_receive_module;

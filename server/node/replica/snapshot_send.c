@@ -12,17 +12,17 @@
 
 enum {
     SENDS_MAX = 2,
-    RETRY_MS = 1000,    /* without an answer for that long, chunks are sent again */
-    GIVE_UP_MS = 30000, /* without progress for that long, the session ends */
+    RETRY_MS = 1000,    /* chunks are resent after this long without an ack */
+    GIVE_UP_MS = 30000, /* a session fails after this long without progress */
     HOLD_MS = 60000,    /* hold on the store's rows; must outlast GIVE_UP_MS */
 };
 
 enum send_state {
     SEND_NONE,
-    SEND_QUEUED, /* waits for another session to end */
-    SEND_RUNS,
-    SEND_TRAILS, /* installed; the log after it is kept until the member has caught up */
-    SEND_ENDS,   /* ends when its read is done */
+    SEND_QUEUED, /* waiting for another session to end */
+    SEND_RUNNING,
+    SEND_TRAILING, /* installed; the log is retained until the member catches up */
+    SEND_CLOSING,  /* ends once its pending read completes */
 };
 
 struct node_snapshot_send {
@@ -40,9 +40,9 @@ struct node_snapshot_send {
     uint64_t next_seq;  /* the next chunk to read and send */
     uint64_t acked_seq; /* the member has all chunks before this one */
     uint64_t began_ms;
-    uint64_t trail_ms;    /* when the log is no longer kept, at the latest */
-    uint64_t trail_index; /* what the member needed next when last checked */
-    uint64_t resumed_ms;  /* when sending last went back to an earlier chunk */
+    uint64_t trail_ms;    /* deadline for retaining the log */
+    uint64_t trail_index; /* the member's next index when last checked */
+    uint64_t resumed_ms;  /* when sending last rewound to an earlier chunk */
     uint64_t progress_ms; /* when the receiver last made progress */
     uint64_t pace_ms;     /* the rate limit allows no chunk before this time */
     struct timer timer;
@@ -53,10 +53,10 @@ static void send_pump(struct node_snapshot_send *s);
 static void timer_set(struct node_snapshot_send *s, uint64_t at_ms)
 {
     if (!io_timer_set(s->node->io, &s->timer, at_ms))
-        node_fail(s->node, EXIT_CODE_FAILURE, "a timer cannot be set", "out of memory");
+        node_fail(s->node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
 
-/* ---- the end ---- */
+/* ---- ending a session ---- */
 
 static void send_free(struct node_snapshot_send *s)
 {
@@ -69,26 +69,26 @@ static void send_free(struct node_snapshot_send *s)
 
 static void start_queued(struct node *node);
 
-/* Without this a member could need one snapshot after another:
- *   1. sending a snapshot takes longer than the log is retained for, since writes go on;
- *   2. the snapshot is installed, and the next flush trims the log behind it;
+/* Retains the log after a snapshot. Without this, a member could need one snapshot after another:
+ *   1. under write load, sending a snapshot takes longer than the log is retained;
+ *   2. the snapshot is installed, and the next flush trims the log past its position;
  *   3. the member needs another snapshot, and so on.
- * So the log is kept for twice as long as the sending took. By then a member has caught up if it
- * takes entries 1.5 times as fast as they are written. */
+ * The log is therefore retained for twice as long as the transfer took, which is enough for a
+ * member that accepts entries 1.5 times as fast as they are written. */
 static void trail_begin(struct node_snapshot_send *s)
 {
     uint64_t now_ms = io_now_ms(s->node->io);
     uint64_t took_ms = now_ms - s->began_ms;
     snapshot_source_close(s->source);
     s->source = NULL;
-    s->state = SEND_TRAILS;
+    s->state = SEND_TRAILING;
     s->trail_ms = now_ms + (2 * took_ms > GIVE_UP_MS ? 2 * took_ms : GIVE_UP_MS);
     s->progress_ms = now_ms;
     timer_set(s, now_ms + RETRY_MS);
 }
 
-/* The index that the member needs next. False: the log that is kept for all members is enough for
- * it, or the log cannot help it. */
+/* Finds the next index that the member needs. Returns false if ordinary log retention is enough for
+ * it, or if the log cannot help it. */
 static bool trail_next(const struct node_snapshot_send *s, uint64_t *ret_index)
 {
     const struct node *node = s->node;
@@ -114,7 +114,7 @@ static void trail_on_timer(struct node_snapshot_send *s)
         send_free(s);
 }
 
-/* why: the reason for a failure; NULL: the snapshot was installed. */
+/* `why` is the reason for a failure, or NULL if the snapshot was installed. */
 static void send_end(struct node_snapshot_send *s, const char *why)
 {
     struct node *node = s->node;
@@ -125,16 +125,15 @@ static void send_end(struct node_snapshot_send *s, const char *why)
     };
     if (why) {
         node->counters.snapshots_failed++;
-        LOG_WARNF("a snapshot was not sent", log_id("member", s->member), log_text("why", why));
+        LOG_WARNF("cannot send a snapshot", log_id("member", s->member), log_text("why", why));
     } else {
         node->counters.snapshots_sent++;
-        LOG_INFOF("a snapshot was sent", log_id("member", s->member),
-                  log_number("index", s->pos.index),
+        LOG_INFOF("sent a snapshot", log_id("member", s->member), log_number("index", s->pos.index),
                   log_number("bytes", snapshot_source_progress(s->source).bytes));
     }
     io_timer_cancel(node->io, &s->timer);
     if (s->is_reading)
-        s->state = SEND_ENDS;
+        s->state = SEND_CLOSING;
     else if (!why && was_current)
         trail_begin(s);
     else
@@ -148,7 +147,7 @@ static void send_drop(struct node_snapshot_send *s)
 {
     io_timer_cancel(s->node->io, &s->timer);
     if (s->is_reading)
-        s->state = SEND_ENDS;
+        s->state = SEND_CLOSING;
     else
         send_free(s);
 }
@@ -161,7 +160,7 @@ static void on_read(struct snapshot_read *read)
     struct node *node = s->node;
     s->is_reading = false;
     gate_leave(&node->gate, GATE_SNAPSHOT_READ);
-    if (s->state == SEND_ENDS || node->has_failed || node->is_closing) {
+    if (s->state == SEND_CLOSING || node->has_failed || node->is_closing) {
         if (read->err == SNAPSHOT_OK)
             block_unref(read->block);
         send_free(s);
@@ -170,7 +169,7 @@ static void on_read(struct snapshot_read *read)
         return;
     }
     if (read->err == SNAPSHOT_E_CORRUPT) {
-        node_fail_damaged(node, "a snapshot cannot be sent", snapshot_strerror(read->err));
+        node_fail_damaged(node, "cannot send a snapshot", snapshot_strerror(read->err));
         return;
     }
     if (read->err != SNAPSHOT_OK) {
@@ -192,16 +191,16 @@ static void on_read(struct snapshot_read *read)
     }
     uint64_t now_ms = io_now_ms(node->io);
     if (is_sent && s->next_seq == read->seq)
-        s->next_seq++; /* else sending has gone back to an earlier chunk meanwhile */
+        s->next_seq++; /* otherwise sending has rewound in the meantime */
     s->pace_ms = now_ms + read->chunk.size * 1000 / node->options.snapshot_bytes_per_s;
     block_unref(read->block);
     if (is_sent)
-        send_pump(s); /* else it goes on when the link is up, or after RETRY_MS */
+        send_pump(s); /* otherwise resumed when the link is up, or after RETRY_MS */
 }
 
 static bool may_read(const struct node_snapshot_send *s)
 {
-    return s->state == SEND_RUNS && !s->is_reading &&
+    return s->state == SEND_RUNNING && !s->is_reading &&
            s->next_seq < s->acked_seq + NODE_SNAPSHOT_WINDOW &&
            (!s->has_last || s->next_seq <= s->last_seq) &&
            snapshot_source_may_read(s->source, s->next_seq) &&
@@ -226,7 +225,7 @@ static void send_pump(struct node_snapshot_send *s)
     snapshot_source_read(s->source, &s->read);
 }
 
-/* Sends again from the first chunk that is not acknowledged. */
+/* Resends from the first unacknowledged chunk. */
 static void send_again(struct node_snapshot_send *s)
 {
     s->next_seq = s->acked_seq;
@@ -239,7 +238,7 @@ static void on_timer(void *owner)
     struct node_snapshot_send *s = owner;
     uint64_t now_ms = io_now_ms(s->node->io);
     if (now_ms - s->progress_ms >= GIVE_UP_MS)
-        send_end(s, "the member takes no more of it");
+        send_end(s, "the member stopped acknowledging chunks");
     else if (s->is_reading || may_read(s))
         send_pump(s);
     else if (peer_net_is_up(s->node->peers, s->member))
@@ -248,21 +247,21 @@ static void on_timer(void *owner)
         timer_set(s, now_ms + RETRY_MS);
 }
 
-/* ---- answers ---- */
+/* ---- acknowledgements ---- */
 
 static struct node_snapshot_send *send_find(struct node *node, uint64_t member)
 {
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         struct node_snapshot_send *s = &node->snapshot_send[i];
-        if ((s->state == SEND_QUEUED || s->state == SEND_RUNS) && s->member == member)
+        if ((s->state == SEND_QUEUED || s->state == SEND_RUNNING) && s->member == member)
             return s;
     }
     return NULL;
 }
 
-/* The source must be able to give the last chunk again until the snapshot is installed: sending
- * that chunk asks the member for its final answer. */
-static void on_taken(struct node_snapshot_send *s, uint64_t next_seq)
+/* The last chunk must stay available until the snapshot is installed, because resending it prompts
+ * the member's final acknowledgement. */
+static void on_acked(struct node_snapshot_send *s, uint64_t next_seq)
 {
     struct node *node = s->node;
     uint64_t now_ms = io_now_ms(node->io);
@@ -270,7 +269,7 @@ static void on_taken(struct node_snapshot_send *s, uint64_t next_seq)
         next_seq = s->last_seq;
     if (next_seq > s->acked_seq) {
         if (!snapshot_source_ack(s->source, next_seq)) {
-            send_end(s, "the member acknowledges what it was not sent");
+            send_end(s, "the member acknowledged a chunk that was not sent");
             return;
         }
         s->acked_seq = next_seq;
@@ -278,7 +277,7 @@ static void on_taken(struct node_snapshot_send *s, uint64_t next_seq)
             s->next_seq = next_seq;
         s->progress_ms = now_ms;
         if (!snapshot_source_hold(s->source, now_ms + HOLD_MS)) {
-            send_end(s, "it was held for too long");
+            send_end(s, "the snapshot was held open for too long");
             return;
         }
     }
@@ -290,7 +289,7 @@ static void on_gap(struct node_snapshot_send *s, uint64_t next_seq)
 {
     uint64_t now_ms = io_now_ms(s->node->io);
     if (next_seq < s->acked_seq)
-        send_end(s, "the member has lost what it took");
+        send_end(s, "the member lost chunks that it had acknowledged");
     else if (now_ms - s->resumed_ms >= RETRY_MS / 2)
         send_again(s);
 }
@@ -299,20 +298,20 @@ void node_on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapsh
 {
     struct node *node = owner;
     struct node_snapshot_send *s = send_find(node, member);
-    if (!s || s->state != SEND_RUNS || s->id != ack->snapshot_id || node->has_failed)
+    if (!s || s->state != SEND_RUNNING || s->id != ack->snapshot_id || node->has_failed)
         return; /* belongs to an earlier session */
     switch (ack->status) {
     case PEER_SNAPSHOT_OK:
-        on_taken(s, ack->next_seq);
+        on_acked(s, ack->next_seq);
         return;
     case PEER_SNAPSHOT_RESUME_AT:
         on_gap(s, ack->next_seq);
         return;
     case PEER_SNAPSHOT_BUSY:
-        send_end(s, "the member takes another one");
+        send_end(s, "the member is receiving another snapshot");
         return;
     case PEER_SNAPSHOT_FAILED:
-        send_end(s, "the member cannot take it");
+        send_end(s, "the member rejected the snapshot");
         return;
     case PEER_SNAPSHOT_INSTALLED:
         send_end(s, NULL);
@@ -323,11 +322,11 @@ void node_on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapsh
 static void send_on_link(struct node *node, uint64_t member, bool is_up)
 {
     struct node_snapshot_send *s = send_find(node, member);
-    if (is_up && s && s->state == SEND_RUNS)
+    if (is_up && s && s->state == SEND_RUNNING)
         send_again(s);
 }
 
-/* ---- the beginning ---- */
+/* ---- starting a session ---- */
 
 static void send_start(struct node_snapshot_send *s)
 {
@@ -338,14 +337,14 @@ static void send_start(struct node_snapshot_send *s)
         .row_bytes_max = node->options.snapshot_chunk_bytes,
         .hold_until_ms = now_ms + HOLD_MS,
     };
-    enum snapshot_err err = SNAPSHOT_E_EXPIRED; /* nothing published, nothing missing */
+    enum snapshot_err err = SNAPSHOT_E_EXPIRED; /* nothing has been flushed yet */
     if (store_published(node->store)->applied.index > 0)
         err = snapshot_source_open(&s->source, node->store, &options);
     if (err == SNAPSHOT_E_BUSY) {
         timer_set(s, now_ms + RETRY_MS); /* or earlier, when the flush is done */
         return;
     }
-    s->state = SEND_RUNS;
+    s->state = SEND_RUNNING;
     s->id = options.id;
     s->began_ms = now_ms;
     s->progress_ms = now_ms;
@@ -364,30 +363,30 @@ static void start_queued(struct node *node)
     uint32_t running = 0;
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         enum send_state state = node->snapshot_send[i].state;
-        running += state == SEND_RUNS || state == SEND_ENDS;
+        running += state == SEND_RUNNING || state == SEND_CLOSING;
     }
     for (size_t i = 0; i < RAFT_MEMBERS_MAX && running < SENDS_MAX; i++) {
         if (node->snapshot_send[i].state != SEND_QUEUED)
             continue;
         running++;
         timer_set(&node->snapshot_send[i],
-                  io_now_ms(node->io)); /* by timer, not inside the step that asked for it */
+                  io_now_ms(node->io)); /* not inside the current Raft step */
     }
 }
 
-/* For a queued session: its turn has come. */
+/* For a queued session, the timer means that it may start. */
 static void on_any_timer(void *owner)
 {
     struct node_snapshot_send *s = owner;
     if (s->state == SEND_QUEUED)
         send_start(s);
-    else if (s->state == SEND_RUNS)
+    else if (s->state == SEND_RUNNING)
         on_timer(s);
-    else if (s->state == SEND_TRAILS)
+    else if (s->state == SEND_TRAILING)
         trail_on_timer(s);
 }
 
-/* The session's turn had come, but a flush was in the way. */
+/* Whether the session was ready to start, but was blocked by a flush. */
 static bool awaits_flush(const struct node_snapshot_send *s)
 {
     return s->state == SEND_QUEUED && s->timer.heap_i != 0;
@@ -401,7 +400,7 @@ static bool send_awaits_flush(const struct node *node)
     return false;
 }
 
-/* The flush that was in the way is done, and the next has not begun. */
+/* Starts blocked sessions after a flush, before the next one can begin. */
 static void send_on_flushed(struct node *node)
 {
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
@@ -411,14 +410,14 @@ static void send_on_flushed(struct node *node)
     }
 }
 
-/* Returns NULL if no session is free. Ends a trailing session of the same member, since the log
- * kept for it was not enough. */
+/* Returns NULL if no session is free. Ends any trailing session for the same member, since the log
+ * retained for it was not enough. */
 static struct node_snapshot_send *send_new(struct node *node, uint64_t member)
 {
     struct node_snapshot_send *found = NULL;
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         struct node_snapshot_send *s = &node->snapshot_send[i];
-        if (s->state == SEND_TRAILS && s->member == member)
+        if (s->state == SEND_TRAILING && s->member == member)
             send_free(s);
         if (s->state == SEND_NONE)
             found = s;
@@ -429,7 +428,7 @@ static struct node_snapshot_send *send_new(struct node *node, uint64_t member)
 void node_snapshot_send(struct node *node, uint64_t member)
 {
     if (send_find(node, member))
-        return; /* already under way; its end is reported */
+        return; /* already in progress */
     struct node_snapshot_send *s = send_new(node, member);
     if (!s)
         return;
@@ -440,9 +439,9 @@ void node_snapshot_send(struct node *node, uint64_t member)
     start_queued(node);
 }
 
-/* ---- what ends all ---- */
+/* ---- cancelling obsolete sessions ---- */
 
-static bool is_void(const struct node *node, const struct node_snapshot_send *s)
+static bool is_obsolete(const struct node *node, const struct node_snapshot_send *s)
 {
     return node->has_failed || node->is_closing || node->status.role != RAFT_LEADER ||
            node->status.term != s->term || !membership_by_id(node_config_in_force(node), s->member);
@@ -452,7 +451,7 @@ static void send_review(struct node *node)
 {
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         struct node_snapshot_send *s = &node->snapshot_send[i];
-        if (s->state != SEND_NONE && s->state != SEND_ENDS && is_void(node, s))
+        if (s->state != SEND_NONE && s->state != SEND_CLOSING && is_obsolete(node, s))
             send_drop(s);
     }
 }
@@ -463,14 +462,15 @@ static uint64_t send_keep_index(const struct node *node)
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         const struct node_snapshot_send *s = &node->snapshot_send[i];
         uint64_t next = s->pos.index + 1;
-        bool holds = s->state == SEND_RUNS || (s->state == SEND_TRAILS && trail_next(s, &next));
+        bool holds =
+            s->state == SEND_RUNNING || (s->state == SEND_TRAILING && trail_next(s, &next));
         if (holds && next < keep)
             keep = next;
     }
     return keep;
 }
 
-/* ---- the part ---- */
+/* ---- module hooks ---- */
 
 static void send_on_status(struct node *node, const struct raft_status *before)
 {

@@ -1,16 +1,16 @@
-/* snapshot_send.h: sends snapshots to members that need entries which the log no longer has.
+/* snapshot_send.h: sends snapshots to members that need entries that are no longer in the log.
  *
- * There is a session for each member that Raft asks for, and SENDS_MAX of them run at a time. At
- * most NODE_SNAPSHOT_WINDOW chunks are unacknowledged, and the rate is limited to
- * options.snapshot_bytes_per_s. Afterwards the log behind the snapshot is kept for a while, until
- * the member has caught up with what was written in the meantime. */
+ * Each member that Raft names gets a session, and up to SENDS_MAX sessions run at a time. At most
+ * NODE_SNAPSHOT_WINDOW chunks are unacknowledged, and the rate is limited to
+ * options.snapshot_bytes_per_s. Afterwards, the log following the snapshot is retained for a while,
+ * so that the member can catch up with what was written in the meantime. */
 #ifndef SERVER_NODE_REPLICA_SNAPSHOT_SEND_H
 #define SERVER_NODE_REPLICA_SNAPSHOT_SEND_H
 
 #include "rpc/peer/peer.h"
 #include "server/node/replica/module.h"
 
-enum { NODE_SNAPSHOT_WINDOW = 4 }; /* chunks under way; a receiver has room for as many */
+enum { NODE_SNAPSHOT_WINDOW = 4 }; /* chunks in flight, and buffered by a receiver */
 
 void node_snapshot_send(struct node *node, uint64_t member); /* may be called inside a step */
 void node_on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapshot_ack *ack);

@@ -8,7 +8,7 @@ void node_fail(struct node *node, enum exit_code code, const char *what, const c
         return;
     node->has_failed = true;
     struct error text;
-    error_set(&text, "%s: %s; this node stops, the others go on", what, why);
+    error_set(&text, "%s: %s; stopping this node", what, why);
     node->options.on_fatal(node->options.owner, code, text.message);
 }
 
@@ -31,7 +31,8 @@ void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io
                     void (*done)(struct io_job *))
 {
     gate_enter(&node->gate, GATE_JOB);
-    /* The node waits for it. In IO_LANE_BACKGROUND it would hardly get on when cores are scarce. */
+    /* The node waits for these jobs, and IO_LANE_BACKGROUND makes little progress on a busy
+     * machine. */
     *job = (struct io_job){ .run = run, .done = done, .lane = IO_LANE_COLD };
     list_init(&job->link);
     io_offload(node->io, job);

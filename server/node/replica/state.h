@@ -1,7 +1,7 @@
-/* state.h: the state that the parts of a member share, and how the member stops.
+/* state.h: the state shared by a node's modules, and how the node stops.
  *
- * State that only one part needs is in that part's file. A pointer `struct node_x *x` is the state
- * of x.c, opaque to all others. */
+ * State that only one module needs stays in that module's file. A pointer `struct node_x *x` is the
+ * state of x.c, and is opaque to other files. */
 #ifndef SERVER_NODE_REPLICA_STATE_H
 #define SERVER_NODE_REPLICA_STATE_H
 
@@ -20,8 +20,8 @@ enum {
     NODE_BATCH_BYTES_MAX = 4 << 20,
     NODE_BATCH_ENTRIES_MAX = 4096, /* at most half a window, or a batch might never fit */
     NODE_PATH_BYTES_MAX = 4096,
-    NODE_TURNING_MAX = 16,                 /* modules with the same per-turn hook, and a NULL */
-    NODE_LINKS_MAX = RAFT_MEMBERS_MAX + 8, /* members, and some that are not known as members yet */
+    NODE_TURNING_MAX = 16,                 /* modules per per-turn hook, plus a NULL */
+    NODE_LINKS_MAX = RAFT_MEMBERS_MAX + 8, /* members, plus some unknown peers */
 };
 
 /* The same text as etcd's. */
@@ -34,17 +34,17 @@ struct node {
     struct io *io;
     int dir_fd;
     int lock_fd;
-    char store_parent[NODE_PATH_BYTES_MAX]; /* holds the store, and a snapshot beside it */
+    char store_parent[NODE_PATH_BYTES_MAX]; /* holds the store and any incoming snapshot */
     struct identity identity;
-    struct cipher_keys keys;   /* of the data directory; none: it is not encrypted */
-    struct repair_mark repair; /* the same as on the disk */
+    struct cipher_keys keys;   /* of the data directory; empty if unencrypted */
+    struct repair_mark repair; /* mirrors the file on disk */
 
     /* The first two are replaced when a snapshot is installed. */
     struct store *store;
     struct kv *kv;
     struct machine *machine;
-    struct keyspace *keyspace;    /* the machine's */
-    struct membership membership; /* the applied one */
+    struct keyspace *keyspace;    /* owned by the machine */
+    struct membership membership; /* as applied */
     struct journal *journal;
     struct raft *raft;
     struct peer_net *peers;
@@ -54,8 +54,8 @@ struct node {
     struct reads reads;
 
     struct gate gate;
-    const struct core_effects *effects; /* what the core asks for */
-    /* The modules that have a hook for every turn, each list ended by NULL. */
+    const struct core_effects *effects; /* callbacks for the core's effects */
+    /* NULL-terminated lists of the modules that have a per-turn hook. */
     const struct node_module *proposing[NODE_TURNING_MAX];
     const struct node_module *turning[NODE_TURNING_MAX];
     struct node_core *core;
@@ -90,17 +90,17 @@ struct node {
     struct node_lease_rpcs *lease_rpcs;
 
     bool may_vote;
-    bool is_forced; /* --force-new-cluster is being carried out */
+    bool is_forced; /* --force-new-cluster is in progress */
     bool is_serving;
-    bool is_announced; /* the owner knows that it serves */
+    bool is_announced; /* on_serving has been called */
     bool is_corrupt;   /* a state hash differed from another member's (I5) */
     bool has_failed;
     bool is_leaving; /* node_close was called: no new work is accepted */
-    bool is_closing; /* leadership is handed over, or was not ours: the parts stop */
+    bool is_closing; /* any leadership transfer is over; modules are stopping */
     struct timer close_timer;
     void (*closed)(void *owner);
     void *closed_owner;
-    int closing_parts; /* parts that have not reported back yet */
+    int closing_parts; /* components that have not finished closing */
     struct node_counters counters;
 };
 
@@ -116,21 +116,22 @@ static inline const struct membership *node_promoted_group(const struct node *no
 
 void node_fail(struct node *node, enum exit_code code, const char *what, const char *why);
 
-/* Begins another turn at once, for work that was left over. */
+/* Requests another turn immediately, for leftover work. */
 void node_want_turn(struct node *node);
 /* Requests a turn within `ms` milliseconds, to poll for something. As with io_wake_at, the request
  * must be repeated in every turn. */
 void node_want_turn_in(struct node *node, uint64_t ms);
 
-/* Writes the line for the operator into `error`; returns the code. */
+/* Formats "what path: why" into `error`, and returns the code. */
 enum exit_code node_error_set(struct error *error, enum exit_code code, const char *what,
                               const char *path, const char *why);
 void node_random_fill(struct io *io, uint8_t *bytes, size_t size);
 struct store_options node_store_options(const struct node *node);
-/* What encrypts the data directory; NULL: nothing does. */
+/* Returns the data directory's encryption keys, or NULL if it is not encrypted. */
 const struct cipher_keys *node_keys(const struct node *node);
 
-/* Begins a job that has no kind of its own in gate.h. Its `done` must call gate_leave(GATE_JOB). */
+/* Starts a job that has no activity of its own in gate.h. Its `done` must call
+ * gate_leave(GATE_JOB). */
 void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io_job *),
                     void (*done)(struct io_job *));
 

@@ -7,9 +7,9 @@
 
 enum {
     THROTTLE_RETRY_MS = 5,
-    /* Together with one more batch, less than the log that even a full disk retains (flush.c). */
+    /* With one more batch, this is still less than the log retained on a full disk (flush.c). */
     VOTER_LAG_BYTES_MAX = 3 << 20,
-    VOTER_STALL_MS = 3000, /* well below the timeout of a request */
+    VOTER_STALL_MS = 3000, /* well below the request timeout */
 };
 
 enum write_priority node_write_priority(struct node *node, struct write_priority_cache *cache,
@@ -41,7 +41,8 @@ static bool space_is_short(const struct node *node)
            machine_alarm_is_on(alarms, 0, MACHINE_ALARM_NOSPACE);
 }
 
-/* Entries that have left memory count as too many. The charge for each entry bounds the walk. */
+/* A voter that needs entries no longer in memory is lagging. The per-entry charge bounds the
+ * scan. */
 static bool is_lagging(const struct node *node, uint64_t match)
 {
     uint64_t bytes = 0;
@@ -57,7 +58,7 @@ static bool is_lagging(const struct node *node, uint64_t match)
 }
 
 /* Only a voter that is catching up is worth waiting for. One that is down, or whose disk is full or
- * hangs, must not stop the writes of a healthy quorum. */
+ * hung, must not block the writes of a healthy quorum. */
 static bool voter_is_awaited(struct node *node, uint64_t id, struct voter_progress *seen)
 {
     struct raft_member_progress progress;
@@ -72,8 +73,8 @@ static bool voter_is_awaited(struct node *node, uint64_t id, struct voter_progre
 }
 
 /* A voter that falls behind the retained log needs a snapshot, and a low disk has no space for one
- * beside the old data. The retained log shrinks with the free space, well before the disk is low.
- */
+ * next to the old data. The retained log shrinks with the free space, well before the disk is
+ * low. */
 void node_throttle_review(struct node *node, struct write_throttle *t)
 {
     const struct membership *m = &node->membership;
@@ -87,7 +88,7 @@ void node_throttle_review(struct node *node, struct write_throttle *t)
     }
 }
 
-/* Copies are charged, too, unless NOSPACE is going to refuse them. */
+/* Copied bytes are charged too, unless NOSPACE will reject them. */
 static bool pace_admits(struct node *node, struct write_pace *pace, const struct backlog_cost *cost)
 {
     bool copies = !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_NOSPACE);

@@ -1,4 +1,4 @@
-/* write_policy.h: the priority of a write, and how users' writes are throttled on low disks. */
+/* write_policy.h: write priorities, and throttling of users' writes when disk space is low. */
 #ifndef SERVER_NODE_REPLICA_WRITE_POLICY_H
 #define SERVER_NODE_REPLICA_WRITE_POLICY_H
 
@@ -7,7 +7,7 @@
 #include "server/node/flow/write_pace.h"
 #include "server/node/replica/module.h"
 
-/* The last user that was looked up, since writes come in runs. Initially zeroed. */
+/* Caches the last user looked up, since writes come in runs. Initially zeroed. */
 struct write_priority_cache {
     struct slice user; /* not copied */
     bool is_root;
@@ -21,7 +21,7 @@ enum write_priority node_write_priority(struct node *node, struct write_priority
 struct write_throttle {
     struct write_pace pace;
     bool is_paced;     /* NOSPACE is on, or the disk of this member or of any voter is low */
-    bool awaits_voter; /* it could otherwise fall behind the log that a low disk retains */
+    bool awaits_voter; /* a voter risks falling behind the retained log */
     struct voter_progress {
         uint64_t id;
         uint64_t match;
@@ -32,7 +32,7 @@ struct write_throttle {
 /* Call before each batch. */
 void node_throttle_review(struct node *node, struct write_throttle *t);
 
-/* False: the write has to wait, and a turn is scheduled to try again. */
+/* Returns false if the write has to wait, and schedules a turn to retry. */
 bool node_throttle_admits(struct node *node, struct write_throttle *t,
                           const struct backlog_cost *cost);
 
