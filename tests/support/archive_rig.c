@@ -96,7 +96,7 @@ void archive_rig_log(struct archive_rig *rig, size_t count, uint64_t wall_ms)
 
 struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms)
 {
-    uint8_t chunk[SNAPSHOT_HEADER_BYTES + 1] = { 0 }; /* the first one has some meta */
+    uint8_t chunk[SNAPSHOT_HEADER_BYTES + 1] = { 0 }; /* the first chunk carries metadata */
     uint8_t *bytes;
     size_t size;
     struct base base = { .timeline = rig->timeline,
@@ -133,10 +133,10 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     return true;
 }
 
-const char *archive_rig_names(const struct archive_rig *rig, const char *folder)
+const char *archive_rig_names(const struct archive_rig *rig, const char *dir)
 {
     static struct names names;
-    struct object_path prefix = path_folder(&rig->timeline, folder);
+    struct object_path prefix = path_folder(&rig->timeline, dir);
     names = (struct names){ .prefix_bytes = strlen(prefix.text) };
     cr_assert_eq(repository_list(rig->repository, prefix.text, "", on_name, &names), REPOSITORY_OK);
     return names.text;

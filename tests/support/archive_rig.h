@@ -1,6 +1,6 @@
-/* archive_rig.h: an archive of a cluster in a folder, made without a cluster.
+/* archive_rig.h: builds an archive in a temporary directory, without a running cluster.
  *
- * Thread: one. A failure ends the test. */
+ * Thread: one. Any error fails the test. */
 #ifndef TESTS_SUPPORT_ARCHIVE_RIG_H
 #define TESTS_SUPPORT_ARCHIVE_RIG_H
 
@@ -10,32 +10,32 @@
 struct archive_rig {
     char root[64];
     struct repository *repository;
-    struct repository *handles[2]; /* the first is `repository` */
+    struct repository *handles[2]; /* handles[0] is `repository` */
     struct worker_pool worker_pool;
     struct timeline_id timeline;
-    uint64_t index; /* of the newest entry in the log */
+    uint64_t index; /* index of the last log entry */
     uint64_t sum;
-    uint64_t term;          /* of the next entries; 0: 1 */
-    uint64_t base_term;     /* of the next base backups; 0: 1 */
-    bool forgets_revisions; /* the next segments do not say theirs, as after an outage */
+    uint64_t term;          /* term of new entries; 0 means 1 */
+    uint64_t base_term;     /* term of new base backups; 0 means 1 */
+    bool forgets_revisions; /* new segments omit their revision, as after an outage */
 };
 
 void archive_rig_begin(struct archive_rig *rig);
 void archive_rig_end(struct archive_rig *rig);
 
-/* Goes on in a new line, which forks off the present one behind parent_index. Its name begins with
- * began_ms. The other fields are filled. */
+/* Starts a new timeline that forks from the current one after parent_index. Its ID is derived from
+ * began_ms. Fills in the ID, the parent and begin_index. */
 void archive_rig_fork(struct archive_rig *rig, struct timeline_record timeline);
 
-/* Adds a segment with so many entries. Entry i makes revision i, at this time. */
+/* Appends a segment of `entries` entries, timestamped wall_ms. Entry i creates revision i. */
 void archive_rig_log(struct archive_rig *rig, size_t entries, uint64_t wall_ms);
 
-/* Adds a complete state at the end of the log. It has no keys. */
+/* Adds an empty base backup at the end of the log. */
 struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms);
 
-/* The names of all objects behind the line's folder, but for the line's own: "base/7/manifest ".
- * Numbers have no leading zeros. Valid until the next call. */
-const char *archive_rig_names(const struct archive_rig *rig, const char *folder);
+/* Lists the objects under `dir` of the current timeline, relative to it and without leading
+ * zeros. Each name is followed by a space. The result is valid until the next call. */
+const char *archive_rig_names(const struct archive_rig *rig, const char *dir);
 
 void archive_rig_catalog(struct archive_rig *rig, struct catalog *ret_catalog);
 

@@ -10,7 +10,7 @@ struct counts_check {
     struct hash_seed seed;
     MDB_cursor *rows;
     struct key_tree_cursor *keys;
-    /* For each level, the block that the walk is in. */
+    /* The current block at each level. */
     struct {
         struct count_row_key start;
         int boundary_level;
@@ -20,9 +20,10 @@ struct counts_check {
     struct error *why;
 };
 
-static bool wrong(struct counts_check *c, const char *what, int level, uint64_t is, uint64_t want)
+static bool mismatch(struct counts_check *c, const char *what, int level, uint64_t is,
+                     uint64_t want)
 {
-    return error_set(c->why, "%s on level %d: %lu, not %lu", what, level, is, want);
+    return error_set(c->why, "%s on level %d: got %lu, expected %lu", what, level, is, want);
 }
 
 static bool block_end(struct counts_check *c, int level)
@@ -33,13 +34,13 @@ static bool block_end(struct counts_check *c, int level)
     bool found;
     enum store_err err = count_row_seek(c->rows, level, boundary, &row, &found);
     if (err != STORE_OK || !found || !slice_equal(row.boundary, boundary))
-        return wrong(c, "a row that cannot be read", level, (uint64_t)err, 0);
+        return mismatch(c, "unreadable row", level, (uint64_t)err, 0);
     c->row_count++;
     if (row.boundary_level != c->blocks[level].boundary_level)
-        return wrong(c, "the level of a boundary", level, (uint64_t)row.boundary_level,
-                     (uint64_t)c->blocks[level].boundary_level);
+        return mismatch(c, "wrong boundary level", level, (uint64_t)row.boundary_level,
+                        (uint64_t)c->blocks[level].boundary_level);
     return row.count == c->blocks[level].count ||
-           wrong(c, "a block's count", level, row.count, c->blocks[level].count);
+           mismatch(c, "wrong block count", level, row.count, c->blocks[level].count);
 }
 
 static void block_begin(struct counts_check *c, int level, struct slice boundary, int highest)
@@ -75,7 +76,7 @@ static bool keys_check(struct counts_check *c)
         err = key_tree_cursor_next(c->keys, &record, &found);
     }
     if (err != STORE_OK)
-        return wrong(c, "the key tree cannot be read", 0, (uint64_t)err, 0);
+        return mismatch(c, "unreadable key tree", 0, (uint64_t)err, 0);
     for (int level = 0; level < COUNT_TREE_LEVELS; level++)
         if (!block_end(c, level))
             return false;
@@ -95,7 +96,7 @@ bool counts_are_right(struct store *store, struct error *error)
     ASSERT(mdb_cursor_open(txn, handles.count, &c.rows) == 0);
     ASSERT(key_tree_cursor_open(txn, handles.key, visible.revision, false, &c.keys) == STORE_OK);
     bool is_right = keys_check(&c) && (c.row_count == stat.ms_entries ||
-                                       wrong(&c, "rows", 0, stat.ms_entries, c.row_count));
+                                       mismatch(&c, "rows", 0, stat.ms_entries, c.row_count));
     key_tree_cursor_close(c.keys);
     mdb_cursor_close(c.rows);
     mdb_txn_abort(txn);

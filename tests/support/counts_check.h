@@ -1,15 +1,15 @@
 /* counts_check.h: checks a store's counts of live keys against its key tree.
  *
- * Thread: the caller's; it uses its own read transaction. Errors: a text that says what is wrong.
- */
+ * Thread: the caller's; it uses its own read transaction. Errors: a message describing the
+ * mismatch. */
 #ifndef TESTS_SUPPORT_COUNTS_CHECK_H
 #define TESTS_SUPPORT_COUNTS_CHECK_H
 
 #include "base/error.h"
 #include "storage/store/store.h"
 
-/* Walks all keys at the published revision and computes every row of the count tree from them. True
- * when no row of the store differs, is missing, or is superfluous. */
+/* Recomputes every row of the count tree from the keys at the published revision. Returns true if
+ * the store has exactly those rows. */
 bool counts_are_right(struct store *store, struct error *error);
 
 #endif

@@ -15,7 +15,7 @@ enum {
     DELAY_MS = 3,
     STALE_REVISIONS = 6,
     BUG_ONE_IN = 12,
-    HALF_ONE_IN = 2
+    PARTIAL_ONE_IN = 2
 };
 
 struct version {
@@ -39,7 +39,7 @@ struct etcd_fake {
     void *closed_owner;
 };
 
-/* One call. It takes effect when its timer first fires, and is answered when the timer fires
+/* A pending call. It is executed when its timer first fires, and responds when the timer fires
  * again. */
 struct held {
     struct etcd_fake *fake;
@@ -49,7 +49,7 @@ struct held {
     ProtobufCMessage *response;
     enum grpc_status status;
     const char *text;
-    bool is_made;
+    bool is_executed;
 };
 
 /* ---- the store ---- */
@@ -136,9 +136,9 @@ static bool compare_holds(const struct etcd_fake *f, const Etcdserverpb__Compare
     return is != to;
 }
 
-/* ---- answers, in the call's arena ---- */
+/* ---- responses, allocated in the call's arena ---- */
 
-static void *make(struct held *h, size_t size)
+static void *call_zalloc(struct held *h, size_t size)
 {
     void *made = arena_zalloc(grpc_call_arena(h->call), size);
     cr_assert(made);
@@ -147,7 +147,7 @@ static void *make(struct held *h, size_t size)
 
 static Etcdserverpb__ResponseHeader *header(struct held *h, int64_t revision)
 {
-    Etcdserverpb__ResponseHeader *made = make(h, sizeof *made);
+    Etcdserverpb__ResponseHeader *made = call_zalloc(h, sizeof *made);
     etcdserverpb__response_header__init(made);
     made->revision = revision;
     return made;
@@ -155,9 +155,9 @@ static Etcdserverpb__ResponseHeader *header(struct held *h, int64_t revision)
 
 static Mvccpb__KeyValue *key_value(struct held *h, uint32_t key, const struct version *v)
 {
-    Mvccpb__KeyValue *kv = make(h, sizeof *kv);
+    Mvccpb__KeyValue *kv = call_zalloc(h, sizeof *kv);
     mvccpb__key_value__init(kv);
-    kv->key = (ProtobufCBinaryData){ .len = KEY_BYTES, .data = make(h, KEY_BYTES) };
+    kv->key = (ProtobufCBinaryData){ .len = KEY_BYTES, .data = call_zalloc(h, KEY_BYTES) };
     kv->key.data[0] = 'k';
     kv->key.data[1] = (uint8_t)('0' + key / 100);
     kv->key.data[2] = (uint8_t)('0' + key / 10 % 10);
@@ -174,10 +174,10 @@ static Etcdserverpb__RangeResponse *range(struct held *h, const Etcdserverpb__Ra
                                           int64_t revision)
 {
     struct etcd_fake *f = h->fake;
-    Etcdserverpb__RangeResponse *made = make(h, sizeof *made);
+    Etcdserverpb__RangeResponse *made = call_zalloc(h, sizeof *made);
     etcdserverpb__range_response__init(made);
     uint32_t first = key_number(r->key), end = end_number(r->key, r->range_end);
-    made->kvs = make(h, (end - first) * sizeof(Mvccpb__KeyValue *));
+    made->kvs = call_zalloc(h, (end - first) * sizeof(Mvccpb__KeyValue *));
     made->header = header(h, f->revision);
     int64_t at = r->revision > 0 ? r->revision : revision;
     for (uint32_t k = first; k < end; k++) {
@@ -194,22 +194,22 @@ static Etcdserverpb__RangeResponse *range(struct held *h, const Etcdserverpb__Ra
 
 /* ---- methods ---- */
 
-/* Whether to show the bug this time. Always false when the fake does not have this bug. */
-static bool shows_bug(struct etcd_fake *f, enum etcd_fake_bug bug)
+/* Decides whether to trigger `bug` now. Always returns false if another bug is configured. */
+static bool triggers_bug(struct etcd_fake *f, enum etcd_fake_bug bug)
 {
-    /* Few transactions can be made by half. */
-    uint64_t one_in = bug == ETCD_FAKE_HALF_TXN ? HALF_ONE_IN : BUG_ONE_IN;
+    /* Few transactions qualify for partial application, so trigger that bug more often. */
+    uint64_t one_in = bug == ETCD_FAKE_PARTIAL_TXN ? PARTIAL_ONE_IN : BUG_ONE_IN;
     bool shows = f->options.bug == bug && prng_below(&f->chance, one_in) == 0;
     f->bugs_shown += shows;
     return shows;
 }
 
-static int64_t a_while_ago(const struct etcd_fake *f)
+static int64_t stale_revision(const struct etcd_fake *f)
 {
     return f->revision > STALE_REVISIONS ? f->revision - STALE_REVISIONS : 1;
 }
 
-static void range_make(struct held *h, const Etcdserverpb__RangeRequest *r)
+static void range_execute(struct held *h, const Etcdserverpb__RangeRequest *r)
 {
     struct etcd_fake *f = h->fake;
     if (r->revision > 0 && r->revision < f->compacted) {
@@ -218,11 +218,11 @@ static void range_make(struct held *h, const Etcdserverpb__RangeRequest *r)
         return;
     }
     Etcdserverpb__RangeResponse *made;
-    if (!r->serializable && r->revision == 0 && shows_bug(f, ETCD_FAKE_STALE_READ)) {
-        made = range(h, r, a_while_ago(f));
-        made->header->revision = a_while_ago(f);
-    } else if (r->revision == 0 && shows_bug(f, ETCD_FAKE_STALE_VALUE)) {
-        made = range(h, r, a_while_ago(f));
+    if (!r->serializable && r->revision == 0 && triggers_bug(f, ETCD_FAKE_STALE_READ)) {
+        made = range(h, r, stale_revision(f));
+        made->header->revision = stale_revision(f);
+    } else if (r->revision == 0 && triggers_bug(f, ETCD_FAKE_STALE_VALUE)) {
+        made = range(h, r, stale_revision(f));
     } else {
         made = range(h, r, f->revision);
     }
@@ -232,7 +232,7 @@ static void range_make(struct held *h, const Etcdserverpb__RangeRequest *r)
 static Etcdserverpb__PutResponse *put(struct held *h, const Etcdserverpb__PutRequest *r,
                                       int64_t revision)
 {
-    Etcdserverpb__PutResponse *made = make(h, sizeof *made);
+    Etcdserverpb__PutResponse *made = call_zalloc(h, sizeof *made);
     etcdserverpb__put_response__init(made);
     uint32_t key = key_number(r->key);
     const struct version *old = version_at(h->fake, key, revision);
@@ -242,12 +242,12 @@ static Etcdserverpb__PutResponse *put(struct held *h, const Etcdserverpb__PutReq
     return made;
 }
 
-static void put_make(struct held *h, const Etcdserverpb__PutRequest *r)
+static void put_execute(struct held *h, const Etcdserverpb__PutRequest *r)
 {
     struct etcd_fake *f = h->fake;
-    Etcdserverpb__PutResponse *made = make(h, sizeof *made);
+    Etcdserverpb__PutResponse *made = call_zalloc(h, sizeof *made);
     etcdserverpb__put_response__init(made);
-    if (!shows_bug(f, ETCD_FAKE_LOST_WRITE))
+    if (!triggers_bug(f, ETCD_FAKE_LOST_WRITE))
         made = put(h, r, ++f->revision);
     made->header = header(h, f->revision);
     h->response = &made->base;
@@ -257,10 +257,10 @@ static Etcdserverpb__DeleteRangeResponse *delete_range(struct held *h,
                                                        const Etcdserverpb__DeleteRangeRequest *r,
                                                        int64_t revision)
 {
-    Etcdserverpb__DeleteRangeResponse *made = make(h, sizeof *made);
+    Etcdserverpb__DeleteRangeResponse *made = call_zalloc(h, sizeof *made);
     etcdserverpb__delete_range_response__init(made);
     uint32_t first = key_number(r->key), end = end_number(r->key, r->range_end);
-    made->prev_kvs = make(h, (end - first) * sizeof(Mvccpb__KeyValue *));
+    made->prev_kvs = call_zalloc(h, (end - first) * sizeof(Mvccpb__KeyValue *));
     for (uint32_t k = first; k < end && r->prev_kv; k++) {
         const struct version *old = version_at(h->fake, k, revision);
         if (old->version > 0)
@@ -270,7 +270,7 @@ static Etcdserverpb__DeleteRangeResponse *delete_range(struct held *h,
     return made;
 }
 
-static void delete_make(struct held *h, const Etcdserverpb__DeleteRangeRequest *r)
+static void delete_execute(struct held *h, const Etcdserverpb__DeleteRangeRequest *r)
 {
     struct etcd_fake *f = h->fake;
     Etcdserverpb__DeleteRangeResponse *made = delete_range(h, r, f->revision + 1);
@@ -279,10 +279,10 @@ static void delete_make(struct held *h, const Etcdserverpb__DeleteRangeRequest *
     h->response = &made->base;
 }
 
-static Etcdserverpb__ResponseOp *step_make(struct held *h, const Etcdserverpb__RequestOp *op,
-                                           int64_t revision, bool *wrote)
+static Etcdserverpb__ResponseOp *op_execute(struct held *h, const Etcdserverpb__RequestOp *op,
+                                            int64_t revision, bool *wrote)
 {
-    Etcdserverpb__ResponseOp *made = make(h, sizeof *made);
+    Etcdserverpb__ResponseOp *made = call_zalloc(h, sizeof *made);
     etcdserverpb__response_op__init(made);
     if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE) {
         made->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
@@ -304,36 +304,36 @@ static bool is_put(const Etcdserverpb__RequestOp *op)
     return op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
 }
 
-static void txn_make(struct held *h, const Etcdserverpb__TxnRequest *r)
+static void txn_execute(struct held *h, const Etcdserverpb__TxnRequest *r)
 {
     struct etcd_fake *f = h->fake;
-    Etcdserverpb__TxnResponse *made = make(h, sizeof *made);
+    Etcdserverpb__TxnResponse *made = call_zalloc(h, sizeof *made);
     etcdserverpb__txn_response__init(made);
     made->succeeded = true;
     for (size_t i = 0; i < r->n_compare; i++)
         made->succeeded = made->succeeded && compare_holds(f, r->compare[i]);
     if (!made->succeeded)
-        made->succeeded = shows_bug(f, ETCD_FAKE_COMPARE_MISSED);
+        made->succeeded = triggers_bug(f, ETCD_FAKE_COMPARE_MISSED);
     size_t count = made->succeeded ? r->n_success : r->n_failure;
     Etcdserverpb__RequestOp **ops = made->succeeded ? r->success : r->failure;
     bool wrote = false;
-    bool is_half =
-        count > 1 && is_put(ops[0]) && is_put(ops[1]) && shows_bug(f, ETCD_FAKE_HALF_TXN);
-    made->responses = make(h, (count + 1) * sizeof(Etcdserverpb__ResponseOp *));
+    bool is_partial =
+        count > 1 && is_put(ops[0]) && is_put(ops[1]) && triggers_bug(f, ETCD_FAKE_PARTIAL_TXN);
+    made->responses = call_zalloc(h, (count + 1) * sizeof(Etcdserverpb__ResponseOp *));
     for (size_t i = 0; i < count; i++) {
-        /* For a half transaction, the first put is made again instead of the second. */
-        const Etcdserverpb__RequestOp *op = is_half && i == 1 ? ops[0] : ops[i];
-        made->responses[made->n_responses++] = step_make(h, op, f->revision + 1, &wrote);
+        /* To apply the transaction partly, repeat the first put in place of the second. */
+        const Etcdserverpb__RequestOp *op = is_partial && i == 1 ? ops[0] : ops[i];
+        made->responses[made->n_responses++] = op_execute(h, op, f->revision + 1, &wrote);
     }
     f->revision += wrote;
     made->header = header(h, f->revision);
     h->response = &made->base;
 }
 
-static void compact_make(struct held *h, const Etcdserverpb__CompactionRequest *r)
+static void compact_execute(struct held *h, const Etcdserverpb__CompactionRequest *r)
 {
     struct etcd_fake *f = h->fake;
-    Etcdserverpb__CompactionResponse *made = make(h, sizeof *made);
+    Etcdserverpb__CompactionResponse *made = call_zalloc(h, sizeof *made);
     etcdserverpb__compaction_response__init(made);
     if (r->revision <= f->compacted) {
         h->status = GRPC_OUT_OF_RANGE;
@@ -345,54 +345,54 @@ static void compact_make(struct held *h, const Etcdserverpb__CompactionRequest *
     h->response = &made->base;
 }
 
-static void request_make(struct held *h)
+static void request_execute(struct held *h)
 {
     const ProtobufCMessage *m = h->request;
     if (m->descriptor == &etcdserverpb__range_request__descriptor)
-        range_make(h, (const void *)m);
+        range_execute(h, (const void *)m);
     else if (m->descriptor == &etcdserverpb__put_request__descriptor)
-        put_make(h, (const void *)m);
+        put_execute(h, (const void *)m);
     else if (m->descriptor == &etcdserverpb__delete_range_request__descriptor)
-        delete_make(h, (const void *)m);
+        delete_execute(h, (const void *)m);
     else if (m->descriptor == &etcdserverpb__txn_request__descriptor)
-        txn_make(h, (const void *)m);
+        txn_execute(h, (const void *)m);
     else
-        compact_make(h, (const void *)m);
+        compact_execute(h, (const void *)m);
 }
 
-static void unhappy(struct held *h, enum grpc_status status, const char *text)
+static void held_fail(struct held *h, enum grpc_status status, const char *text)
 {
     h->status = status;
     h->text = text;
 }
 
-/* Applies the call, or refuses it. */
-static void held_make(struct held *h)
+/* Executes or rejects the call. */
+static void held_execute(struct held *h)
 {
     struct etcd_fake *f = h->fake;
-    uint64_t luck = prng_below(&f->chance, 100);
+    uint64_t roll = prng_below(&f->chance, 100);
     bool is_write = h->request->descriptor != &etcdserverpb__range_request__descriptor &&
                     h->request->descriptor != &etcdserverpb__compaction_request__descriptor;
-    if (is_write && shows_bug(f, ETCD_FAKE_REFUSED_MADE)) {
-        request_make(h);
-        unhappy(h, GRPC_UNAVAILABLE, "etcdserver: no leader");
-    } else if (luck < f->options.refuse_percent) {
-        unhappy(h, GRPC_UNAVAILABLE, "etcdserver: no leader");
-    } else if (luck < f->options.refuse_percent + f->options.forget_percent) {
-        unhappy(h, GRPC_UNAVAILABLE, "etcdserver: request timed out");
+    if (is_write && triggers_bug(f, ETCD_FAKE_FALSE_REFUSAL)) {
+        request_execute(h);
+        held_fail(h, GRPC_UNAVAILABLE, "etcdserver: no leader");
+    } else if (roll < f->options.refuse_percent) {
+        held_fail(h, GRPC_UNAVAILABLE, "etcdserver: no leader");
+    } else if (roll < f->options.refuse_percent + f->options.forget_percent) {
+        held_fail(h, GRPC_UNAVAILABLE, "etcdserver: request timed out");
     } else {
-        request_make(h);
-        if (h->status == GRPC_OK && is_write && shows_bug(f, ETCD_FAKE_APPLIED_TWICE)) {
+        request_execute(h);
+        if (h->status == GRPC_OK && is_write && triggers_bug(f, ETCD_FAKE_APPLIED_TWICE)) {
             ProtobufCMessage *first = h->response;
-            request_make(h);
+            request_execute(h);
             h->response = first;
         }
-        if (luck >= 100 - f->options.hide_percent)
-            unhappy(h, GRPC_UNAVAILABLE, "etcdserver: request timed out");
+        if (roll >= 100 - f->options.hide_percent)
+            held_fail(h, GRPC_UNAVAILABLE, "etcdserver: request timed out");
     }
 }
 
-static void held_answer(struct held *h)
+static void held_respond(struct held *h)
 {
     if (h->status != GRPC_OK) {
         grpc_call_finish(h->call, h->status, h->text);
@@ -414,12 +414,12 @@ static void held_wait(struct held *h)
 static void on_held_timer(void *owner)
 {
     struct held *h = owner;
-    if (h->is_made) {
-        held_answer(h);
+    if (h->is_executed) {
+        held_respond(h);
         return;
     }
-    h->is_made = true;
-    held_make(h);
+    h->is_executed = true;
+    held_execute(h);
     held_wait(h);
 }
 
@@ -466,7 +466,7 @@ static const struct grpc_method methods[] = {
     { "/etcdserverpb.KV/Txn", false, on_txn, NULL },
 };
 
-/* ---- for the tests ---- */
+/* ---- test interface ---- */
 
 struct etcd_fake *etcd_fake_open(const struct etcd_fake_options *options)
 {

@@ -1,27 +1,27 @@
-/* etcd_fake.h: a small correct key-value store that speaks etcd's KV service. It can be told to
- * misbehave. It is for tests of clients, and of the checkers of the histories that they record.
+/* etcd_fake.h: a small, correct key-value store that implements etcd's KV service and can be
+ * configured to misbehave. Used to test clients, and the checkers of the histories they record.
  *
- * It serves on struct io in the test's own thread. Keys are "k000" to "k998"; every version of each
- * is kept. Answers are delayed by times that the seed determines. One fake may have several
- * addresses, like a cluster whose members always agree.
+ * It runs on struct io in the test's own thread. Keys are "k000" to "k998", and every version is
+ * kept. The seed determines the response delays. One fake may listen on several addresses, like a
+ * cluster whose members always agree.
  *
- * Owner: open .. the `fn` of close; the test calls etcd_fake_flush at the end of each turn until
- *        then. */
+ * Owner: from open until the `fn` of close runs. Until then, the test calls etcd_fake_flush at the
+ * end of each turn. */
 #ifndef TESTS_SUPPORT_ETCD_FAKE_H
 #define TESTS_SUPPORT_ETCD_FAKE_H
 
 #include "base/io.h"
 
-/* The bugs that a broken store can have. It shows its bug now and then. */
+/* Bugs that can be injected. The selected bug triggers at random. */
 enum etcd_fake_bug {
     ETCD_FAKE_SOUND,
     ETCD_FAKE_STALE_READ,     /* a linearizable read returns an older state */
     ETCD_FAKE_STALE_VALUE,    /* older values are returned with a new revision */
-    ETCD_FAKE_LOST_WRITE,     /* a put is acknowledged but not made */
-    ETCD_FAKE_APPLIED_TWICE,  /* a transaction is applied again a while later */
-    ETCD_FAKE_REFUSED_MADE,   /* a write is refused with "no leader", but made */
+    ETCD_FAKE_LOST_WRITE,     /* a put is acknowledged but not applied */
+    ETCD_FAKE_APPLIED_TWICE,  /* a write is applied twice */
+    ETCD_FAKE_FALSE_REFUSAL,  /* a write fails with "no leader" but is applied */
     ETCD_FAKE_COMPARE_MISSED, /* a transaction ignores its compares */
-    ETCD_FAKE_HALF_TXN,       /* only the first step of a transaction is made */
+    ETCD_FAKE_PARTIAL_TXN,    /* a transaction is only partly applied */
     ETCD_FAKE_BUGS
 };
 
@@ -29,9 +29,9 @@ struct etcd_fake_options {
     struct io *io;
     uint64_t seed;
     enum etcd_fake_bug bug;
-    uint32_t refuse_percent; /* "no leader", and not made */
-    uint32_t forget_percent; /* "request timed out", and not made */
-    uint32_t hide_percent;   /* "request timed out", and made */
+    uint32_t refuse_percent; /* "no leader"; not applied */
+    uint32_t forget_percent; /* "request timed out"; not applied */
+    uint32_t hide_percent;   /* "request timed out", but applied */
 };
 
 struct etcd_fake;

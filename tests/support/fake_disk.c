@@ -27,13 +27,13 @@ struct fake_names {
 struct fake_file {
     struct fake_file *next_file;
     uint8_t *now;     /* the contents that readers see */
-    uint8_t *durable; /* the contents that surely survive a power failure */
+    uint8_t *durable; /* the contents guaranteed to survive a power failure */
     uint8_t *sectors; /* enum sector_state */
     size_t size;
     size_t durable_size;
     size_t capacity;
     bool is_dir;
-    struct fake_names *states; /* [0] is durable; each change adds one; the last is present */
+    struct fake_names *states; /* [0] is durable, the last is current; one per change */
     size_t state_count;
 };
 
@@ -43,7 +43,7 @@ struct fake_fd {
     bool locked; /* this descriptor holds the file's lock */
 };
 
-/* A write whose process is gone. */
+/* A write that outlived its process. */
 struct fake_late {
     struct fake_late *next;
     struct fake_file *file;
@@ -157,7 +157,7 @@ static struct fake_name *name_find(struct fake_file *dir, const char *name)
     return NULL;
 }
 
-/* Adds a copy of the present names as the new present state, to be changed. */
+/* Pushes a copy of the current directory state, for the caller to modify. */
 static void names_push(struct fake_file *dir)
 {
     ASSERT(dir->state_count < STATES_MAX);
@@ -284,7 +284,7 @@ int fake_disk_remove(struct fake_disk *d, int dir_fd, const char *name)
     return 0;
 }
 
-/* ---- bytes ---- */
+/* ---- file contents ---- */
 
 static bool is_aligned(const struct fake_fd *f, const void *memory, size_t size, uint64_t offset)
 {
@@ -333,7 +333,7 @@ static void file_grow(struct fake_file *file, size_t size)
         file->size = size;
 }
 
-static void sector_settle(struct fake_file *file, size_t sector)
+static void sector_persist(struct fake_file *file, size_t sector)
 {
     size_t at = sector * FAKE_SECTOR_BYTES;
     memcpy(file->durable + at, file->now + at, FAKE_SECTOR_BYTES);
@@ -367,7 +367,7 @@ int fake_disk_write(struct fake_disk *d, int fd, struct slice bytes, uint64_t of
     for (size_t s = (size_t)offset / FAKE_SECTOR_BYTES; s * FAKE_SECTOR_BYTES < end; s++) {
         file->sectors[s] = SECTOR_DIRTY;
         if (durable)
-            sector_settle(file, s);
+            sector_persist(file, s);
     }
     if (durable && end > file->durable_size)
         file->durable_size = end;
@@ -380,8 +380,8 @@ static void write_part(struct fake_file *file, struct slice bytes, uint64_t offs
     /* Write all sectors, none, or a random half: the extremes are where bugs hide. */
     uint64_t odds = prng_below(chance, 4);
     for (size_t at = 0; at < bytes.size;) {
-        size_t room = FAKE_SECTOR_BYTES - ((size_t)offset + at) % FAKE_SECTOR_BYTES;
-        size_t count = room < bytes.size - at ? room : bytes.size - at;
+        size_t sector_left = FAKE_SECTOR_BYTES - ((size_t)offset + at) % FAKE_SECTOR_BYTES;
+        size_t count = sector_left < bytes.size - at ? sector_left : bytes.size - at;
         if (odds == 3 || (odds != 2 && prng_below(chance, 2) == 0)) {
             memcpy(file->now + offset + at, bytes.data + at, count);
             file->sectors[((size_t)offset + at) / FAKE_SECTOR_BYTES] = SECTOR_DIRTY;
@@ -398,7 +398,7 @@ void fake_disk_write_part(struct fake_disk *d, int fd, struct slice bytes, uint6
         write_part(f->file, bytes, offset, chance);
 }
 
-/* ---- writes of processes that are gone ---- */
+/* ---- writes that outlive their process ---- */
 
 void fake_disk_write_late(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset)
 {
@@ -412,7 +412,7 @@ void fake_disk_write_late(struct fake_disk *d, int fd, struct slice bytes, uint6
     d->late_count++;
 }
 
-/* Completes a late write. With `chance`, only a random part of its sectors is written. */
+/* Completes a late write. If `chance` is given, writes only a random subset of its sectors. */
 static void late_end(struct fake_disk *d, struct fake_late **link, struct prng *chance)
 {
     struct fake_late *late = *link;
@@ -464,7 +464,7 @@ int fake_disk_sync(struct fake_disk *d, int fd)
     }
     for (size_t s = 0; s * FAKE_SECTOR_BYTES < file->size; s++)
         if (file->sectors[s] == SECTOR_DIRTY)
-            sector_settle(file, s);
+            sector_persist(file, s);
     file->durable_size = file->size;
     return 0;
 }
@@ -487,7 +487,7 @@ static void file_crash(struct fake_file *file, struct prng *chance)
     for (size_t s = 0; s * FAKE_SECTOR_BYTES < file->size; s++) {
         bool kept = odds == 3 || (odds != 2 && prng_below(chance, 2) == 0);
         if (file->sectors[s] == SECTOR_DIRTY && kept)
-            sector_settle(file, s);
+            sector_persist(file, s);
         file->sectors[s] = SECTOR_CLEAN;
     }
     if (file->durable_size < file->size && prng_below(chance, 2) == 0)
@@ -535,7 +535,7 @@ void fake_disk_crash(struct fake_disk *d, enum fake_crash kind, struct prng *cha
     d->used_bytes = used_bytes(d->root);
 }
 
-/* ---- looking and damaging ---- */
+/* ---- inspection and corruption ---- */
 
 static struct fake_file *path_find(struct fake_disk *d, const char *path)
 {

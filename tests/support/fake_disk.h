@@ -1,10 +1,10 @@
-/* fake_disk.h: files in memory that also track what a power failure would leave of them.
+/* fake_disk.h: an in-memory file system that tracks what would survive a power failure.
  *
- * Every file has the contents that readers see (the page cache) and the durable contents, sector by
- * sector. Every directory has its names in both forms, too. When the process crashes, the cache
- * loses nothing. When the power fails, any subset of the unsynced sectors and some prefix of the
- * unsynced name changes survive. A failed sync drops the data it covered: a later sync that
- * succeeds does not bring it back, as on Linux.
+ * Every file has visible contents (the page cache) and durable contents, tracked per sector.
+ * Directory entries exist in both forms too. A process crash loses nothing from the cache. After a
+ * power failure, an arbitrary subset of the unsynced sectors and a prefix of the unsynced directory
+ * changes survive. As on Linux, a failed sync drops the data it covered, and a later successful
+ * sync does not recover it.
  *
  * Thread: one. Bounds: names of FAKE_NAME_BYTES_MAX; capacity_bytes over all files (ENOSPC).
  * Errors: -errno. */
@@ -18,7 +18,7 @@ enum { FAKE_SECTOR_BYTES = 512, FAKE_NAME_BYTES_MAX = 63 };
 
 enum fake_crash {
     FAKE_CRASH_PROCESS, /* kill -9: the cache survives */
-    FAKE_CRASH_POWER,   /* the cache is lost, except for what was by chance already written out */
+    FAKE_CRASH_POWER,   /* the cache is lost, except what happened to be written back */
 };
 
 struct fake_disk;
@@ -30,7 +30,7 @@ void fake_disk_free(struct fake_disk *d);
  * root. */
 int fake_disk_root(struct fake_disk *d);
 int fake_disk_open(struct fake_disk *d, int dir_fd, const char *name, bool create, bool direct);
-/* -EWOULDBLOCK while another descriptor has the lock; see io.h. */
+/* Returns -EWOULDBLOCK while another descriptor holds the lock; see io.h. */
 int fake_disk_lock(struct fake_disk *d, int dir_fd, const char *name);
 int fake_disk_open_dir(struct fake_disk *d, int dir_fd, const char *name, bool create);
 void fake_disk_close(struct fake_disk *d, int fd);
@@ -39,31 +39,31 @@ size_t fake_disk_open_count(const struct fake_disk *d);
 int64_t fake_disk_size(struct fake_disk *d, int fd);
 int64_t fake_disk_read(struct fake_disk *d, int fd, void *to, size_t size, uint64_t offset);
 int fake_disk_write(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset, bool durable);
-int fake_disk_sync(struct fake_disk *d, int fd); /* for a directory: syncs its names */
+int fake_disk_sync(struct fake_disk *d, int fd); /* on a directory, syncs its entries */
 int fake_disk_rename(struct fake_disk *d, int dir_fd, const char *from, const char *to);
 int fake_disk_remove(struct fake_disk *d, int dir_fd, const char *name);
 
-/* An interrupted write: any subset of its sectors reaches the cache. */
+/* Simulates a torn write: an arbitrary subset of its sectors reaches the cache. */
 void fake_disk_write_part(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset,
                           struct prng *chance);
 
-/* A write that is under way when its process dies. It continues, and reaches the cache through one
- * of the next two functions, or partly when the power fails. The bytes are copied. */
+/* Queues a write that is still in flight when its process dies. It reaches the cache through one of
+ * the next two functions, or in part on a power failure. The bytes are copied. */
 void fake_disk_write_late(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset);
-/* Completes any one late write. False: there is none. */
+/* Completes a random late write. Returns false if there is none. */
 bool fake_disk_late_land(struct fake_disk *d, struct prng *chance);
-/* Like IO_OPEN_OWN: all late writes to this file are complete when it returns. */
+/* Completes all late writes to this file, as IO_OPEN_OWN does. */
 void fake_disk_own(struct fake_disk *d, int fd);
 
-/* A failed sync: the data it should have written is dropped for good. */
+/* Simulates a failed sync: the dirty data never becomes durable. */
 void fake_disk_sync_failed(struct fake_disk *d, int fd);
 
 void fake_disk_crash(struct fake_disk *d, enum fake_crash kind, struct prng *chance);
 
 void fake_disk_set_capacity(struct fake_disk *d, uint64_t capacity_bytes);
 
-/* For tests that inspect or damage files. `path` is relative to the root, with '/' between names. A
- * change applies to both the cache and the durable bytes. -1: no such file. */
+/* For tests that inspect or corrupt files. `path` is relative to the root and '/'-separated.
+ * Changes apply to both the cache and the durable contents. The size of a missing file is -1. */
 int64_t fake_disk_path_size(struct fake_disk *d, const char *path);
 void fake_disk_peek(struct fake_disk *d, const char *path, uint64_t offset, void *to, size_t size);
 void fake_disk_poke(struct fake_disk *d, const char *path, uint64_t offset, struct slice bytes);

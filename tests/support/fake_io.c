@@ -16,7 +16,7 @@ struct fake_op {
     uint32_t generation;
     int fd;
     struct slice bytes;
-    uint64_t bytes_sum; /* to check that nobody changes the buffer during the operation */
+    uint64_t bytes_sum; /* detects changes to the buffer while the operation is in flight */
     uint64_t offset;
     bool durable;
     int error; /* injected by the test */
@@ -94,7 +94,7 @@ void fake_io_reboot(struct fake_io *f)
     memset(f->faults, 0, sizeof f->faults);
 }
 
-/* Counts down to the crash. True: it happens now. */
+/* Counts down to the scheduled crash. Returns true if it has just happened. */
 static bool crash_is_due(struct fake_io *f)
 {
     if (f->dead || f->crash_left == 0 || --f->crash_left > 0)
@@ -118,7 +118,7 @@ void fake_io_be_busy(struct fake_io *f, uint64_t n)
     f->busy_left = n;
 }
 
-/* Counts a call. Returns 0, or the error that it must fail with. */
+/* Counts a call. Returns the injected error, or 0. */
 static int fault_of(struct fake_io *f, enum fake_io_kind kind)
 {
     f->counts[kind]++;
@@ -168,14 +168,14 @@ static void fake_wake_at(struct io *io, uint64_t deadline_ms)
 void fake_io_advance(struct fake_io *f, uint64_t ms)
 {
     f->now_ms += ms;
-    if (ms > 0) /* else now_us would go back */
+    if (ms > 0) /* otherwise now_us would go backwards */
         f->now_us_extra = 0;
     timer_heap_run(&f->timers, f->now_ms);
 }
 
 /* ---- asynchronous writes and syncs ---- */
 
-static int op_begin(struct fake_io *f, const struct fake_op *made, struct io_ref *ret_ref)
+static int op_begin(struct fake_io *f, const struct fake_op *params, struct io_ref *ret_ref)
 {
     if (f->dead)
         return -EIO;
@@ -190,7 +190,7 @@ static int op_begin(struct fake_io *f, const struct fake_op *made, struct io_ref
         slot++;
     struct fake_op *op = &f->ops[slot];
     uint32_t generation = op->generation + 1;
-    *op = *made;
+    *op = *params;
     op->in_use = true;
     op->generation = generation;
     op->bytes_sum = checksum(op->bytes, 0);
@@ -231,7 +231,7 @@ static void fake_cancel(struct io *io, struct io_ref ref)
         op->cancelled = true;
 }
 
-static int32_t op_carry_out(struct fake_io *f, const struct fake_op *op)
+static int32_t op_execute(struct fake_io *f, const struct fake_op *op)
 {
     if (f->dead)
         return -EIO;
@@ -258,7 +258,7 @@ static void op_complete(struct fake_io *f, size_t nth)
         slot++;
     struct fake_op op = f->ops[slot];
     ASSERT(checksum(op.bytes, 0) == op.bytes_sum);
-    int32_t result = op_carry_out(f, &op);
+    int32_t result = op_execute(f, &op);
     f->ops[slot].in_use = false;
     f->op_count--;
     op.fn(op.owner, result);
@@ -308,7 +308,7 @@ bool fake_io_step(struct fake_io *f)
 {
     if (fake_io_waiting(f) == 0)
         return false;
-    IGNORE(crash_is_due(f), "the step goes on either way, with -EIO when dead");
+    IGNORE(crash_is_due(f), "the step continues either way, with -EIO after a crash");
     size_t pick = (size_t)prng_below(&f->chance, fake_io_waiting(f));
     if (pick < f->op_count)
         op_complete(f, pick);
@@ -325,7 +325,7 @@ void fake_io_run(struct fake_io *f)
 
 /* ---- blocking calls ---- */
 
-/* Returns 0 when the call may continue. */
+/* Returns 0 if the call may proceed. */
 static int call_begin(struct fake_io *f, enum fake_io_kind kind)
 {
     if (f->dead || crash_is_due(f))
@@ -419,7 +419,7 @@ static int fake_dir_sync(struct io *io, int dir_fd)
     return err != 0 ? err : fake_disk_sync(f->disk, dir_fd);
 }
 
-/* ---- no network here ---- */
+/* ---- network (not supported) ---- */
 
 static int fake_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound)
 {
@@ -458,7 +458,7 @@ static void fake_shutdown(struct io *io, int fd)
     IGNORE(io == NULL || fd < 0, "no network");
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static const struct io_ops fake_ops = {
     .now_ms = fake_now_ms,

@@ -1,12 +1,11 @@
-/* fake_io.h: struct io over files in memory, in virtual time, on one thread.
+/* fake_io.h: a single-threaded struct io with in-memory files and virtual time.
  *
- * Nothing happens by itself. When the test steps, an asynchronous write or sync completes, or a job
- * runs; the seed chooses which of the waiting ones comes next. Time passes only when the test
- * advances it. Network calls return -ENOSYS.
+ * The test drives everything. Each step completes one asynchronous write or sync, or runs one job;
+ * the seed chooses which. Time passes only when the test advances it. Network calls return -ENOSYS.
  *
- * A crash keeps what the disk keeps (fake_disk.h) and leaves the io dead: operations in flight
- * complete with -EIO and every new call fails, so that the objects under test can be closed. Then
- * fake_io_reboot starts the next life.
+ * After a crash, the disk retains what fake_disk.h describes and the io is dead: operations in
+ * flight complete with -EIO and every new call fails, so that the objects under test can be closed.
+ * fake_io_reboot then makes the io usable again.
  *
  * Owner:  fake_io_new .. fake_io_free. Bounds: FAKE_IO_OPS_MAX in flight, then -EAGAIN. */
 #ifndef TESTS_SUPPORT_FAKE_IO_H
@@ -31,21 +30,22 @@ struct prng *fake_io_chance(struct fake_io *f);
 /* Returns a new descriptor of the root directory. */
 int fake_io_root(struct fake_io *f);
 
-/* Completes one operation, runs one job, or reports one job as done. False: nothing waits. */
+/* Completes one operation, runs one job, or reports one job as done. Returns false if nothing is
+ * pending. */
 bool fake_io_step(struct fake_io *f);
-void fake_io_run(struct fake_io *f); /* steps until nothing waits */
+void fake_io_run(struct fake_io *f); /* steps until nothing is pending */
 size_t fake_io_waiting(const struct fake_io *f);
 
-/* Advances the time and runs the timers that are due. Completions still wait for steps. */
+/* Advances the clock and runs the timers that are due. Does not complete any operation. */
 void fake_io_advance(struct fake_io *f, uint64_t ms);
 
-/* Makes the nth call of this kind from now on (1: the next) fail with -error; an asynchronous
- * one fails when it completes. A failed write leaves any subset of its sectors. nth 0: no call
- * fails. */
+/* Makes the nth call of this kind from now (1: the next) fail with -error. An asynchronous call
+ * fails on completion. A failed write leaves an arbitrary subset of its sectors. nth 0 clears the
+ * fault. */
 void fake_io_fail(struct fake_io *f, enum fake_io_kind kind, uint64_t nth, int error);
 uint64_t fake_io_count(const struct fake_io *f, enum fake_io_kind kind); /* calls so far */
 
-/* Makes the next n calls that would begin an operation return -EAGAIN. */
+/* Makes the next n attempts to start an operation return -EAGAIN. */
 void fake_io_be_busy(struct fake_io *f, uint64_t n);
 
 void fake_io_crash(struct fake_io *f, enum fake_crash kind);

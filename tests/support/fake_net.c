@@ -48,7 +48,7 @@ static uint64_t now_us(struct io *io)
     return 1000 * net_of(io)->now_ms;
 }
 
-/* 2001-09-09 01:46:40 UTC, for as long as a test runs. */
+/* The wall clock is fixed at 2001-09-09 01:46:40 UTC. */
 static uint64_t wall_ms(struct io *io)
 {
     (void)io;
@@ -58,7 +58,7 @@ static uint64_t wall_ms(struct io *io)
 static uint64_t random_none(struct io *io)
 {
     (void)io;
-    return 4; /* any value will do; it is the same in each run */
+    return 4; /* arbitrary, but the same in every run */
 }
 
 static int net_connect(struct io *io, const struct io_addr *addr, io_done_fn *fn, void *owner,
@@ -103,7 +103,7 @@ static int net_recv(struct io *io, int fd, io_recv_fn *fn, void *owner, struct i
 {
     struct fake_net *n = net_of(io);
     struct fake_stream *s = &n->streams[fd];
-    cr_assert(s->open && !s->recv, "one receive on an open stream");
+    cr_assert(s->open && !s->recv, "stream is closed or already receiving");
     if (is_refused(n))
         return -EAGAIN;
     s->recv = fn;
@@ -118,7 +118,7 @@ static int net_send(struct io *io, int fd, struct slice bytes, io_done_fn *fn, v
 {
     struct fake_net *n = net_of(io);
     struct fake_stream *s = &n->streams[fd];
-    cr_assert(s->open && !s->sent, "one send on an open stream");
+    cr_assert(s->open && !s->sent, "stream is closed or already sending");
     if (is_refused(n))
         return -EAGAIN;
     s->sending = bytes;
@@ -139,7 +139,7 @@ static void net_close(struct io *io, int fd)
     if (fd == LISTENER)
         return;
     struct fake_stream *s = &net_of(io)->streams[fd];
-    cr_assert(s->open && !s->recv && !s->sent, "closed once, with nothing in flight");
+    cr_assert(s->open && !s->recv && !s->sent, "stream closed twice or with I/O in flight");
     s->open = false;
 }
 
@@ -187,10 +187,10 @@ void fake_net_init(struct fake_net *n)
 void fake_net_done(struct fake_net *n)
 {
     for (size_t i = 0; i < FAKE_NET_STREAMS; i++) {
-        cr_assert_not(n->streams[i].open, "stream %zu is open", i);
+        cr_assert_not(n->streams[i].open, "stream %zu is still open", i);
         free(n->streams[i].out);
     }
-    cr_assert_eq(n->timers.count, 0, "a timer is set");
+    cr_assert_eq(n->timers.count, 0, "a timer is still set");
     timer_heap_done(&n->timers);
 }
 
@@ -212,8 +212,8 @@ bool fake_net_bytes(struct fake_net *n, int fd, struct slice bytes)
     struct fake_stream *s = &n->streams[fd];
     if (!s->recv || s->shut)
         return false;
-    /* A copy of exactly this size that is freed afterwards. So a sanitizer finds reads past its end
-     * or after the call. */
+    /* Pass an exact-size copy and free it afterwards, so that ASan catches reads past its end or
+     * after the call. */
     uint8_t *copy = malloc(bytes.size);
     cr_assert(copy);
     memcpy(copy, bytes.data, bytes.size);

@@ -1,8 +1,8 @@
 /* fake_net.h: the clock and the streams of struct io, controlled by the test.
  *
- * The test is the clock and the other end of each connection. Bytes arrive when the test says so,
- * sends complete in fake_net_turn, and operations can be made to fail. Outgoing connections are not
- * possible; jobs run at once, inside the call; files do not exist. */
+ * The test drives the clock and plays the remote end of each connection. It delivers bytes
+ * explicitly, completes sends with fake_net_turn, and can make operations fail. There are no
+ * outgoing connections and no files. Jobs run synchronously. */
 #ifndef TESTS_SUPPORT_FAKE_NET_H
 #define TESTS_SUPPORT_FAKE_NET_H
 
@@ -20,7 +20,7 @@ struct fake_stream {
     void *sent_owner;
     bool send_cancelled;
     struct slice sending;
-    uint8_t *out; /* all bytes that were sent */
+    uint8_t *out; /* everything sent so far */
     size_t out_size;
 };
 
@@ -38,13 +38,14 @@ struct fake_net {
 };
 
 void fake_net_init(struct fake_net *n);
-/* Fails the test when a stream is still open. */
+/* Fails the test if a stream is still open. */
 void fake_net_done(struct fake_net *n);
 
-/* Connects a client. Returns the number of its stream; below 0: not accepted, or closed at once. */
+/* Connects a client. Returns its stream number, or -1 if it was not accepted or was closed
+ * immediately. */
 int fake_net_connect(struct fake_net *n);
 
-/* Sends bytes from the client. They are delivered only while the server reads. True: delivered. */
+/* Delivers bytes from the client. Returns false if the server is not reading. */
 bool fake_net_bytes(struct fake_net *n, int fd, struct slice bytes);
 void fake_net_end(struct fake_net *n, int fd);
 

@@ -39,21 +39,21 @@ struct grpc_fixture {
 
 /* ---- the service ---- */
 
-static void answer(struct grpc_call *call, struct slice bytes)
+static void respond(struct grpc_call *call, struct slice bytes)
 {
-    uint8_t *room = grpc_call_send(call, bytes.size);
-    if (!room) {
+    uint8_t *payload = grpc_call_send(call, bytes.size);
+    if (!payload) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room");
         return;
     }
     if (bytes.size > 0)
-        memcpy(room, bytes.data, bytes.size);
+        memcpy(payload, bytes.data, bytes.size);
 }
 
 static void on_unary(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner;
-    answer(call, message);
+    respond(call, message);
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
@@ -82,7 +82,7 @@ static void on_hold(void *owner, struct grpc_call *call, struct slice message)
 static void on_later_time(void *owner)
 {
     struct later *l = owner;
-    answer(l->call, l->message);
+    respond(l->call, l->message);
     grpc_call_finish(l->call, GRPC_OK, NULL);
 }
 
@@ -120,12 +120,12 @@ static void on_repeat(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner;
     size_t size = message.size == 4 ? get_be32(message.data) : 0;
-    uint8_t *room = grpc_call_send(call, size);
-    if (!room) {
+    uint8_t *payload = grpc_call_send(call, size);
+    if (!payload) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room");
         return;
     }
-    repeat_fill(room, size);
+    repeat_fill(payload, size);
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
@@ -143,7 +143,7 @@ static void on_block(void *owner, struct grpc_call *call, struct slice message)
 static void on_stream(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner;
-    answer(call, message);
+    respond(call, message);
 }
 
 static void on_stream_end(void *owner, struct grpc_call *call)
@@ -152,7 +152,7 @@ static void on_stream_end(void *owner, struct grpc_call *call)
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-/* The sum lies in the arena's only block. This list finds it again by its call. */
+/* The running total of a Collect call. It lives in the call's arena and is found through a list. */
 struct collect {
     struct grpc_call *call;
     uint64_t bytes;
@@ -196,11 +196,11 @@ static void on_collect_end(void *owner, struct grpc_call *call)
         on_collect_gone(owner, call);
     char text[32];
     int size = snprintf(text, sizeof text, "%llu", (unsigned long long)bytes);
-    answer(call, slice_of(text, (size_t)size));
+    respond(call, slice_of(text, (size_t)size));
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-/* Sends as many messages as were asked for, each once the previous one has left. */
+/* Sends the requested number of messages, each after the previous one has drained. */
 static void paced_send(void *owner, struct grpc_call *call)
 {
     uint32_t *left = owner;
@@ -210,9 +210,9 @@ static void paced_send(void *owner, struct grpc_call *call)
         return;
     }
     *left -= 1;
-    uint8_t *room = grpc_call_send(call, GRPC_FIXTURE_PACED_BYTES);
-    cr_assert(room);
-    repeat_fill(room, GRPC_FIXTURE_PACED_BYTES);
+    uint8_t *payload = grpc_call_send(call, GRPC_FIXTURE_PACED_BYTES);
+    cr_assert(payload);
+    repeat_fill(payload, GRPC_FIXTURE_PACED_BYTES);
     grpc_call_on_drained(call, paced_send, left);
 }
 
@@ -230,7 +230,7 @@ static void on_token(void *owner, struct grpc_call *call, struct slice message)
     (void)owner;
     (void)message;
     const struct grpc_metadata *m = grpc_call_metadata(call);
-    answer(call, m->authorization);
+    respond(call, m->authorization);
     grpc_call_finish(call, m->has_leader ? GRPC_OK : GRPC_UNAVAILABLE, "no leader is asked for");
 }
 
@@ -245,7 +245,7 @@ static void on_more(void *owner, struct grpc_call *call, struct slice message)
 {
     struct grpc_fixture *f = owner;
     grpc_server_take_more(f->server, 1);
-    answer(call, message);
+    respond(call, message);
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
@@ -264,7 +264,7 @@ static const struct grpc_method methods[] = {
     { "/test.Echo/Unary", false, on_unary, NULL },
 };
 
-/* ---- its thread ---- */
+/* ---- server thread ---- */
 
 static void on_closed(void *owner)
 {
@@ -333,7 +333,7 @@ static void *serve(void *owner)
     return NULL;
 }
 
-/* ---- for the tests ---- */
+/* ---- test interface ---- */
 
 struct grpc_options grpc_fixture_options(void)
 {
@@ -386,14 +386,14 @@ struct grpc_counters grpc_fixture_counters(struct grpc_fixture *f)
     return counters;
 }
 
-bool grpc_fixture_await(struct grpc_fixture *f, bool (*is_so)(const struct grpc_counters *c))
+bool grpc_fixture_await(struct grpc_fixture *f, bool (*predicate)(const struct grpc_counters *c))
 {
     struct timespec until;
     clock_gettime(CLOCK_REALTIME, &until);
     until.tv_sec += AWAIT_S;
     int error = 0;
     pthread_mutex_lock(&f->mutex);
-    while (!is_so(&f->counters) && error == 0)
+    while (!predicate(&f->counters) && error == 0)
         error = pthread_cond_timedwait(&f->turned, &f->mutex, &until);
     pthread_mutex_unlock(&f->mutex);
     return error == 0;

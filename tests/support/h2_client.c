@@ -44,11 +44,11 @@ static struct call *call_find(const struct h2_client *c, int32_t id)
     return NULL;
 }
 
-/* ---- what nghttp2 tells ---- */
+/* ---- nghttp2 callbacks ---- */
 
-static void text_copy(char *to, size_t room, const uint8_t *value, size_t size)
+static void text_copy(char *to, size_t capacity, const uint8_t *value, size_t size)
 {
-    size_t kept = size < room - 1 ? size : room - 1;
+    size_t kept = size < capacity - 1 ? size : capacity - 1;
     if (kept > 0)
         memcpy(to, value, kept);
     to[kept] = '\0';
@@ -67,7 +67,7 @@ static int on_header(nghttp2_session *ng, const nghttp2_frame *frame, const uint
     struct h2_reply *r = &call->reply;
     char text[H2_CLIENT_TEXT_BYTES];
     text_copy(text, sizeof text, value, value_size);
-    const char *field = (const char *)name; /* nghttp2 ends names with a NUL */
+    const char *field = (const char *)name; /* nghttp2 NUL-terminates names */
     if (strcmp(field, ":status") == 0)
         r->http_status = (int)strtol(text, NULL, 10);
     else if (strcmp(field, "grpc-status") == 0)
@@ -157,8 +157,8 @@ static ssize_t on_send(nghttp2_session *ng, const uint8_t *data, size_t size, in
     return sent;
 }
 
-static ssize_t on_read(nghttp2_session *ng, int32_t id, uint8_t *to, size_t room, uint32_t *flags,
-                       nghttp2_data_source *source, void *owner)
+static ssize_t on_read(nghttp2_session *ng, int32_t id, uint8_t *to, size_t capacity,
+                       uint32_t *flags, nghttp2_data_source *source, void *owner)
 {
     (void)ng;
     (void)id;
@@ -166,7 +166,7 @@ static ssize_t on_read(nghttp2_session *ng, int32_t id, uint8_t *to, size_t room
     struct call *call = source->ptr;
     if (call->out_size == 0 && !call->out_ends)
         return NGHTTP2_ERR_DEFERRED;
-    size_t size = call->out_size < room ? call->out_size : room;
+    size_t size = call->out_size < capacity ? call->out_size : capacity;
     if (size > 0)
         memcpy(to, call->out, size);
     call->out_size -= size;
@@ -258,7 +258,7 @@ bool h2_client_flush(struct h2_client *c)
     return !c->ended;
 }
 
-/* Sends, waits for bytes, and handles them. False: nothing came in time. */
+/* Flushes, then waits for input and processes it. Returns false on timeout. */
 static bool turn(struct h2_client *c)
 {
     h2_client_flush(c);
@@ -337,7 +337,7 @@ bool h2_client_data(struct h2_client *c, int32_t id, struct slice bytes, bool en
     if (!call || !call_add(call, bytes, end))
         return false;
     int error = nghttp2_session_resume_data(c->ng, id);
-    return error == 0 || error == NGHTTP2_ERR_INVALID_ARGUMENT; /* not begun: nothing to resume */
+    return error == 0 || error == NGHTTP2_ERR_INVALID_ARGUMENT; /* not started: nothing to resume */
 }
 
 bool h2_client_reset(struct h2_client *c, int32_t id, uint32_t code)

@@ -1,7 +1,7 @@
 /* h2_client.h: a gRPC client for tests: nghttp2 on one socket, driven by poll(2).
  *
- * A test begins calls and then waits for them; nothing runs in the background. Every wait ends
- * after H2_CLIENT_WAIT_MS at the latest and then returns false, which the test should assert on.
+ * A test starts calls and then waits for them; nothing runs in the background. Every wait times out
+ * after H2_CLIENT_WAIT_MS and returns false, which the test should check.
  * Owner: the caller. Thread: one at a time. */
 #ifndef TESTS_SUPPORT_H2_CLIENT_H
 #define TESTS_SUPPORT_H2_CLIENT_H
@@ -16,7 +16,7 @@ struct h2_client_options {
     uint32_t window_bytes; /* for each stream and for the connection; 0: 16 MiB */
 };
 
-/* The answer on one stream. */
+/* The response on one stream. */
 struct h2_reply {
     int32_t id;
     bool closed;
@@ -27,13 +27,12 @@ struct h2_reply {
     char text[H2_CLIENT_TEXT_BYTES]; /* grpc-message, still percent-encoded */
     char content_type[64];
     char accept_encoding[64];
-    size_t header_blocks; /* 1: the answer is trailers-only */
+    size_t header_blocks; /* 1: a trailers-only response */
     uint8_t *body;        /* bytes of the DATA frames, gRPC prefixes included */
     size_t body_size;
 };
 
-/* Headers that are NULL are left out, except that method and content_type then have gRPC's
- * values. */
+/* NULL headers are omitted, except that method and content_type default to gRPC's values. */
 struct h2_request {
     const char *path;
     const char *method;
@@ -46,15 +45,16 @@ struct h2_request {
 
 struct h2_client;
 
-/* options may be NULL. Returns NULL when it cannot connect. */
+/* `options` may be NULL. Returns NULL if it cannot connect. */
 struct h2_client *h2_client_open(const struct io_addr *addr,
                                  const struct h2_client_options *options);
 void h2_client_close(struct h2_client *c);
 
-/* Returns a plain connected socket, for bytes that are not HTTP/2; below 0: not connected. */
+/* Returns a plain connected socket for sending raw bytes, or -1 if it cannot connect. */
 int h2_client_socket(const struct io_addr *addr);
 
-/* Begins a call with these first bytes. end: there will be no more. Below 0: nghttp2 refused it. */
+/* Starts a call with these initial bytes; `end` half-closes the stream. Returns the stream ID, or a
+ * negative value if nghttp2 rejects the call. */
 int32_t h2_client_call(struct h2_client *c, const struct h2_request *request, struct slice bytes,
                        bool end);
 bool h2_client_data(struct h2_client *c, int32_t id, struct slice bytes, bool end);
@@ -65,8 +65,8 @@ bool h2_client_settings(struct h2_client *c, const nghttp2_settings_entry *entri
 /* Sends what is queued, without reading. */
 bool h2_client_flush(struct h2_client *c);
 
-/* Waits until the stream is closed; h2_client_forget frees the reply. NULL: it was not closed in
- * time. */
+/* Waits until the stream is closed. Returns the reply, which h2_client_forget frees, or NULL on
+ * timeout. */
 const struct h2_reply *h2_client_wait(struct h2_client *c, int32_t id);
 /* Waits until the stream has received this many bytes of DATA. */
 const struct h2_reply *h2_client_wait_body(struct h2_client *c, int32_t id, size_t bytes);
@@ -74,18 +74,18 @@ void h2_client_forget(struct h2_client *c, int32_t id);
 
 /* Waits until the server has closed the connection. */
 bool h2_client_wait_end(struct h2_client *c);
-/* Waits until the server has answered and sent these numbers of pings since the beginning. */
+/* Waits until the server has acknowledged `answered` pings and sent `received` pings in total. */
 bool h2_client_wait_pings(struct h2_client *c, size_t answered, size_t received);
 /* Waits until both sides have acknowledged the other's SETTINGS. */
 bool h2_client_wait_settings(struct h2_client *c);
 
-/* The code of the server's GOAWAY, or -1, and its debug data. */
+/* Returns the error code of the server's GOAWAY, or -1, and its debug data. */
 int64_t h2_client_goaway(const struct h2_client *c, const char **ret_debug);
 uint32_t h2_client_setting(const struct h2_client *c, nghttp2_settings_id id);
 int h2_client_fd(const struct h2_client *c);
 
-/* Writes one message with its prefix and returns the size. `to` has room for the gRPC prefix and
- * message.size bytes. */
+/* Writes one message with its gRPC prefix to `to`, which must be large enough for both. Returns the
+ * total size. */
 size_t h2_message(uint8_t *to, uint8_t flags, struct slice message);
 
 #endif

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { OPS_MAX = 1 << 20, NS_A_STEP = 1000 };
+enum { OPS_MAX = 1 << 20, NS_PER_STEP = 1000 };
 
 struct history_maker {
     struct check_history history;
@@ -40,7 +40,7 @@ struct check_history *history_maker_history(struct history_maker *m)
 
 static size_t invoke(struct history_maker *m, uint32_t process, const char *f)
 {
-    struct check_op *op = check_history_invoke(&m->history, m->now_ns += NS_A_STEP);
+    struct check_op *op = check_history_invoke(&m->history, m->now_ns += NS_PER_STEP);
     cr_assert(op);
     op->f = f;
     op->process = process;
@@ -149,7 +149,7 @@ void history_maker_effect(struct history_maker *m, size_t i)
 
 void history_maker_end(struct history_maker *m, size_t op, enum check_end end)
 {
-    check_history_end(&m->history, op, end, m->now_ns += NS_A_STEP);
+    check_history_end(&m->history, op, end, m->now_ns += NS_PER_STEP);
 }
 
 void history_maker_finish(struct history_maker *m, size_t op)
@@ -158,7 +158,7 @@ void history_maker_finish(struct history_maker *m, size_t op)
     history_maker_end(m, op, CHECK_OK);
 }
 
-/* ---- at random ---- */
+/* ---- random histories ---- */
 
 static size_t invoke_any(struct history_maker *m, struct prng *p, uint32_t process, bool single)
 {
@@ -198,7 +198,7 @@ static size_t invoke_any(struct history_maker *m, struct prng *p, uint32_t proce
     }
 }
 
-enum phase { IDLE, INVOKED, EFFECTIVE, LATE /* reported as unknown, effect still to come */ };
+enum phase { IDLE, INVOKED, EFFECTIVE, LATE /* reported as unknown, not yet applied */ };
 
 struct client {
     enum phase phase;

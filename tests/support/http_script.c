@@ -14,14 +14,14 @@ static const struct http_step *script;
 static int listen_fd;
 static pthread_t thread;
 static char echo[256];
-static char wrong[1024]; /* the first step that was not as expected */
+static char mismatch[1024]; /* describes the first unexpected request */
 
-/* Reads a head, and the body that it announces. */
-static void request_read(int fd, char *to, size_t room)
+/* Reads a request head and the body that it announces. */
+static void request_read(int fd, char *to, size_t capacity)
 {
     size_t size = 0, wanted = SIZE_MAX;
-    while (size < wanted && size + 1 < room) {
-        ssize_t got = read(fd, to + size, room - size - 1);
+    while (size < wanted && size + 1 < capacity) {
+        ssize_t got = read(fd, to + size, capacity - size - 1);
         if (got <= 0)
             break;
         size += (size_t)got;
@@ -35,7 +35,7 @@ static void request_read(int fd, char *to, size_t room)
     to[size] = '\0';
 }
 
-/* Keeps the line of the header that some answer is to repeat. */
+/* Saves the header line that a later response must repeat. */
 static void echo_note(const char *request)
 {
     for (const struct http_step *step = script; step->expected[0] != NULL; step++) {
@@ -45,15 +45,15 @@ static void echo_note(const char *request)
     }
 }
 
-static void answer_write(int fd, const struct http_step *step)
+static void response_write(int fd, const struct http_step *step)
 {
     static char head[128 << 10];
     const char *body = step->body != NULL ? step->body : "";
-    if (step->answer == NULL)
+    if (step->response == NULL)
         return;
     int size = snprintf(head, sizeof head,
                         "HTTP/1.1 %s%s\r\nconnection: close\r\ncontent-length: %zu\r\n\r\n",
-                        step->answer, step->echo != NULL ? echo : "", strlen(body));
+                        step->response, step->echo != NULL ? echo : "", strlen(body));
     cr_assert_eq(write(fd, head, (size_t)size), size);
     cr_assert_eq(write(fd, body, strlen(body)), (ssize_t)strlen(body));
 }
@@ -65,16 +65,16 @@ static void *serve(void *unused)
     for (const struct http_step *step = script; step->expected[0] != NULL; step++) {
         int fd = accept(listen_fd, NULL, NULL);
         if (fd < 0) {
-            snprintf(wrong, sizeof wrong, "step %zu was not asked for", (size_t)(step - script));
+            snprintf(mismatch, sizeof mismatch, "step %zu got no request", (size_t)(step - script));
             break;
         }
         request_read(fd, request, sizeof request);
         echo_note(request);
         for (size_t i = 0; i < 4 && step->expected[i] != NULL; i++)
-            if (strstr(request, step->expected[i]) == NULL && wrong[0] == '\0')
-                snprintf(wrong, sizeof wrong, "step %zu has no \"%s\":\n%.800s",
+            if (strstr(request, step->expected[i]) == NULL && mismatch[0] == '\0')
+                snprintf(mismatch, sizeof mismatch, "step %zu: request lacks \"%s\":\n%.800s",
                          (size_t)(step - script), step->expected[i], request);
-        answer_write(fd, step);
+        response_write(fd, step);
         close(fd);
     }
     return NULL;
@@ -86,7 +86,7 @@ uint16_t http_script_begin(const struct http_step *steps)
                                    .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
     socklen_t size = sizeof address;
     script = steps;
-    wrong[0] = '\0';
+    mismatch[0] = '\0';
     listen_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     cr_assert_eq(bind(listen_fd, (struct sockaddr *)&address, size), 0);
     cr_assert_eq(listen(listen_fd, 16), 0);
@@ -97,8 +97,8 @@ uint16_t http_script_begin(const struct http_step *steps)
 
 void http_script_end(void)
 {
-    shutdown(listen_fd, SHUT_RDWR); /* wakes it if it waits for a request that never came */
+    shutdown(listen_fd, SHUT_RDWR); /* wakes the thread if it is blocked in accept */
     pthread_join(thread, NULL);
     close(listen_fd);
-    cr_assert_str_eq(wrong, "");
+    cr_assert_str_eq(mismatch, "");
 }

@@ -15,7 +15,7 @@ static uint64_t now_ms(struct io *io)
 static uint64_t random_none(struct io *io)
 {
     (void)io;
-    return 4; /* any value will do; it is the same in each run */
+    return 4; /* arbitrary, but the same in every run */
 }
 
 static void job_pause(struct io *io, uint32_t us)

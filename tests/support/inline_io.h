@@ -1,5 +1,5 @@
-/* inline_io.h: a struct io for tests of jobs. offload runs the job and then its completion at once,
- * inside the call. Time stands still. Everything else is refused with -ENOSYS. */
+/* inline_io.h: a struct io for testing jobs. offload runs the job and its completion callback
+ * synchronously. The clock does not advance, and everything else fails with -ENOSYS. */
 #ifndef TESTS_SUPPORT_INLINE_IO_H
 #define TESTS_SUPPORT_INLINE_IO_H
 
@@ -10,7 +10,6 @@ struct inline_io {
     uint64_t now_us; /* only the test changes it */
 };
 
-/* Initialises *io in place. */
 void inline_io_init(struct inline_io *io);
 
 #endif

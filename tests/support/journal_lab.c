@@ -44,7 +44,7 @@ void lab_free(struct lab *lab)
     free(lab);
 }
 
-/* ---- against the model ---- */
+/* ---- checks against the model ---- */
 
 static bool log_matches(const struct lab *lab, const struct lab_state *state)
 {
@@ -66,7 +66,8 @@ static bool vote_matches(struct raft_hard_state hard, const struct lab_state *st
     return hard.term == state->hard.term && hard.vote == state->hard.vote;
 }
 
-/* The term and vote of the write in flight may be in their slot before its batch is on the disk. */
+/* Checks the recovered state. The term and vote of the write in flight may reach their slot before
+ * its batch is on disk. */
 static void recovery_check(struct lab *lab)
 {
     struct raft_hard_state hard = lab->recovery.hard;
@@ -76,7 +77,7 @@ static void recovery_check(struct lab *lab)
         log_matches(lab, &lab->durable) && (vote_matches(hard, &lab->durable) ||
                                             (lab->in_flight && vote_matches(hard, &lab->pending)));
     cr_assert(is_pending || is_durable,
-              "neither the state before the write in flight (%d) nor the one after it: "
+              "recovered neither the state before the write in flight (%d) nor the one after it: "
               "%zu entries, term %lu, vote %lu; durable %lu after %lu, term %lu, vote %lu",
               lab->in_flight, lab->recovery.entry_count, hard.term, hard.vote, lab->durable.last,
               lab->flushed.index, lab->durable.hard.term, lab->durable.hard.vote);
@@ -92,7 +93,7 @@ static void snapshot_recover(struct lab *lab)
     bool found = false;
     struct raft_pos pos = { 0 };
     if (lab->snapshot.index == 0 || journal_find_reset(&lab->options, &found, &pos) != JOURNAL_OK)
-        return; /* journal_open will report what is wrong */
+        return; /* journal_open will report any error */
     if (found && pos.index == lab->snapshot.index && pos.term == lab->snapshot.term) {
         lab->flushed = pos;
         /* When the log ends at the reset, this term is the only difference between the states
@@ -110,7 +111,7 @@ enum journal_err lab_open(struct lab *lab)
     if (err == JOURNAL_OK)
         recovery_check(lab);
     else
-        cr_assert_eq(lab->recovery.entry_count, 0, "an error comes with no entries");
+        cr_assert_eq(lab->recovery.entry_count, 0, "a failed open must return no entries");
     journal_recovery_done(&lab->recovery);
     return err;
 }
@@ -132,7 +133,7 @@ void lab_close(struct lab *lab)
         fake_io_run(lab->fake);
         fake_io_advance(lab->fake, 1);
     }
-    cr_assert(closed, "the journal does not close");
+    cr_assert(closed, "the journal did not close");
 }
 
 void lab_reboot(struct lab *lab)
@@ -152,7 +153,7 @@ static void on_written(void *owner, enum journal_err err)
     lab->completed = err;
     lab->completed_count++;
     if (err != JOURNAL_OK)
-        return; /* the write may or may not be on the disk */
+        return; /* the write may or may not be on disk */
     lab->durable = lab->pending;
     lab->in_flight = false;
 }
@@ -194,7 +195,7 @@ enum journal_err lab_write(struct lab *lab, const struct lab_batch *batch)
         next.terms[index] = batch->term;
         next.sums[index] = checksum(entries[i], 0);
     }
-    struct journal_batch made = {
+    struct journal_batch request = {
         .hard = batch->hard,
         .reset = batch->reset,
         .reset_pos = batch->reset_pos,
@@ -203,9 +204,9 @@ enum journal_err lab_write(struct lab *lab, const struct lab_batch *batch)
         .positions = positions,
         .entry_count = batch->count,
     };
-    enum journal_err err = journal_write(lab->j, &made, on_written, lab);
+    enum journal_err err = journal_write(lab->j, &request, on_written, lab);
     if (err != JOURNAL_OK)
-        return err; /* no write has begun */
+        return err; /* no write was started */
     if (batch->reset != JOURNAL_RESET_NONE)
         lab->snapshot = batch->reset_pos;
     lab->pending = next;
@@ -218,7 +219,7 @@ void lab_write_now(struct lab *lab, const struct lab_batch *batch)
     uint64_t before = lab->completed_count;
     cr_assert_eq(lab_write(lab, batch), JOURNAL_OK);
     fake_io_run(lab->fake);
-    cr_assert_eq(lab->completed_count, before + 1, "exactly one completion");
+    cr_assert_eq(lab->completed_count, before + 1, "expected exactly one completion");
     cr_assert_eq(lab->completed, JOURNAL_OK);
 }
 

@@ -29,7 +29,7 @@ struct kv_model *kv_model_new(uint64_t seed)
     for (size_t i = 0; i < KV_MODEL_KEYS; i++) {
         m->keys[i] = bytes_of(sizes[i % SIZES], 'a');
         uint8_t *last = (uint8_t *)(uintptr_t)m->keys[i].data + m->keys[i].size - 1;
-        *last = (uint8_t)(i / SIZES * 50); /* may be 0; no two keys are the same */
+        *last = (uint8_t)(i / SIZES * 50); /* may be 0; makes the keys unique */
     }
     qsort(m->keys, KV_MODEL_KEYS, sizeof m->keys[0], key_compare);
     return m;
@@ -73,16 +73,16 @@ struct kv_record *kv_model_change(struct kv_model *m)
     const struct kv_record *before = kv_model_get(m, key, INT64_MAX);
     struct kv_record *r = &m->changes[m->change_count];
     *r = (struct kv_record){ .key = key, .mod = revision_draw(m, key) };
-    bool lives = before && !before->tombstone;
-    if (lives && prng_below(&m->prng, 3) == 0) {
+    bool exists = before && !before->tombstone;
+    if (exists && prng_below(&m->prng, 3) == 0) {
         r->tombstone = true;
         r->value = bytes_of(0, 0);
     } else {
-        /* One value in 16 is large enough for several chunks of the rev tree. */
+        /* One value in 16 may span several chunks of the rev tree. */
         size_t size = prng_below(&m->prng, prng_below(&m->prng, 16) == 0 ? 12000 : 60);
         r->value = bytes_of(size, (uint8_t)prng_next(&m->prng));
-        r->create_revision = lives ? before->create_revision : r->mod.main;
-        r->version = lives ? before->version + 1 : 1;
+        r->create_revision = exists ? before->create_revision : r->mod.main;
+        r->version = exists ? before->version + 1 : 1;
         r->lease = (int64_t)prng_below(&m->prng, 3);
     }
     m->change_count++;

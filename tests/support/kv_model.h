@@ -1,5 +1,5 @@
-/* kv_model.h: the answers that a kv should give, computed from an array of all changes ever
- * made. */
+/* kv_model.h: a reference model of a kv, which computes expected results from an array of all
+ * changes. */
 #ifndef TESTS_SUPPORT_KV_MODEL_H
 #define TESTS_SUPPORT_KV_MODEL_H
 
@@ -16,25 +16,26 @@ struct kv_model {
     struct prng prng;
 };
 
-/* Some keys are short and some long (with child layers), and some are prefixes of others. */
+/* Creates a model with a mix of short keys, long keys (which need child layers), and keys that are
+ * prefixes of others. */
 struct kv_model *kv_model_new(uint64_t seed);
 void kv_model_free(struct kv_model *m);
 
-struct slice kv_model_key(struct kv_model *m); /* a random one */
+struct slice kv_model_key(struct kv_model *m); /* a random key */
 
-/* Makes a random put or delete of a key and records it. It belongs to the last revision, with the
- * next sub, or to a new revision. The caller inserts it. */
+/* Generates and records a random put or delete, either as the next sub-revision of the last
+ * revision or in a new one. The caller inserts it into the kv. */
 struct kv_record *kv_model_change(struct kv_model *m);
 
-/* Ends the last revision: it gets no more changes. A freeze and a view require that. */
+/* Closes the last revision to further changes. Required before a freeze or a view. */
 void kv_model_end_revision(struct kv_model *m);
 
 int64_t kv_model_revision(const struct kv_model *m);
 
-/* The newest change of key with mod.main <= revision; NULL: none. */
+/* Returns the newest change of `key` with mod.main <= revision, or NULL. */
 const struct kv_record *kv_model_get(const struct kv_model *m, struct slice key, int64_t revision);
 
-/* The same hash as kv_view_hash. */
+/* Computes the same hash as kv_view_hash. */
 uint64_t kv_model_hash(const struct kv_model *m, int64_t compact_revision, int64_t revision);
 
 #endif

@@ -32,7 +32,6 @@ bool kv_rig_freeze(struct kv_rig *r, int64_t revision)
     return true;
 }
 
-/* Writes and publishes. The memtable stays, as it does until the loop learns of the flush. */
 void kv_rig_publish(struct kv_rig *r, int64_t revision, int64_t compact_revision)
 {
     struct store_flush flush = store_rig_flush_of(&r->store, kv_frozen(r->kv), NULL, 0);

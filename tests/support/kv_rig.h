@@ -18,15 +18,15 @@ void kv_rig_init(struct kv_rig *r);
 void kv_rig_done(struct kv_rig *r);
 void kv_rig_insert(struct kv_rig *r, struct kv_record *record);
 
-/* Freezes the memtable. `revision` is the newest one inserted. False: KV_FROZEN_MAX are frozen
- * already. */
+/* Freezes the memtable. `revision` is the newest one inserted. Returns false if KV_FROZEN_MAX
+ * memtables are already frozen. */
 bool kv_rig_freeze(struct kv_rig *r, int64_t revision);
 
-/* Writes the oldest frozen memtable and publishes it. The memtable stays, as it does until the loop
- * learns of the flush. */
+/* Writes and publishes the oldest frozen memtable but keeps it, as in the interval before the event
+ * loop sees the flush complete. */
 void kv_rig_publish(struct kv_rig *r, int64_t revision, int64_t compact_revision);
 
-/* The loop learns of the flush: drops the oldest frozen memtable. */
+/* Drops the oldest frozen memtable, as the event loop does when a flush completes. */
 void kv_rig_drop_flushed(struct kv_rig *r);
 
 #endif

@@ -9,7 +9,8 @@
 
 enum loop_engine_choice loop_fixture_engine = LOOP_ENGINE_AUTO;
 
-/* Asks the kernel, not the loop: a defect there must not skip its own tests. */
+/* Probes the kernel directly, so that a bug in the loop cannot cause its own tests to be
+ * skipped. */
 void loop_fixture_need_io_uring(void)
 {
     struct io_uring_params params = { 0 };
@@ -34,10 +35,10 @@ struct loop_options loop_fixture_options(void)
 
 struct loop *loop_fixture_open(const struct loop_options *options)
 {
-    struct loop_options usual = loop_fixture_options();
+    struct loop_options defaults = loop_fixture_options();
     struct loop *l = NULL;
     struct error error;
-    enum loop_err err = loop_open(&l, options ? options : &usual, &error);
+    enum loop_err err = loop_open(&l, options ? options : &defaults, &error);
     cr_assert_eq(err, LOOP_OK, "%s: %s", loop_strerror(err), error.message);
     return l;
 }
@@ -55,8 +56,8 @@ struct settle {
     bool is_quiet;
 };
 
-/* A quiet period does not prove that nothing will come. But what the tests check for comes long
- * before. */
+/* A quiet period does not prove that the loop is idle, but the events that tests check for arrive
+ * much sooner than this. */
 enum { QUIET_MS = 20 };
 
 static void settle_on_timer(void *owner)
@@ -78,7 +79,7 @@ void loop_fixture_settle(struct loop *l)
     struct settle s = { .loop = l, .completions = UINT64_MAX };
     timer_init(&s.timer, settle_on_timer, &s);
     cr_assert(io_timer_set(loop_io(l), &s.timer, io_now_ms(loop_io(l))));
-    while (!s.is_quiet) /* other code may stop the loop meanwhile */
+    while (!s.is_quiet) /* other code may stop the loop early */
         loop_fixture_run(l);
 }
 
@@ -149,7 +150,7 @@ void loop_fixture_on_done(void *done, int32_t result)
 void loop_fixture_on_recv(void *sink, struct slice bytes, int32_t result)
 {
     struct loop_fixture_sink *s = sink;
-    cr_assert_eq(s->ended, 0, "a callback after the last one");
+    cr_assert_eq(s->ended, 0, "callback after the end of the stream");
     s->bytes += bytes.size;
     if (bytes.size > 0)
         return;

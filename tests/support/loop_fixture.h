@@ -1,4 +1,4 @@
-/* loop_fixture.h: a loop for a test, and a connected pair of its sockets.
+/* loop_fixture.h: an event loop for tests, and connected socket pairs on it.
  *
  * All functions fail the test on any error. */
 #ifndef TESTS_SUPPORT_LOOP_FIXTURE_H
@@ -6,13 +6,13 @@
 
 #include "rpc/loop/loop.h"
 
-/* The engine that loop_fixture_options asks for. */
+/* The engine that loop_fixture_options selects. */
 extern enum loop_engine_choice loop_fixture_engine;
 
-/* Skips the test where the kernel refuses io_uring, as it does by default in a container. */
+/* Skips the test if the kernel denies io_uring, as it does by default in containers. */
 void loop_fixture_need_io_uring(void);
 
-/* A test of behaviour that every engine must have. It runs once on each engine. */
+/* Defines a test that runs once on each engine. */
 #define LOOP_TEST(suite, name, ...)                 \
     static void suite##_##name(void);               \
     Test(suite, name##_on_io_uring, ##__VA_ARGS__)  \
@@ -28,22 +28,22 @@ void loop_fixture_need_io_uring(void);
     }                                               \
     static void suite##_##name(void)
 
-/* Small limits, but enough for a few connections. */
+/* Returns small limits that suffice for a few connections. */
 struct loop_options loop_fixture_options(void);
 
-/* options NULL: loop_fixture_options. */
+/* Uses loop_fixture_options if `options` is NULL. */
 struct loop *loop_fixture_open(const struct loop_options *options);
 
 /* Runs the loop until loop_stop. */
 void loop_fixture_run(struct loop *l);
 
-/* Returns once everything that was ready has been handled, together with everything that it
- * caused. */
+/* Runs the loop until it is idle: all ready events, and any that they trigger, have been
+ * handled. */
 void loop_fixture_settle(struct loop *l);
 
 struct io_addr loop_fixture_loopback(void); /* 127.0.0.1:0 */
 
-/* ret_fds gets the connecting end and the accepted end; the caller closes them. */
+/* Stores the connecting end and the accepted end in ret_fds. The caller closes both. */
 void loop_fixture_pair(struct loop *l, int ret_fds[2]);
 
 /* An owner that counts its completions and keeps the last result. */

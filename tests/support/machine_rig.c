@@ -133,7 +133,7 @@ void machine_rig_flush(struct machine_rig *r)
     flush.log_begin = flush.state.applied;
     cr_assert_eq(store_rig_flush(&r->store, &flush), STORE_OK);
     kv_flushed(r->kv);
-    IGNORE(machine_on_flushed(r->machine), "the caller looks at the state");
+    IGNORE(machine_on_flushed(r->machine), "the caller inspects the state");
 }
 
 void machine_rig_restart(struct machine_rig *r)

@@ -1,5 +1,5 @@
-/* machine_rig.h: a state machine over its own store, driven with commands, for tests. All calls
- * assert that they succeed. */
+/* machine_rig.h: a state machine with its own store, which tests drive with commands. Unexpected
+ * errors fail the test. */
 #ifndef TESTS_SUPPORT_MACHINE_RIG_H
 #define TESTS_SUPPORT_MACHINE_RIG_H
 
@@ -14,23 +14,24 @@ struct machine_rig {
     struct kv *kv;
     struct membership membership; /* member 1, "n1" */
     struct machine *machine;
-    struct keyspace *keyspace; /* the machine's */
+    struct keyspace *keyspace; /* owned by the machine */
     struct arena arena;        /* for requests and replies */
-    const char *user;          /* for whom commands are proposed, ... */
-    uint64_t epoch; /* ... and when that was checked; 0: a member proposes them by itself */
-    uint64_t password_epoch; /* of the user's token; 0: no token */
+    const char *user;          /* the user who proposes the commands */
+    uint64_t epoch;            /* auth epoch of the permission check; 0: an internal command */
+    uint64_t password_epoch;   /* of the user's token; 0: no token */
 };
 
 void machine_rig_init(struct machine_rig *r);
-/* The same with the store on a disk, while the other's is in memory. */
+/* Like machine_rig_init, but keeps the store on disk rather than in memory. */
 void machine_rig_init_on_disk(struct machine_rig *r);
 void machine_rig_done(struct machine_rig *r);
 
-/* Applies a command in its own batch. MACHINE_MORE is returned to the caller. reply may be NULL. */
+/* Applies one slice of a command in its own batch, and may return MACHINE_MORE. `reply` may be
+ * NULL. */
 enum machine_err machine_rig_slice(struct machine_rig *r, const Holdfastpb__Command *command,
                                    struct command_reply *reply);
-/* Applies a command to its end. The views in the reply are invalid afterwards, so only its numbers
- * can be used. */
+/* Applies a command to completion. Afterwards only the numbers in the reply are valid, not its
+ * views. */
 enum machine_err machine_rig_apply(struct machine_rig *r, const Holdfastpb__Command *command,
                                    struct command_reply *reply);
 
@@ -45,13 +46,13 @@ enum etcd_error machine_rig_compact(struct machine_rig *r, int64_t revision);
 /* Flushes everything to the store and drops the memtable. */
 void machine_rig_flush(struct machine_rig *r);
 
-/* Restarts the machine from the store. What was not flushed is lost. */
+/* Restarts the machine from the store, losing anything that was not flushed. */
 void machine_rig_crash(struct machine_rig *r);
 
-/* Flushes, and restarts the machine from the store. */
+/* Flushes, then restarts the machine from the store. */
 void machine_rig_restart(struct machine_rig *r);
 
-/* The present value of a key, in the arena; NULL: absent. */
+/* Returns the current value of a key, allocated in the arena, or NULL if the key does not exist. */
 const char *machine_rig_value(struct machine_rig *r, const char *key);
 
 #endif

@@ -12,7 +12,7 @@ struct peer_entries {
     struct raft_entry entries[PEER_ENTRIES_MAX];
 };
 
-/* `count` entries, starting at `first` and all of its term, with payload_bytes each. */
+/* Creates `count` entries of payload_bytes each, starting at `first` and all in its term. */
 struct peer_entries peer_entries_new(struct raft_pos first, uint32_t count, uint32_t payload_bytes);
 
 #endif

@@ -6,9 +6,9 @@
 #include "rpc/wire/addr.h"
 #include "tests/support/loop_fixture.h"
 
-/* ---- what handlers note ---- */
+/* ---- recording handlers ---- */
 
-static void text_note(char to[PEER_RIG_TEXT_BYTES], struct slice text)
+static void text_save(char to[PEER_RIG_TEXT_BYTES], struct slice text)
 {
     cr_assert_lt(text.size, PEER_RIG_TEXT_BYTES);
     memcpy(to, text.data, text.size);
@@ -35,7 +35,7 @@ static void on_refused(void *owner, uint64_t member, struct slice text, enum pee
     cr_assert_neq(member, n->id);
     n->refusals++;
     n->refused_as = why;
-    text_note(n->refused_why, text);
+    text_save(n->refused_why, text);
 }
 
 static void on_link(void *owner, uint64_t member, bool up)
@@ -53,7 +53,7 @@ static void on_process_dead(void *owner, uint64_t member)
     n->deaths++;
 }
 
-static void entries_note(struct peer_rig_node *n, const struct raft_msg_append *append)
+static void entries_save(struct peer_rig_node *n, const struct raft_msg_append *append)
 {
     for (uint32_t i = 0; i < append->entry_count; i++)
         n->entry_bytes += append->entries[i].bytes.size;
@@ -77,7 +77,7 @@ static bool on_raft(void *owner, const struct raft_msg *msg)
     n->raft_count++;
     n->raft = *msg;
     if (msg->type == RAFT_MSG_APPEND)
-        entries_note(n, &msg->append);
+        entries_save(n, &msg->append);
     if (n->remove_in_handler)
         peer_net_remove(n->net, msg->from);
     if (n->close_in_handler) {
@@ -92,7 +92,7 @@ static bool on_formation(void *owner, uint64_t member, struct slice formation)
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
     n->formations++;
-    text_note(n->formation, formation);
+    text_save(n->formation, formation);
     n->formation_bytes = formation.size;
     return !n->refuse_messages;
 }
@@ -103,7 +103,7 @@ static void on_complaint(void *owner, uint64_t member, const char *why)
     cr_assert_neq(member, n->id);
     n->complaints++;
     n->complaint_member = member;
-    text_note(n->complaint_why, slice_of_text(why));
+    text_save(n->complaint_why, slice_of_text(why));
 }
 
 static void on_forward(void *owner, uint64_t member, const struct peer_forward *forward)
@@ -112,7 +112,7 @@ static void on_forward(void *owner, uint64_t member, const struct peer_forward *
     cr_assert_neq(member, n->id);
     n->forwards++;
     n->forward_id = forward->request_id;
-    text_note(n->forward_command, forward->command);
+    text_save(n->forward_command, forward->command);
 }
 
 static void on_forward_refused(void *owner, uint64_t member,
@@ -142,50 +142,51 @@ static void on_forward_reach(void *owner, uint64_t member, const struct peer_for
 }
 
 static void on_join(void *owner, const struct peer_join_query *query,
-                    struct peer_join_response *ret_answer)
+                    struct peer_join_response *ret_response)
 {
     (void)owner;
-    ret_answer->cluster_id = query->peer_url_count;
-    ret_answer->member_id = strlen(query->name);
+    ret_response->cluster_id = query->peer_url_count;
+    ret_response->member_id = strlen(query->name);
 }
 
-static void on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_request *ask)
+static void on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_request *request)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
-    n->asks++;
-    n->ask_id = ask->id;
-    cr_assert_lt(ask->question.size, sizeof n->question);
-    memcpy(n->question, ask->question.data, ask->question.size);
+    n->rpc_requests++;
+    n->rpc_id = request->id;
+    cr_assert_lt(request->question.size, sizeof n->rpc_request);
+    memcpy(n->rpc_request, request->question.data, request->question.size);
 }
 
-static void on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_response *answer)
+static void on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_response *response)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
-    n->answers++;
-    n->answer_index = answer->index;
-    cr_assert_lt(answer->error.size + answer->answer.size, sizeof n->answer);
-    memcpy(n->answer, answer->error.data, answer->error.size);
-    if (answer->answer.size > 0)
-        memcpy(n->answer + answer->error.size, answer->answer.data, answer->answer.size);
+    n->rpc_responses++;
+    n->rpc_index = response->index;
+    cr_assert_lt(response->error.size + response->answer.size, sizeof n->rpc_response);
+    memcpy(n->rpc_response, response->error.data, response->error.size);
+    if (response->answer.size > 0)
+        memcpy(n->rpc_response + response->error.size, response->answer.data,
+               response->answer.size);
 }
 
-static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *ask)
+static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *request)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
-    n->lease_rpc = *ask;
+    n->lease_rpc = *request;
     n->lease_rpcs++;
 }
 
 static void on_lease_response(void *owner, uint64_t member,
-                              const struct peer_lease_response *answer)
+                              const struct peer_lease_response *response)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
-    n->lease_answer = *answer;
-    n->lease_answers++;
+    n->lease_response = *response;
+    n->lease_responses++;
 }
 
 static void on_snapshot_chunk(void *owner, uint64_t member, const struct peer_snapshot_chunk *chunk)
@@ -218,10 +219,10 @@ static void on_turn_end(void *owner)
         loop_stop(rig->loop);
 }
 
-static void on_patience(void *owner)
+static void on_timeout(void *owner)
 {
     struct peer_rig *rig = owner;
-    rig->gave_up = true;
+    rig->timed_out = true;
     loop_stop(rig->loop);
 }
 
@@ -230,11 +231,11 @@ void peer_rig_run(struct peer_rig *rig, bool (*until)(struct peer_rig *rig))
     if (until(rig))
         return;
     rig->until = until;
-    cr_assert(io_timer_set(rig->io, &rig->patience, io_now_ms(rig->io) + PEER_RIG_PATIENCE_MS));
+    cr_assert(io_timer_set(rig->io, &rig->timeout, io_now_ms(rig->io) + PEER_RIG_TIMEOUT_MS));
     loop_fixture_run(rig->loop);
-    io_timer_cancel(rig->io, &rig->patience);
+    io_timer_cancel(rig->io, &rig->timeout);
     rig->until = NULL;
-    cr_assert_not(rig->gave_up, "what was waited for did not happen");
+    cr_assert_not(rig->timed_out, "timed out waiting for the condition");
 }
 
 void peer_rig_open(struct peer_rig *rig)
@@ -245,7 +246,7 @@ void peer_rig_open(struct peer_rig *rig)
     options.owner = rig;
     rig->loop = loop_fixture_open(&options);
     rig->io = loop_io(rig->loop);
-    timer_init(&rig->patience, on_patience, rig);
+    timer_init(&rig->timeout, on_timeout, rig);
     for (size_t i = 0; i < PEER_RIG_NODES_MAX; i++) {
         struct peer_rig_node *n = &rig->nodes[i];
         n->rig = rig;

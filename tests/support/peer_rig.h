@@ -1,15 +1,14 @@
-/* peer_rig.h: the peer nets of several members on one loop, and a record of the calls to their
- * handlers.
+/* peer_rig.h: runs the peer nets of several members on one loop and records their handler calls.
  *
  * Sockets are real (loopback, ephemeral ports). Tests wait for events, never for a fixed time. A
- * run fails when its event has not come after PEER_RIG_PATIENCE_MS. */
+ * wait fails the test after PEER_RIG_TIMEOUT_MS. */
 #ifndef TESTS_SUPPORT_PEER_RIG_H
 #define TESTS_SUPPORT_PEER_RIG_H
 
 #include "rpc/loop/loop.h"
 #include "rpc/peer/peer.h"
 
-enum { PEER_RIG_NODES_MAX = 3, PEER_RIG_PATIENCE_MS = 60000, PEER_RIG_TEXT_BYTES = 600 };
+enum { PEER_RIG_NODES_MAX = 3, PEER_RIG_TIMEOUT_MS = 60000, PEER_RIG_TEXT_BYTES = 600 };
 
 struct peer_rig;
 
@@ -17,9 +16,9 @@ struct peer_rig_node {
     struct peer_rig *rig;
     uint64_t id;
     struct peer_net *net; /* NULL: closed */
-    struct io_addr addr;  /* where it listens; kept across a restart */
+    struct io_addr addr;  /* listen address; kept across a restart */
     struct peer_options options;
-    const char *refuse; /* the answer of on_hello */
+    const char *refuse; /* what on_hello returns */
     enum peer_unwelcome refuse_why;
 
     uint32_t hellos;
@@ -50,26 +49,26 @@ struct peer_rig_node {
     struct peer_forward_query query;
     uint32_t reaches;
     struct peer_forward_reach reach;
-    uint32_t asks;
-    uint64_t ask_id;
-    char question[PEER_RIG_TEXT_BYTES];
-    uint32_t answers;
-    uint64_t answer_index;
-    char answer[PEER_RIG_TEXT_BYTES]; /* the error and the answer */
+    uint32_t rpc_requests;
+    uint64_t rpc_id;
+    char rpc_request[PEER_RIG_TEXT_BYTES];
+    uint32_t rpc_responses;
+    uint64_t rpc_index;
+    char rpc_response[PEER_RIG_TEXT_BYTES]; /* the error followed by the response */
     int lease_rpcs;
     struct peer_lease_rpc lease_rpc;
-    int lease_answers;
-    struct peer_lease_response lease_answer;
+    int lease_responses;
+    struct peer_lease_response lease_response;
     uint32_t chunks;
     uint64_t chunk_bytes;
     struct peer_snapshot_chunk chunk; /* the last chunk; its bytes are no longer valid */
     uint32_t acks;
     struct peer_snapshot_ack ack;
     uint32_t hello_urls;      /* from the last Hello */
-    const char *add_on_hello; /* not NULL: on_hello adds the sender with this address */
+    const char *add_on_hello; /* if set, on_hello adds the sender with this URL */
     bool remove_in_handler;   /* on_raft removes the sender */
     bool close_in_handler;    /* on_raft closes the net */
-    bool refuse_messages;     /* on_raft and on_formation report messages as impossible */
+    bool refuse_messages;     /* on_raft and on_formation reject messages as invalid */
 };
 
 struct peer_rig {
@@ -77,16 +76,16 @@ struct peer_rig {
     struct io *io;
     struct peer_rig_node nodes[PEER_RIG_NODES_MAX];
     bool (*until)(struct peer_rig *rig);
-    struct timer patience;
-    bool gave_up;
+    struct timer timeout;
+    bool timed_out;
 };
 
-/* Makes nodes of cluster 7 with ids from 1 on. None of them is open yet. */
+/* Initializes the nodes of cluster 7, with IDs starting at 1, but does not open them. */
 void peer_rig_open(struct peer_rig *rig);
 /* Closes all nets and the loop. */
 void peer_rig_close(struct peer_rig *rig);
 
-/* process: identifies the process in its Hello; another value stands for a restart. */
+/* Opens the node. `process` identifies it in its Hello; a different value simulates a restart. */
 void peer_rig_node_open(struct peer_rig_node *n, uint8_t process);
 void peer_rig_node_close(struct peer_rig_node *n);
 
@@ -96,10 +95,10 @@ void peer_rig_add(struct peer_rig_node *a, const struct peer_rig_node *b);
 /* Runs the loop until `until` holds after a turn. */
 void peer_rig_run(struct peer_rig *rig, bool (*until)(struct peer_rig *rig));
 
-/* The test's own connection to a node, for bytes that no peer net would send. */
+/* A raw connection to a node, for sending bytes that a peer net never would. */
 struct peer_rig_raw {
     struct peer_rig *rig;
-    int fd; /* below 0: not connected */
+    int fd; /* negative: not connected */
     bool sending;
     struct io_ref recv_ref;
     bool ended;
@@ -111,7 +110,7 @@ void peer_rig_raw_open(struct peer_rig_raw *raw, struct peer_rig_node *n);
 void peer_rig_raw_send(struct peer_rig_raw *raw, struct slice bytes);
 /* Runs until the node has closed the connection. */
 void peer_rig_raw_wait_end(struct peer_rig_raw *raw);
-/* Runs until this many bytes have come. */
+/* Runs until `size` bytes have been received. */
 void peer_rig_raw_wait_bytes(struct peer_rig_raw *raw, size_t size);
 void peer_rig_raw_close(struct peer_rig_raw *raw);
 

@@ -6,9 +6,9 @@ const char MAKE_OPEN[1] = { 0 };
 
 static void *make(struct arena *a, size_t size)
 {
-    void *made = arena_zalloc(a, size);
-    cr_assert_not_null(made);
-    return made;
+    void *memory = arena_zalloc(a, size);
+    cr_assert_not_null(memory);
+    return memory;
 }
 
 ProtobufCBinaryData make_bytes(const char *text)

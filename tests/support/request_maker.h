@@ -1,4 +1,4 @@
-/* request_maker.h: makes etcd requests for tests, in an arena. */
+/* request_maker.h: builds etcd requests for tests, in an arena. */
 #ifndef TESTS_SUPPORT_REQUEST_MAKER_H
 #define TESTS_SUPPORT_REQUEST_MAKER_H
 
@@ -12,7 +12,7 @@ typedef Etcdserverpb__TxnRequest make_txn;
 ProtobufCBinaryData make_bytes(const char *text);
 
 Etcdserverpb__PutRequest *make_put(struct arena *a, const char *key, const char *value);
-/* end: NULL for the key alone, "\0" (with MAKE_OPEN) for all keys from it on. */
+/* `end` is NULL for a single key, or MAKE_OPEN ("\0") for all keys from `key` onward. */
 Etcdserverpb__DeleteRangeRequest *make_delete(struct arena *a, const char *key, const char *end);
 Etcdserverpb__RangeRequest *make_range(struct arena *a, const char *key, const char *end);
 

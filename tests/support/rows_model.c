@@ -17,7 +17,7 @@ static struct slice key_of(int i, uint8_t bytes[TABLE_TREE_KEY_BYTES_MAX])
 {
     size_t size = i % 5 == 0 ? TABLE_TREE_KEY_BYTES_MAX : 2 + (size_t)i % 3;
     memset(bytes, 'k', size);
-    bytes[0] = (uint8_t)(1 + i % 2); /* the row's part */
+    bytes[0] = (uint8_t)(1 + i % 2); /* the row's table */
     bytes[size - 1] = (uint8_t)i;
     return slice_of(bytes, size);
 }
@@ -51,8 +51,8 @@ void rows_model_change(struct rows_model *m, struct memtable *memtable, int64_t 
     m->changes[m->count++].tombstone = tombstone;
 }
 
-/* The number of the change that is in force for the key at the log index, counted from 1. 0: there
- * is no such row. */
+/* Returns the 1-based number of the key's latest change as of the log index, or 0 if the row does
+ * not exist then. */
 static size_t change_find(const struct rows_model *m, int key, int64_t index)
 {
     size_t i = m->count;

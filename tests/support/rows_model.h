@@ -1,5 +1,5 @@
-/* rows_model.h: a model of the rows that a store should hold besides the keys
- * (storage/tree/table.h): a list of all their changes. It also makes random changes. */
+/* rows_model.h: a reference model of a store's table rows (storage/tree/table.h), kept as a list of
+ * all changes. Also generates random changes. */
 #ifndef TESTS_SUPPORT_ROWS_MODEL_H
 #define TESTS_SUPPORT_ROWS_MODEL_H
 
@@ -15,7 +15,7 @@ struct rows_model {
     struct {
         int key;
         int64_t index;
-        uint32_t value_bytes; /* the bytes follow from key and index */
+        uint32_t value_bytes; /* the contents are derived from key and index */
         bool tombstone;
     } changes[ROWS_MODEL_CHANGES_MAX];
     size_t count;
@@ -23,14 +23,14 @@ struct rows_model {
 
 void rows_model_init(struct rows_model *m, uint64_t seed);
 
-/* Puts or ends one more row at the log index, in the model and in the memtable. Indexes must
+/* Puts or deletes a random row at this log index, in both the model and the memtable. Indexes must
  * ascend. */
 void rows_model_change(struct rows_model *m, struct memtable *memtable, int64_t index);
 
-/* The number of rows as of the log index. */
+/* Returns the number of rows as of the log index. */
 size_t rows_model_count(const struct rows_model *m, int64_t index);
 
-/* Whether the tree holds, as of the log index, exactly the rows of the model. */
+/* Returns true if the tree holds exactly the model's rows as of the log index. */
 bool rows_model_holds(const struct rows_model *m, MDB_txn *txn, MDB_dbi dbi, int64_t index);
 
 #endif

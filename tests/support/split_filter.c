@@ -14,7 +14,7 @@ struct state {
     struct buffer in; /* unmasked; read up to in_done */
     size_t in_done;
     struct buffer out;
-    bool has_spoken;
+    bool greeting_sent;
 };
 
 static void *split_open(struct wire_filter *filter, enum wire_side side, const char *host)
@@ -49,15 +49,15 @@ static bool put_masked(struct buffer *b, struct slice bytes)
     return true;
 }
 
-static enum wire_handshake split_greet(void *state)
+static enum wire_handshake split_handshake(void *state)
 {
     struct state *s = state;
     struct slice greeting = slice_of_text(SPLIT_FILTER_GREETING);
     while (s->filter->is_slow)
         sched_yield();
-    if (!s->has_spoken)
+    if (!s->greeting_sent)
         ASSERT(put_masked(&s->out, greeting));
-    s->has_spoken = true;
+    s->greeting_sent = true;
     if (s->in.size < GREETING_BYTES)
         return WIRE_HANDSHAKE_PENDING;
     if (memcmp(s->in.data, greeting.data, GREETING_BYTES) != 0)
@@ -72,7 +72,7 @@ static const char *split_why(const void *state)
     return "another greeting";
 }
 
-static void split_greeted(void *state, bool is_good)
+static void split_handshake_done(void *state, bool is_good)
 {
     struct state *s = state;
     s->filter->greeted += is_good;
@@ -102,7 +102,7 @@ static bool split_write(void *state, struct slice plain)
     return put_masked(&s->out, plain);
 }
 
-/* Like TLS, it has something to say at the end. */
+/* Sends a closing message, like TLS's close_notify. */
 static void split_end(void *state)
 {
     struct state *s = state;
@@ -139,9 +139,9 @@ static bool split_is_encrypted(const void *state)
 static const struct wire_filter_ops split_ops = {
     .open = split_open,
     .close = split_close,
-    .handshake = split_greet,
+    .handshake = split_handshake,
     .why = split_why,
-    .handshake_done = split_greeted,
+    .handshake_done = split_handshake_done,
     .take = split_take,
     .read = split_read,
     .write = split_write,

@@ -1,8 +1,9 @@
-/* split_filter.h: a filter for tests. It has a greeting, masks the bytes on the wire, and returns
- * plain bytes only a few at a time.
+/* split_filter.h: a wire filter for tests. It performs a handshake, masks the bytes on the wire,
+ * and returns plaintext only a few bytes at a time.
  *
- * Each side greets with SPLIT_FILTER_GREETING; any other greeting fails. So a stream that bypasses
- * its filter cannot transfer anything. SPLIT_FILTER_FAREWELL comes last, as if it were plain. */
+ * Each side sends SPLIT_FILTER_GREETING, and anything else fails the handshake, so a stream that
+ * bypasses its filter cannot transfer data. SPLIT_FILTER_FAREWELL is sent last, and reads as
+ * plaintext. */
 #ifndef TESTS_SUPPORT_SPLIT_FILTER_H
 #define TESTS_SUPPORT_SPLIT_FILTER_H
 
@@ -20,8 +21,8 @@ enum {
 
 struct split_filter {
     struct wire_filter filter; /* must be first */
-    atomic_bool is_slow;       /* greetings wait until it is false */
-    const char *host_refused;  /* the only host that proves_host refuses; NULL: none */
+    atomic_bool is_slow;       /* handshakes block while this is true */
+    const char *host_refused;  /* the only host that proves_host rejects; NULL: none */
     unsigned opened;
     unsigned greeted;
     unsigned open;

@@ -63,7 +63,7 @@ static struct slice value_make(struct store_model *m)
     return slice_of(bytes, size);
 }
 
-/* The newest record of the key, unless it is a deletion. */
+/* Returns the key's newest record, or NULL if there is none or it is a tombstone. */
 static const struct kv_record *live_find(const struct store_model *m, struct slice key)
 {
     for (size_t i = m->record_count; i > 0; i--) {
@@ -139,7 +139,7 @@ void store_model_compact(struct store_model *m, int64_t revision)
     m->record_count = kept;
 }
 
-/* ---- comparing ---- */
+/* ---- comparison ---- */
 
 static size_t published_count(const struct store_model *m, int64_t revision)
 {

@@ -1,4 +1,4 @@
-/* store_model.h: a simple model of what a store should hold, and random changes to it. */
+/* store_model.h: a reference model of a store's contents, and a generator of random changes. */
 #ifndef TESTS_SUPPORT_STORE_MODEL_H
 #define TESTS_SUPPORT_STORE_MODEL_H
 
@@ -17,27 +17,25 @@ struct store_model {
     size_t record_count;
     int64_t revision;
     uint32_t value_bytes_max;
-    struct rows_model rows; /* the rows besides the keys that a test makes */
+    struct rows_model rows; /* table rows that the test creates */
 };
 
-/* Some keys are longer than LMDB allows, and differ only near their end. */
+/* Some keys exceed LMDB's key size limit and differ only near the end. */
 void store_model_init(struct store_model *m, uint64_t seed);
 void store_model_done(struct store_model *m);
 
-/* Makes one more revision that puts or deletes a few keys, in the model and in the memtable. */
+/* Adds a revision that puts or deletes a few keys, in both the model and the memtable. */
 void store_model_change(struct store_model *m, struct memtable *memtable);
 void store_model_put(struct store_model *m, struct memtable *memtable, struct slice key);
 /* The key must exist. */
 void store_model_delete(struct store_model *m, struct memtable *memtable, struct slice key);
 
-/* Removes the records that may go once clients are told that history below `revision` is gone. Of
- * each key's records up to `revision` only the newest stays. It goes, too, when it is a tombstone
- * from before `revision`. */
+/* Compacts the model at `revision`. Of each key's records up to `revision`, only the newest is
+ * kept, and not even that if it is a tombstone from before `revision`. */
 void store_model_compact(struct store_model *m, int64_t revision);
 
 /* Asserts that the rev tree, the key tree and the model hold the same records up to the published
- * revision, that the count tree counts them, and that the rows besides the keys are those of the
- * model. */
+ * revision, that the count tree is correct, and that the table rows match the model. */
 void store_model_expect(const struct store_model *m, struct store_rig *rig);
 
 #endif

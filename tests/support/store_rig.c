@@ -13,8 +13,7 @@
 
 const struct cipher_keys store_rig_keys = { .count = 1 };
 
-/* Uses a directory in memory if there is one: a test makes hundreds of commits, and need not
- * survive a power failure. */
+/* Prefers a tmpfs directory, because tests commit hundreds of times and need no durability. */
 void store_rig_init(struct store_rig *rig)
 {
     store_rig_init_below(rig, access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
@@ -63,10 +62,10 @@ static void dir_remove(const char *path)
     DIR *dir = opendir(path);
     struct dirent *entry;
     while (dir != NULL && (entry = readdir(dir)) != NULL)
-        IGNORE(unlinkat(dirfd(dir), entry->d_name, 0) != 0, "directories stay for rmdir");
+        IGNORE(unlinkat(dirfd(dir), entry->d_name, 0) != 0, "only files need to be unlinked");
     if (dir != NULL)
         closedir(dir);
-    IGNORE(rmdir(path) != 0, "leftovers of a test do no harm");
+    IGNORE(rmdir(path) != 0, "leftover test files are harmless");
 }
 
 void store_rig_done(struct store_rig *rig)

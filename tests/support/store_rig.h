@@ -1,5 +1,5 @@
-/* store_rig.h: a store in its own directory, and data to write to it, for tests. All calls that can
- * fail assert that they do not, unless they return the error. */
+/* store_rig.h: a store in a temporary directory, and test data for it. Functions that do not return
+ * an error assert success. */
 #ifndef TESTS_SUPPORT_STORE_RIG_H
 #define TESTS_SUPPORT_STORE_RIG_H
 
@@ -23,32 +23,32 @@ struct store_rig {
 /* For options.keys. */
 extern const struct cipher_keys store_rig_keys;
 
-/* Makes the directory but opens nothing. Options may be changed before the open. */
+/* Creates the directory but does not open the store, so the caller can still change the options. */
 void store_rig_init(struct store_rig *rig);
 void store_rig_init_below(struct store_rig *rig, const char *parent);
-/* Sets state and error. */
+/* Opens the store and sets `state` and `error`. */
 enum store_err store_rig_open(struct store_rig *rig) MUST_USE;
 void store_rig_close(struct store_rig *rig);
 void store_rig_reopen(struct store_rig *rig);
 /* Closes the store and removes the directory. */
 void store_rig_done(struct store_rig *rig);
 
-/* A flush of `memtable` (may be NULL) and of entries up to `applied`. It publishes `state` with
- * that position. Nothing is trimmed, and compaction has no limit. */
+/* Builds a flush of `memtable` (may be NULL) and `entries` that publishes the last entry's position
+ * as applied. It trims nothing and does not limit compaction. */
 struct store_flush store_rig_flush_of(const struct store_rig *rig, const struct memtable *memtable,
                                       const struct raft_entry *entries, size_t entry_count);
-/* Runs the flush to its end. */
+/* Runs the flush to completion. */
 enum store_err store_rig_flush(struct store_rig *rig, struct store_flush *flush);
 
-/* An entry whose payload is derived from its position. The caller drops entry.block. */
+/* Builds an entry whose payload is derived from its position. The caller must unref entry.block. */
 struct raft_entry store_rig_entry(struct raft_pos pos, uint32_t payload_bytes);
 
-/* A record with its checksum. */
+/* Builds a record with a valid checksum. */
 struct kv_record store_rig_record(struct slice key, struct slice value, struct kv_revision mod);
 struct kv_record store_rig_tombstone(struct slice key, struct kv_revision mod);
 
-/* Damages the store: removes the record of the first change at this revision, but not the row of
- * its key. */
+/* Corrupts the store by removing the record of the first change at this revision, but not its key's
+ * row. */
 void store_rig_lose_record(struct store_rig *rig, int64_t revision);
 
 #endif

@@ -16,11 +16,11 @@ struct tree_env {
 };
 
 void tree_env_init(struct tree_env *t);
-/* Commits and begins a new transaction. */
+/* Commits and starts a new transaction. */
 void tree_env_commit(struct tree_env *t);
 void tree_env_done(struct tree_env *t);
 
-/* The number of rows in the tree, including those of layers. */
+/* Returns the number of rows in the tree, including those of layers. */
 size_t tree_env_rows(const struct tree_env *t);
 
 void tree_env_put(struct tree_env *t, const struct kv_record *record);

@@ -1,5 +1,5 @@
-/* Linked into the ThreadSanitizer build. The sanitizer's shadow memory leaves no room in the
- * address space for the terabytes that the store maps. */
+/* Linked into the ThreadSanitizer build. The sanitizer's shadow memory leaves too little address
+ * space for the terabytes that the store maps. */
 #include <lmdb.h>
 
 int __real_mdb_env_set_mapsize(MDB_env *env, size_t size);

@@ -42,18 +42,18 @@ static struct slice message_of(const char *text)
     return slice_of(bytes, h2_message(bytes, 0, slice_of_text(text)));
 }
 
-static const struct h2_reply *ask(const struct h2_request *request, struct slice bytes)
+static const struct h2_reply *call(const struct h2_request *request, struct slice bytes)
 {
     int32_t id = h2_client_call(client, request, bytes, true);
     cr_assert_gt(id, 0);
     const struct h2_reply *r = h2_client_wait(client, id);
-    cr_assert(r, "no answer on %s", request->path);
+    cr_assert(r, "no response from %s", request->path);
     return r;
 }
 
-static const struct h2_reply *ask_path(const char *path, struct slice bytes)
+static const struct h2_reply *call_path(const char *path, struct slice bytes)
 {
-    return ask(&(struct h2_request){ .path = path }, bytes);
+    return call(&(struct h2_request){ .path = path }, bytes);
 }
 
 static void expect_body(const struct h2_reply *r, struct slice body)
@@ -67,7 +67,7 @@ TestSuite(grpc_call_bounds, .timeout = 600);
 
 Test(grpc_call, unary)
 {
-    const struct h2_reply *r = ask_path("/test.Echo/Unary", message_of("hello"));
+    const struct h2_reply *r = call_path("/test.Echo/Unary", message_of("hello"));
     cr_assert_eq(r->http_status, 200);
     cr_assert_str_eq(r->content_type, "application/grpc");
     cr_assert_eq(r->grpc_status, GRPC_OK);
@@ -79,22 +79,22 @@ Test(grpc_call, unary)
 
 Test(grpc_call, empty_message)
 {
-    const struct h2_reply *r = ask_path("/test.Echo/Unary", message_of(""));
+    const struct h2_reply *r = call_path("/test.Echo/Unary", message_of(""));
     cr_assert_eq(r->grpc_status, GRPC_OK);
     expect_body(r, message_of(""));
 }
 
-Test(grpc_call, answered_in_a_later_turn)
+Test(grpc_call, response_in_a_later_turn)
 {
     for (int i = 0; i < 50; i++) {
-        const struct h2_reply *r = ask(
+        const struct h2_reply *r = call(
             &(struct h2_request){ .path = "/test.Echo/Later", .timeout = "20S" }, message_of("l"));
         cr_assert_eq(r->grpc_status, GRPC_OK);
         expect_body(r, message_of("l"));
     }
 }
 
-Test(grpc_call, message_in_single_bytes)
+Test(grpc_call, message_sent_byte_by_byte)
 {
     struct slice all = message_of("piece by piece");
     int32_t id = h2_client_call(client, &(struct h2_request){ .path = "/test.Echo/Unary" },
@@ -109,8 +109,8 @@ Test(grpc_call, message_in_single_bytes)
     expect_body(r, all);
 }
 
-/* The end of the request comes alone, after the message had to be kept. */
-Test(grpc_call, half_close_in_a_frame_of_its_own)
+/* END_STREAM arrives separately, so the server has to buffer the message until then. */
+Test(grpc_call, half_close_in_a_separate_frame)
 {
     int32_t id = h2_client_call(client, &(struct h2_request){ .path = "/test.Echo/Unary" },
                                 message_of("kept"), false);
@@ -132,7 +132,7 @@ Test(grpc_call, large_messages_both_ways)
     for (size_t i = 0; i < size; i++)
         message[i] = (uint8_t)(i * 7 + i / 256);
     struct slice all = slice_of(framed, h2_message(framed, 0, slice_of(message, size)));
-    const struct h2_reply *r = ask_path("/test.Echo/Unary", all);
+    const struct h2_reply *r = call_path("/test.Echo/Unary", all);
     cr_assert_eq(r->grpc_status, GRPC_OK);
     expect_body(r, all);
     free(message);
@@ -169,8 +169,8 @@ Test(grpc_call, slow_response_larger_than_every_window_and_buffer)
     expect_large_response("/test.Echo/Block");
 }
 
-/* However narrow the client's window is: the server has one message in memory at a time. */
-Test(grpc_call, a_stream_goes_on_when_it_has_drained)
+/* The server holds one message in memory at a time, however small the client's window is. */
+Test(grpc_call, stream_continues_after_draining)
 {
     enum { MESSAGES = 50 };
     struct h2_client *small = h2_client_open(grpc_fixture_addr(server),
@@ -185,21 +185,21 @@ Test(grpc_call, a_stream_goes_on_when_it_has_drained)
     h2_client_close(small);
 }
 
-/* The stream's memory is used again: by an answer of the other kind, and by one that is empty. */
-Test(grpc_call, blocks_and_copies_in_turn)
+/* The stream's memory is reused for the other kind of response, and for empty ones. */
+Test(grpc_call, alternating_block_and_copied_responses)
 {
     for (uint32_t i = 0; i < 40; i++) {
         uint32_t size = i % 4 == 3 ? 0 : i * 1000;
         const char *path = i % 3 ? "/test.Echo/Block" : "/test.Echo/Repeat";
-        const struct h2_reply *r = ask_path(path, repeat_message(size));
+        const struct h2_reply *r = call_path(path, repeat_message(size));
         cr_assert_eq(r->grpc_status, GRPC_OK);
         cr_assert_eq(r->body_size, size + GRPC_PREFIX_BYTES);
     }
 }
 
-Test(grpc_call, error_is_trailers_alone_and_percent_encoded)
+Test(grpc_call, error_is_trailers_only_and_percent_encoded)
 {
-    const struct h2_reply *r = ask_path("/test.Echo/Fail", message_of(""));
+    const struct h2_reply *r = call_path("/test.Echo/Fail", message_of(""));
     cr_assert_eq(r->http_status, 200);
     cr_assert_eq(r->grpc_status, GRPC_NOT_FOUND);
     cr_assert_str_eq(r->text, "no %01 100%25 %C3%A9");
@@ -209,7 +209,7 @@ Test(grpc_call, error_is_trailers_alone_and_percent_encoded)
 
 Test(grpc_call, error_after_a_message)
 {
-    const struct h2_reply *r = ask_path("/test.Echo/Token", message_of(""));
+    const struct h2_reply *r = call_path("/test.Echo/Token", message_of(""));
     cr_assert_eq(r->header_blocks, 2);
     cr_assert_eq(r->grpc_status, GRPC_UNAVAILABLE);
     cr_assert_str_eq(r->text, "no leader is asked for");
@@ -232,7 +232,7 @@ Test(grpc_call, metadata)
         struct h2_request q = { .path = "/test.Echo/Token",
                                 .extra_name = rows[i].name,
                                 .extra_value = rows[i].value };
-        const struct h2_reply *r = ask(&q, message_of(""));
+        const struct h2_reply *r = call(&q, message_of(""));
         cr_assert_eq(r->grpc_status, rows[i].status, "%s: %s", rows[i].name, rows[i].value);
         expect_body(r, message_of(rows[i].token));
     }
@@ -332,10 +332,10 @@ static const struct {
       "grpc: received message larger than max (4294967295 vs. 4194304)" },
 };
 
-Test(grpc_call, what_is_no_good_request)
+Test(grpc_call, bad_requests_are_rejected)
 {
     for (size_t i = 0; i < sizeof bad_requests / sizeof bad_requests[0]; i++) {
-        const struct h2_reply *r = ask(&bad_requests[i].request, bad_requests[i].bytes);
+        const struct h2_reply *r = call(&bad_requests[i].request, bad_requests[i].bytes);
         cr_assert_eq(r->http_status, bad_requests[i].http_status, "row %zu: %d", i, r->http_status);
         cr_assert_eq(r->grpc_status, (int)bad_requests[i].status, "row %zu: %d", i, r->grpc_status);
         cr_assert_str_eq(r->text, bad_requests[i].text, "row %zu", i);
@@ -344,19 +344,19 @@ Test(grpc_call, what_is_no_good_request)
                          bad_requests[i].status == GRPC_UNIMPLEMENTED ? "identity,gzip" : "",
                          "row %zu", i);
     }
-    const struct h2_reply *r = ask_path("/test.Echo/Unary", slice_of(good, sizeof good));
-    cr_assert_eq(r->grpc_status, GRPC_OK, "the connection has survived all of it");
+    const struct h2_reply *r = call_path("/test.Echo/Unary", slice_of(good, sizeof good));
+    cr_assert_eq(r->grpc_status, GRPC_OK, "the connection survives every bad request");
 }
 
-/* An uncompressed message is fine whatever the encoding header says. */
-Test(grpc_call, encoding_without_the_flag)
+/* An uncompressed message is accepted regardless of the encoding header. */
+Test(grpc_call, encoding_header_without_the_compressed_flag)
 {
     struct h2_request q = { .path = "/test.Echo/Unary", .encoding = "gzip" };
-    cr_assert_eq(ask(&q, message_of("x"))->grpc_status, GRPC_OK);
+    cr_assert_eq(call(&q, message_of("x"))->grpc_status, GRPC_OK);
 }
 
-/* RFC 9113 §8.1: the whole answer, then a reset that asks to stop sending. */
-Test(grpc_call, answer_before_the_request_has_ended)
+/* RFC 9113 §8.1: a complete response, then a reset that tells the client to stop sending. */
+Test(grpc_call, response_before_the_request_ends)
 {
     int32_t id = h2_client_call(client, &(struct h2_request){ .path = "/test.Echo/None" },
                                 message_of("more"), false);
@@ -366,13 +366,13 @@ Test(grpc_call, answer_before_the_request_has_ended)
     cr_assert_eq(r->reset_code, NGHTTP2_NO_ERROR);
 }
 
-Test(grpc_call, stream_both_ways)
+Test(grpc_call, bidirectional_stream)
 {
     int32_t id = h2_client_call(client, &(struct h2_request){ .path = "/test.Echo/Stream" },
                                 message_of("first"), false);
     size_t body = message_of("first").size;
     const struct h2_reply *r = h2_client_wait_body(client, id, body);
-    cr_assert(r, "the first answer comes before the second message");
+    cr_assert(r, "the first response arrives before the second message is sent");
     for (int i = 0; i < 100; i++) {
         cr_assert(h2_client_data(client, id, message_of("again"), false));
         body += message_of("again").size;
@@ -385,8 +385,8 @@ Test(grpc_call, stream_both_ways)
     cr_assert_eq(r->body_size, body);
 }
 
-/* The stream's buffer fills, empties a little, and fills again. */
-Test(grpc_call, stream_into_a_narrow_window)
+/* The stream's buffer repeatedly fills and partly drains. */
+Test(grpc_call, stream_with_a_small_window)
 {
     nghttp2_settings_entry narrow = { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 700 };
     cr_assert(h2_client_settings(client, &narrow, 1));
@@ -410,29 +410,29 @@ Test(grpc_call, stream_into_a_narrow_window)
     expect_body(r, slice_of(all, size));
 }
 
-Test(grpc_call, stream_in)
+Test(grpc_call, client_stream)
 {
     static uint8_t bytes[100 * 205];
     size_t size = 0;
     static const uint8_t message[200] = { 1 };
     for (int i = 0; i < 100; i++)
         size += h2_message(bytes + size, 0, slice_of(message, sizeof message));
-    const struct h2_reply *r = ask_path("/test.Echo/Collect", slice_of(bytes, size));
+    const struct h2_reply *r = call_path("/test.Echo/Collect", slice_of(bytes, size));
     cr_assert_eq(r->grpc_status, GRPC_OK);
     expect_body(r, message_of("20000"));
-    r = ask_path("/test.Echo/Collect", slice_of(NULL, 0));
+    r = call_path("/test.Echo/Collect", slice_of(NULL, 0));
     expect_body(r, message_of("0"));
 }
 
 Test(grpc_call, slow_deadline)
 {
     struct h2_request q = { .path = "/test.Echo/Hold", .timeout = "20m" };
-    const struct h2_reply *r = ask(&q, message_of(""));
+    const struct h2_reply *r = call(&q, message_of(""));
     cr_assert_eq(r->grpc_status, GRPC_DEADLINE_EXCEEDED);
     cr_assert_str_eq(r->text, "context deadline exceeded");
     q.timeout = "0n";
-    cr_assert_eq(ask(&q, message_of(""))->grpc_status, GRPC_DEADLINE_EXCEEDED);
-    /* Also while the message is still on its way. */
+    cr_assert_eq(call(&q, message_of(""))->grpc_status, GRPC_DEADLINE_EXCEEDED);
+    /* The deadline also applies while the message is still arriving. */
     q.timeout = "20m";
     q.path = "/test.Echo/Unary";
     struct slice half = message_of("half");
@@ -453,7 +453,7 @@ static bool three_are_open(const struct grpc_counters *c)
     return c->calls_open == 3;
 }
 
-Test(grpc_call_bounds, cancelled_calls_are_gone)
+Test(grpc_call_bounds, handlers_are_notified_of_cancelled_calls)
 {
     setup();
     int32_t ids[3];
@@ -466,7 +466,7 @@ Test(grpc_call_bounds, cancelled_calls_are_gone)
         cr_assert(h2_client_reset(client, ids[i], NGHTTP2_CANCEL));
     cr_assert(h2_client_flush(client));
     cr_assert(grpc_fixture_await(server, three_are_gone));
-    cr_assert_eq(ask_path("/test.Echo/Unary", message_of("on"))->grpc_status, GRPC_OK);
+    cr_assert_eq(call_path("/test.Echo/Unary", message_of("on"))->grpc_status, GRPC_OK);
     h2_client_close(client);
     uint64_t gone;
     struct grpc_counters c = grpc_fixture_close(server, &gone);
@@ -475,7 +475,7 @@ Test(grpc_call_bounds, cancelled_calls_are_gone)
     cr_assert_eq(c.calls_open, 0);
 }
 
-Test(grpc_call_bounds, a_lost_connection_loses_its_calls)
+Test(grpc_call_bounds, closing_a_connection_cancels_its_calls)
 {
     setup();
     for (size_t i = 0; i < 3; i++)
@@ -498,21 +498,21 @@ Test(grpc_call_bounds, message_too_large)
     o.message_bytes_max = 10;
     o.message_too_large = "etcdserver: request is too large";
     setup_with(&o);
-    cr_assert_eq(ask_path("/test.Echo/Unary", message_of("0123456789"))->grpc_status, GRPC_OK);
-    const struct h2_reply *r = ask_path("/test.Echo/Unary", message_of("0123456789a"));
+    cr_assert_eq(call_path("/test.Echo/Unary", message_of("0123456789"))->grpc_status, GRPC_OK);
+    const struct h2_reply *r = call_path("/test.Echo/Unary", message_of("0123456789a"));
     cr_assert_eq(r->grpc_status, GRPC_RESOURCE_EXHAUSTED);
     cr_assert_str_eq(r->text, "etcdserver: request is too large");
     cr_assert_eq(teardown_counters().calls_too_large, 1);
 }
 
-/* What is announced costs nothing; what has come counts for all connections together. */
-Test(grpc_call_bounds, request_bytes_of_all_calls)
+/* Only bytes received are charged, not the declared length, and all connections share the limit. */
+Test(grpc_call_bounds, request_memory_limit_covers_all_calls)
 {
     struct grpc_options o = grpc_fixture_options();
     o.request_bytes_max = 200 * 1024;
     o.request_bytes_full = "etcdserver: too many requests";
     setup_with(&o);
-    static uint8_t bytes[GRPC_PREFIX_BYTES + 70000] = { 0, 0, 2, 0, 0 }; /* of 128 KiB */
+    static uint8_t bytes[GRPC_PREFIX_BYTES + 70000] = { 0, 0, 2, 0, 0 }; /* declares 128 KiB */
     struct h2_request q = { .path = "/test.Echo/Unary" };
     int32_t first = h2_client_call(client, &q, slice_of(bytes, 50005), false);
     cr_assert(h2_client_ping(client));
@@ -525,13 +525,14 @@ Test(grpc_call_bounds, request_bytes_of_all_calls)
     cr_assert(h2_client_reset(client, first, NGHTTP2_CANCEL));
     for (int i = 0; i < 3; i++) {
         size_t size = h2_message(bytes, 0, slice_of(bytes + GRPC_PREFIX_BYTES, 60000));
-        cr_assert_eq(ask(&q, slice_of(bytes, size))->grpc_status, GRPC_OK, "there is room again");
+        cr_assert_eq(call(&q, slice_of(bytes, size))->grpc_status, GRPC_OK,
+                     "the memory was released");
     }
     cr_assert_eq(teardown_counters().calls_refused, 1);
 }
 
-/* Its handler has taken it, and still needs the memory. */
-Test(grpc_call_bounds, a_request_that_waits_keeps_its_room)
+/* A request that its handler has accepted still occupies memory. */
+Test(grpc_call_bounds, pending_request_keeps_its_memory)
 {
     struct grpc_options o = grpc_fixture_options();
     o.request_bytes_max = 200 * 1024;
@@ -544,14 +545,14 @@ Test(grpc_call_bounds, a_request_that_waits_keeps_its_room)
     int32_t held = h2_client_call(client, &hold, message, true);
     cr_assert(h2_client_ping(client));
     cr_assert(h2_client_wait_pings(client, 1, 0));
-    cr_assert_eq(ask(&q, message)->grpc_status, GRPC_RESOURCE_EXHAUSTED);
+    cr_assert_eq(call(&q, message)->grpc_status, GRPC_RESOURCE_EXHAUSTED);
     cr_assert(h2_client_reset(client, held, NGHTTP2_CANCEL));
-    cr_assert_eq(ask(&q, message)->grpc_status, GRPC_OK);
+    cr_assert_eq(call(&q, message)->grpc_status, GRPC_OK);
     cr_assert_eq(teardown_counters().calls_refused, 1);
 }
 
-/* The same for those that come in one piece, and are small enough to come in great numbers. */
-Test(grpc_call_bounds, small_requests_that_wait_keep_their_room)
+/* The same holds for small requests that arrive in one read, since there can be many of them. */
+Test(grpc_call_bounds, small_pending_requests_keep_their_memory)
 {
     enum { BYTES = 10000 };
     struct grpc_options o = grpc_fixture_options();
@@ -567,31 +568,31 @@ Test(grpc_call_bounds, small_requests_that_wait_keep_their_room)
         held[i] = h2_client_call(client, &hold, message, true);
     cr_assert(h2_client_ping(client));
     cr_assert(h2_client_wait_pings(client, 1, 0));
-    cr_assert_eq(ask(&q, message)->grpc_status, GRPC_RESOURCE_EXHAUSTED);
-    cr_assert_eq(ask_path("/test.Echo/Unary", message_of("x"))->grpc_status, GRPC_OK);
+    cr_assert_eq(call(&q, message)->grpc_status, GRPC_RESOURCE_EXHAUSTED);
+    cr_assert_eq(call_path("/test.Echo/Unary", message_of("x"))->grpc_status, GRPC_OK);
     for (int i = 0; i < 2; i++)
         cr_assert(h2_client_reset(client, held[i], NGHTTP2_CANCEL));
-    cr_assert_eq(ask(&q, message)->grpc_status, GRPC_OK);
+    cr_assert_eq(call(&q, message)->grpc_status, GRPC_OK);
     cr_assert_eq(teardown_counters().calls_refused, 1);
 }
 
-/* Answers that wait are bounded together; what is small goes all the same. */
-Test(grpc_call_bounds, response_bytes_of_all_calls)
+/* All pending responses share one limit. A response that fits is still sent. */
+Test(grpc_call_bounds, response_memory_limit_covers_all_calls)
 {
     struct grpc_options o = grpc_fixture_options();
     o.response_bytes_max = 100 * 1024;
     setup_with(&o);
     static const char *const paths[] = { "/test.Echo/Repeat", "/test.Echo/Block" };
     for (size_t i = 0; i < 2; i++) {
-        const struct h2_reply *r = ask_path(paths[i], repeat_message(200 * 1024));
+        const struct h2_reply *r = call_path(paths[i], repeat_message(200 * 1024));
         cr_assert_eq(r->grpc_status, GRPC_RESOURCE_EXHAUSTED);
-        r = ask_path(paths[i], repeat_message(60 * 1024));
+        r = call_path(paths[i], repeat_message(60 * 1024));
         cr_assert_eq(r->grpc_status, GRPC_OK);
     }
     cr_assert_eq(teardown_counters().responses_refused, 2);
 }
 
-Test(grpc_call, a_thousand_streams_at_once)
+Test(grpc_call, a_thousand_concurrent_streams)
 {
     static int32_t ids[1000];
     cr_assert(h2_client_wait_settings(client));
@@ -613,8 +614,8 @@ Test(grpc_call, a_thousand_streams_at_once)
     }
 }
 
-/* RFC 7541 §4.2: the first header block after a change of the table begins with the new size,
- * or nghttp2's client gives up. A stream is open meanwhile, so that block is its trailers. */
+/* RFC 7541 §4.2: the first header block after a table size change must start with the new size, or
+ * the nghttp2 client fails. Here that block is the trailers of a stream that is already open. */
 Test(grpc_call, header_table_changed_while_a_stream_is_open)
 {
     int32_t id = h2_client_call(client, &(struct h2_request){ .path = "/test.Echo/Stream" },
@@ -628,12 +629,12 @@ Test(grpc_call, header_table_changed_while_a_stream_is_open)
     const struct h2_reply *r = h2_client_wait(client, id);
     cr_assert(r);
     cr_assert_eq(r->grpc_status, GRPC_OK);
-    r = ask_path("/test.Echo/Token", message_of(""));
+    r = call_path("/test.Echo/Token", message_of(""));
     cr_assert_eq(r->grpc_status, GRPC_UNAVAILABLE);
     cr_assert_str_eq(r->text, "no leader is asked for");
 }
 
-/* Headers past SETTINGS_MAX_HEADER_LIST_SIZE end their stream, not the connection. */
+/* Headers that exceed SETTINGS_MAX_HEADER_LIST_SIZE reset the stream but keep the connection. */
 Test(grpc_call, header_list_too_large)
 {
     static char value[17 * 1024];
@@ -643,5 +644,5 @@ Test(grpc_call, header_list_too_large)
     const struct h2_reply *r = h2_client_wait(client, id);
     cr_assert(r);
     cr_assert_eq(r->reset_code, NGHTTP2_ENHANCE_YOUR_CALM);
-    cr_assert_eq(ask_path("/test.Echo/Unary", message_of("on"))->grpc_status, GRPC_OK);
+    cr_assert_eq(call_path("/test.Echo/Unary", message_of("on"))->grpc_status, GRPC_OK);
 }

@@ -12,7 +12,7 @@ Test(grpc_codec, timeouts)
 {
     static const struct {
         const char *text;
-        bool good;
+        bool valid;
         uint64_t ms;
     } rows[] = {
         { "1H", true, 3600000 },    { "2M", true, 120000 },
@@ -30,7 +30,8 @@ Test(grpc_codec, timeouts)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         uint64_t ms = 0;
-        cr_assert_eq(grpc_timeout_parse(text(rows[i].text), &ms), rows[i].good, "%s", rows[i].text);
+        cr_assert_eq(grpc_timeout_parse(text(rows[i].text), &ms), rows[i].valid, "%s",
+                     rows[i].text);
         cr_assert_eq(ms, rows[i].ms, "%s", rows[i].text);
     }
 }
@@ -40,7 +41,7 @@ Test(grpc_codec, percent_encoding)
     static const struct {
         struct slice text;
         const char *encoded;
-        size_t room;
+        size_t capacity;
     } rows[] = {
         { { (const uint8_t *)"", 0 }, "", 8 },
         { { (const uint8_t *)"plain text ~", 12 }, "plain text ~", 32 },
@@ -48,12 +49,12 @@ Test(grpc_codec, percent_encoding)
         { { (const uint8_t *)"a\nb\0c\x7f", 6 }, "a%0Ab%00c%7F", 32 },
         { { (const uint8_t *)"\xc3\xa9", 2 }, "%C3%A9", 32 },
         { { (const uint8_t *)"abc", 3 }, "ab", 2 },
-        { { (const uint8_t *)"ab\n", 3 }, "ab", 4 }, /* no half of a %XX */
+        { { (const uint8_t *)"ab\n", 3 }, "ab", 4 }, /* never a partial %XX */
         { { (const uint8_t *)"a", 1 }, "", 0 },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         uint8_t to[64];
-        size_t size = grpc_percent_encode(rows[i].text, to, rows[i].room);
+        size_t size = grpc_percent_encode(rows[i].text, to, rows[i].capacity);
         cr_assert(slice_equal(slice_of(to, size), text(rows[i].encoded)), "row %zu: %.*s", i,
                   (int)size, (const char *)to);
     }
@@ -85,7 +86,7 @@ Test(grpc_codec, paths)
 {
     static const struct {
         const char *path;
-        bool good;
+        bool valid;
         const char *service;
         const char *method;
     } rows[] = {
@@ -102,14 +103,14 @@ Test(grpc_codec, paths)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct slice service = { 0 };
         struct slice method = { 0 };
-        cr_assert_eq(grpc_path_split(text(rows[i].path), &service, &method), rows[i].good, "%s",
+        cr_assert_eq(grpc_path_split(text(rows[i].path), &service, &method), rows[i].valid, "%s",
                      rows[i].path);
         cr_assert(slice_equal(service, text(rows[i].service)), "%s", rows[i].path);
         cr_assert(slice_equal(method, text(rows[i].method)), "%s", rows[i].path);
     }
 }
 
-Test(grpc_codec, prefixes_in_every_split)
+Test(grpc_codec, prefix_split_at_every_offset)
 {
     static const uint8_t bytes[] = { 1, 0x01, 0x02, 0x03, 0x04, 'x' };
     for (size_t cut = 0; cut <= 5; cut++) {
@@ -119,7 +120,7 @@ Test(grpc_codec, prefixes_in_every_split)
         cr_assert_eq(first.size, 0);
         struct slice rest = slice_of(bytes + cut, sizeof bytes - cut);
         cr_assert(grpc_prefix_take(&p, &rest));
-        cr_assert_eq(rest.size, 1, "the message's first byte stays");
+        cr_assert_eq(rest.size, 1, "the first message byte is not consumed");
         cr_assert_eq(rest.data[0], 'x');
         cr_assert_eq(grpc_prefix_flags(&p), 1);
         cr_assert_eq(grpc_prefix_message_bytes(&p), 0x01020304);
@@ -147,8 +148,8 @@ Test(grpc_codec, trailers_golden_bytes)
     cr_assert(slice_equal(slice_of(to, size), slice_of(bad, sizeof bad - 1)));
 }
 
-/* RFC 7541 §5.1: a length of 127 and more goes on in groups of seven bits. */
-Test(grpc_codec, trailers_with_long_texts)
+/* RFC 7541 §5.1: lengths of 127 or more continue in groups of seven bits. */
+Test(grpc_codec, trailers_with_long_messages)
 {
     static const struct {
         size_t length;
@@ -172,7 +173,7 @@ Test(grpc_codec, trailers_with_long_texts)
     }
 }
 
-Test(grpc_codec, protocols_by_their_first_bytes)
+Test(grpc_codec, protocol_is_detected_from_the_first_bytes)
 {
     static const struct {
         const char *first;

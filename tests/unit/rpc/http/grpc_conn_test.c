@@ -40,18 +40,18 @@ static void send_all(int fd, const void *bytes, size_t size)
     cr_assert_eq(send(fd, bytes, size, MSG_NOSIGNAL), (ssize_t)size);
 }
 
-/* All until the server closes; what fits into text is kept there. */
-static void read_to_end(int fd, char *text, size_t room)
+/* Reads until the server closes the connection, keeping as much as fits in `text`. */
+static void read_to_end(int fd, char *text, size_t capacity)
 {
     size_t kept = 0;
     for (;;) {
         struct pollfd p = { .fd = fd, .events = POLLIN };
-        cr_assert_gt(poll(&p, 1, H2_CLIENT_WAIT_MS), 0, "the server does not close");
+        cr_assert_gt(poll(&p, 1, H2_CLIENT_WAIT_MS), 0, "the server did not close the connection");
         char bytes[4096];
         ssize_t size = recv(fd, bytes, sizeof bytes, 0);
         if (size <= 0)
             break;
-        size_t take = (size_t)size < room - 1 - kept ? (size_t)size : room - 1 - kept;
+        size_t take = (size_t)size < capacity - 1 - kept ? (size_t)size : capacity - 1 - kept;
         memcpy(text + kept, bytes, take);
         kept += take;
     }
@@ -60,7 +60,7 @@ static void read_to_end(int fd, char *text, size_t room)
 
 /* ---- bytes that are not HTTP/2 ---- */
 
-Test(grpc_conn, foreign_bytes_end_their_own_connection)
+Test(grpc_conn, unknown_protocol_closes_only_that_connection)
 {
     static const struct {
         struct slice bytes;
@@ -81,19 +81,19 @@ Test(grpc_conn, foreign_bytes_end_their_own_connection)
         cr_assert_str_eq(text, "", "row %zu", i);
         close(fd);
     }
-    cr_assert_eq(unary_status(other), GRPC_OK, "others do not notice");
+    cr_assert_eq(unary_status(other), GRPC_OK, "other connections are unaffected");
     h2_client_close(other);
     struct grpc_counters c = grpc_fixture_close(server, NULL);
     cr_assert_eq(c.connections.broken, sizeof rows / sizeof rows[0]);
     cr_assert_eq(c.connections.open, 0);
 }
 
-Test(grpc_conn, http1_is_told_what_this_port_speaks)
+Test(grpc_conn, http1_request_gets_505_with_an_explanation)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     int fd = h2_client_socket(grpc_fixture_addr(server));
     static const char request[] = "GET /health HTTP/1.1\r\nHost: x\r\n\r\n";
-    send_all(fd, request, 2); /* cannot be told from the preface of others yet */
+    send_all(fd, request, 2); /* too short to identify the protocol */
     send_all(fd, request + 2, sizeof request - 3);
     cr_assert_eq(shutdown(fd, SHUT_WR), 0);
     char text[1024];
@@ -124,8 +124,8 @@ Test(grpc_conn, slow_garbage_after_the_preface)
     cr_assert_eq(c.calls_started, 0);
 }
 
-/* Every beginning of a handshake, cut off. */
-Test(grpc_conn, half_a_handshake)
+/* Closes the connection after every possible prefix of the handshake. */
+Test(grpc_conn, truncated_handshakes)
 {
     static const uint8_t settings[9] = { 0, 0, 0, 4, 0, 0, 0, 0, 0 };
     uint8_t bytes[sizeof preface - 1 + sizeof settings];
@@ -148,7 +148,7 @@ Test(grpc_conn, half_a_handshake)
     cr_assert_eq(counters.connections.broken, 0);
 }
 
-/* ---- caps ---- */
+/* ---- limits ---- */
 
 static bool two_are_open(const struct grpc_counters *c)
 {
@@ -160,7 +160,7 @@ static bool one_is_open(const struct grpc_counters *c)
     return c->connections.open == 1;
 }
 
-Test(grpc_conn, connections_past_the_cap_are_closed)
+Test(grpc_conn, connections_over_the_limit_are_closed)
 {
     struct grpc_options o = grpc_fixture_options();
     o.connection_count_max = 2;
@@ -176,7 +176,7 @@ Test(grpc_conn, connections_past_the_cap_are_closed)
     h2_client_close(first);
     cr_assert(grpc_fixture_await(server, one_is_open));
     first = client_of(server);
-    cr_assert_eq(unary_status(first), GRPC_OK, "there is room again");
+    cr_assert_eq(unary_status(first), GRPC_OK, "a slot is free again");
     h2_client_close(first);
     h2_client_close(second);
     cr_assert_eq(grpc_fixture_close(server, NULL).connections.refused, 1);
@@ -187,9 +187,9 @@ static bool one_call_refused(const struct grpc_counters *c)
     return c->calls_refused > 0;
 }
 
-/* The client learns the limit and nghttp2 keeps to it; who does not gets REFUSED_STREAM or, once
- * it has acknowledged the limit, loses its connection (RFC 9113 §5.1.2). */
-Test(grpc_conn, streams_past_the_cap_wait_in_the_client)
+/* The nghttp2 client honors the advertised limit. A client that does not gets REFUSED_STREAM or,
+ * once it has acknowledged the limit, loses its connection (RFC 9113 §5.1.2). */
+Test(grpc_conn, streams_over_the_limit_queue_in_the_client)
 {
     struct grpc_options o = grpc_fixture_options();
     o.stream_count_max = 3;
@@ -214,8 +214,8 @@ Test(grpc_conn, streams_past_the_cap_wait_in_the_client)
     grpc_fixture_close(server, NULL);
 }
 
-/* Responses that the client's windows hold back count; past the cap no more calls begin. */
-Test(grpc_conn, responses_that_wait_have_a_cap)
+/* Responses blocked by flow control count toward the limit, above which new calls are refused. */
+Test(grpc_conn, pending_responses_are_limited)
 {
     struct grpc_options o = grpc_fixture_options();
     o.connection_out_bytes_max = 100 * 1000;
@@ -239,7 +239,7 @@ Test(grpc_conn, responses_that_wait_have_a_cap)
     r = h2_client_wait(c, first);
     cr_assert(r);
     cr_assert_eq(r->body_size, 150 * 1000 + 5);
-    /* What is cancelled waits no longer. */
+    /* A cancelled response no longer counts. */
     cr_assert(h2_client_settings(c, &shut, 1));
     cr_assert(h2_client_flush(c));
     int32_t third = h2_client_call(c, &repeat, slice_of(message, sizeof message), true);
@@ -252,15 +252,16 @@ Test(grpc_conn, responses_that_wait_have_a_cap)
     grpc_fixture_close(server, NULL);
 }
 
-static bool one_call_began(const struct grpc_counters *c)
+static bool one_call_started(const struct grpc_counters *c)
 {
     return c->calls_started == 1;
 }
 
-/* Of the only call's client. Another client's calls make the turns that tell. */
+/* Waits until the socket of the only open call is full. A second client's calls drive the turns
+ * that update the counters. */
 static void await_full_socket(struct grpc_fixture *server)
 {
-    cr_assert(grpc_fixture_await(server, one_call_began));
+    cr_assert(grpc_fixture_await(server, one_call_started));
     struct h2_client *other = client_of(server);
     uint64_t sent_bytes = 0;
     for (int small_steps = 0; small_steps < 50;) {
@@ -272,9 +273,9 @@ static void await_full_socket(struct grpc_fixture *server)
     h2_client_close(other);
 }
 
-/* The socket is full, and so nothing more is read of a client for whom so much waits: but what it
- * says next opens its windows. */
-Test(grpc_conn, slow_what_a_paused_client_says_is_read_when_it_takes_again)
+/* When the socket is full and much output is pending, the server stops reading from the client. It
+ * must resume, because the client's next frames open its flow-control windows. */
+Test(grpc_conn, slow_reading_resumes_when_a_paused_client_drains_its_socket)
 {
     struct grpc_options o = grpc_fixture_options();
     o.connection_out_bytes_max = 100 * 1000;
@@ -288,7 +289,7 @@ Test(grpc_conn, slow_what_a_paused_client_says_is_read_when_it_takes_again)
     int32_t id = h2_client_call(c, &q, slice_of(message, sizeof message), true);
     cr_assert(h2_client_flush(c));
     await_full_socket(server);
-    cr_assert(h2_client_ping(c)); /* and this pauses it */
+    cr_assert(h2_client_ping(c)); /* this pauses reading */
     const struct h2_reply *r = h2_client_wait(c, id);
     cr_assert(r);
     cr_assert_eq(r->grpc_status, GRPC_OK);
@@ -296,8 +297,8 @@ Test(grpc_conn, slow_what_a_paused_client_says_is_read_when_it_takes_again)
     cr_assert_eq(grpc_fixture_close(server, NULL).connections.stalled, 0);
 }
 
-/* A list that a client takes its time for is no reason to refuse its other requests. */
-Test(grpc_conn, small_answers_pass_a_large_one)
+/* A large response that the client reads slowly must not cause its other requests to be refused. */
+Test(grpc_conn, small_responses_overtake_a_large_one)
 {
     struct grpc_options o = grpc_fixture_options();
     o.connection_out_bytes_max = 100 * 1000;
@@ -321,8 +322,8 @@ Test(grpc_conn, small_answers_pass_a_large_one)
     cr_assert_eq(grpc_fixture_close(server, NULL).calls_refused, 0);
 }
 
-/* nghttp2 would otherwise send each answer to its end. */
-Test(grpc_conn, slow_small_answers_go_in_the_middle_of_large_ones)
+/* By default, nghttp2 would send each response to completion before the next. */
+Test(grpc_conn, slow_small_responses_interleave_with_large_ones)
 {
     enum { COUNT = 4, SIZE = 20 << 20 };
     struct grpc_fixture *server = grpc_fixture_open(NULL);
@@ -346,8 +347,8 @@ Test(grpc_conn, slow_small_answers_go_in_the_middle_of_large_ones)
     grpc_fixture_close(server, NULL);
 }
 
-/* All of a client's calls time out at once when the cluster stands still. */
-Test(grpc_conn, slow_many_cancelled_calls_are_no_flood)
+/* When the cluster stalls, all of a client's calls time out together. */
+Test(grpc_conn, slow_mass_cancellation_is_not_a_flood)
 {
     enum { COUNT = 100, ROUNDS = 80 };
     struct grpc_fixture *server = grpc_fixture_open(NULL);
@@ -366,7 +367,7 @@ Test(grpc_conn, slow_many_cancelled_calls_are_no_flood)
     grpc_fixture_close(server, NULL);
 }
 
-/* ---- clients that ask for more than can be done ---- */
+/* ---- overload ---- */
 
 static int32_t call_begin(struct h2_client *c, const char *path)
 {
@@ -384,7 +385,7 @@ static uint32_t call_status(struct h2_client *c, int32_t id)
     return (uint32_t)r->grpc_status;
 }
 
-Test(grpc_conn, who_is_refused_for_want_of_room_is_held)
+Test(grpc_conn, connection_is_held_after_a_busy_response)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct h2_client *c = client_of(server);
@@ -403,8 +404,8 @@ Test(grpc_conn, who_is_refused_for_want_of_room_is_held)
     cr_assert_eq(counters.calls_busy, 1);
 }
 
-/* Whatever becomes of the room: what it has to say may be a lease's keepalive. */
-Test(grpc_conn, slow_nobody_is_held_for_long)
+/* The hold expires even if the server is still busy: the next request may be a lease keepalive. */
+Test(grpc_conn, slow_holds_expire)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct h2_client *c = client_of(server);
@@ -418,8 +419,7 @@ Test(grpc_conn, slow_nobody_is_held_for_long)
     cr_assert_eq(grpc_fixture_close(server, NULL).connections.held, 2);
 }
 
-/* It may go while it is held. */
-Test(grpc_conn, a_held_client_that_leaves_is_forgotten)
+Test(grpc_conn, held_client_may_disconnect)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct h2_client *c = client_of(server);
@@ -438,7 +438,7 @@ static bool one_stalled(const struct grpc_counters *c)
     return c->connections.stalled == 1;
 }
 
-/* Windows wide open, but nobody empties the socket. */
+/* The flow-control windows are wide open, but the client never reads from its socket. */
 Test(grpc_conn, a_client_that_never_reads_is_closed)
 {
     struct grpc_options o = grpc_fixture_options();
@@ -466,8 +466,8 @@ Test(grpc_conn, a_client_that_never_reads_is_closed)
     cr_assert_eq(counters.calls_open, 0);
 }
 
-/* It reads, but never opens the connection's window again. */
-Test(grpc_conn, a_client_with_shut_windows_is_closed)
+/* The client reads, but never reopens the connection window. */
+Test(grpc_conn, a_client_with_exhausted_windows_is_closed)
 {
     struct grpc_options o = grpc_fixture_options();
     o.write_stall_ms = 100;
@@ -501,7 +501,7 @@ Test(grpc_conn, a_client_with_shut_windows_is_closed)
     cr_assert_eq(c.calls_started, 1);
 }
 
-/* One slow stream is allowed to wait, as long as the others go on. */
+/* One stream may stay blocked as long as the others make progress. */
 Test(grpc_conn, one_slow_stream_is_not_a_stall)
 {
     struct grpc_options o = grpc_fixture_options();
@@ -518,7 +518,7 @@ Test(grpc_conn, one_slow_stream_is_not_a_stall)
     int32_t clock = h2_client_call(c, &hold, empty(), true);
     const struct h2_reply *r = h2_client_wait(c, clock);
     cr_assert(r);
-    cr_assert_eq(r->grpc_status, GRPC_DEADLINE_EXCEEDED, "more than a stall later");
+    cr_assert_eq(r->grpc_status, GRPC_DEADLINE_EXCEEDED, "the stall timeout has passed");
     cr_assert_eq(unary_status(c), GRPC_OK);
     nghttp2_settings_entry wide = { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 1 << 20 };
     cr_assert(h2_client_settings(c, &wide, 1));
@@ -536,7 +536,8 @@ Test(grpc_conn, slow_too_many_pings)
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct h2_client *c = client_of(server);
     cr_assert_eq(unary_status(c), GRPC_OK);
-    /* The first sets the clock, two more are strikes, the next one is too much. */
+    /* The first ping starts the clock, the next two are strikes, and the fourth exceeds the
+     * limit. */
     for (size_t i = 1; i <= 3; i++) {
         cr_assert(h2_client_ping(c));
         cr_assert(h2_client_wait_pings(c, i, 0), "ping %zu", i);
@@ -552,8 +553,8 @@ Test(grpc_conn, slow_too_many_pings)
     cr_assert_eq(counters.connections.broken, 0);
 }
 
-/* What the server sends between them forgives pings (grpc-go: resetPingStrikes). */
-Test(grpc_conn, pings_beside_answers_are_fine)
+/* Sending a response resets the ping strikes (grpc-go: resetPingStrikes). */
+Test(grpc_conn, pings_between_responses_are_allowed)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct h2_client *c = client_of(server);
@@ -566,8 +567,8 @@ Test(grpc_conn, pings_beside_answers_are_fine)
     cr_assert_eq(grpc_fixture_close(server, NULL).connections.pinging, 0);
 }
 
-/* With a call open the server's own minimum counts, not two hours. */
-Test(grpc_conn, pings_at_the_allowed_pace)
+/* While a call is open, the configured minimum interval applies instead of two hours. */
+Test(grpc_conn, pings_at_the_allowed_rate)
 {
     struct grpc_options o = grpc_fixture_options();
     o.keepalive_min_ms = 0;
@@ -590,7 +591,7 @@ Test(grpc_conn, idle_connections_are_pinged)
     o.keepalive_timeout_ms = 5000;
     struct grpc_fixture *server = grpc_fixture_open(&o);
     struct h2_client *c = client_of(server);
-    cr_assert(h2_client_wait_pings(c, 0, 3), "and after an answer again");
+    cr_assert(h2_client_wait_pings(c, 0, 3), "pings repeat after each ack");
     cr_assert_eq(unary_status(c), GRPC_OK);
     h2_client_close(c);
     cr_assert_eq(grpc_fixture_close(server, NULL).connections.silent, 0);
@@ -601,7 +602,7 @@ static bool one_silent(const struct grpc_counters *c)
     return c->connections.silent == 1;
 }
 
-Test(grpc_conn, who_does_not_answer_a_ping_is_closed)
+Test(grpc_conn, client_that_ignores_a_ping_is_closed)
 {
     struct grpc_options o = grpc_fixture_options();
     o.keepalive_interval_ms = 20;
@@ -618,14 +619,14 @@ Test(grpc_conn, who_does_not_answer_a_ping_is_closed)
     cr_assert_eq(gone, 1);
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
 static bool one_call_open(const struct grpc_counters *c)
 {
     return c->calls_open == 1;
 }
 
-Test(grpc_conn, slow_closing_lets_open_calls_finish)
+Test(grpc_conn, slow_shutdown_lets_open_calls_finish)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct h2_client *c = client_of(server);
@@ -635,7 +636,7 @@ Test(grpc_conn, slow_closing_lets_open_calls_finish)
         h2_client_call(c, &(struct h2_request){ .path = "/test.Echo/Stream" }, empty(), false);
     cr_assert(h2_client_wait_body(c, id, 5));
     grpc_fixture_shut(server, 30 * 1000);
-    cr_assert(h2_client_wait_end(idle), "nothing to wait for");
+    cr_assert(h2_client_wait_end(idle), "an idle connection closes immediately");
     const char *debug;
     cr_assert_eq(h2_client_goaway(idle, &debug), NGHTTP2_NO_ERROR);
     cr_assert(h2_client_data(c, id, empty(), true));
@@ -650,7 +651,7 @@ Test(grpc_conn, slow_closing_lets_open_calls_finish)
     cr_assert_eq(counters.calls_gone, 0);
 }
 
-Test(grpc_conn, closing_ends_at_the_deadline)
+Test(grpc_conn, shutdown_ends_at_the_deadline)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct h2_client *c = client_of(server);
@@ -669,7 +670,7 @@ Test(grpc_conn, closing_ends_at_the_deadline)
     h2_client_close(c);
 }
 
-Test(grpc_conn, options_out_of_bounds)
+Test(grpc_conn, invalid_options_are_rejected)
 {
     struct grpc_options good = grpc_fixture_options();
     struct io unused = { NULL };

@@ -1,5 +1,4 @@
-/* A server on streams and a clock that the test moves: time-outs, refused operations, and bytes
- * that were damaged on their way. */
+/* Tests a server on a fake network and clock: timeouts, failed I/O and corrupted input. */
 #include <criterion/criterion.h>
 #include <nghttp2/nghttp2.h>
 #include <stdlib.h>
@@ -11,7 +10,7 @@
 #include "tests/support/fake_net.h"
 #include "tests/support/h2_client.h"
 
-enum { SESSION_BYTES_MAX = 1 << 16, DAMAGED_SESSIONS = 6000, BIG_BYTES = 40000, CALLS_MAX = 60 };
+enum { SESSION_BYTES_MAX = 1 << 16, CORRUPT_SESSIONS = 6000, BIG_BYTES = 40000, CALLS_MAX = 60 };
 
 struct node {
     struct fake_net net;
@@ -25,19 +24,19 @@ struct node {
 static void on_echo(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner;
-    uint8_t *room = grpc_call_send(call, message.size);
-    if (room && message.size > 0)
-        memcpy(room, message.data, message.size);
-    grpc_call_finish(call, room ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
+    uint8_t *payload = grpc_call_send(call, message.size);
+    if (payload && message.size > 0)
+        memcpy(payload, message.data, message.size);
+    grpc_call_finish(call, payload ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
 }
 
 static void on_big(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner;
     (void)message;
-    uint8_t *room = grpc_call_send(call, BIG_BYTES);
-    cr_assert(room);
-    memset(room, 'b', BIG_BYTES);
+    uint8_t *payload = grpc_call_send(call, BIG_BYTES);
+    cr_assert(payload);
+    memset(payload, 'b', BIG_BYTES);
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
@@ -61,22 +60,22 @@ static void on_outer(void *owner, struct grpc_call *call, struct slice message)
     (void)message;
     cr_assert(grpc_local_open_within(&inner, call, slice_of_text("/t.T/Hold"), NULL, NULL));
     grpc_local_start(&inner);
-    cr_expect_eq(grpc_server_usage(n->server).request_bytes, 0, "needs no room while it runs");
+    cr_expect_eq(grpc_server_usage(n->server).request_bytes, 0, "not charged while it runs");
     grpc_local_close(&inner);
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-static void on_piece(void *owner, struct grpc_call *call, struct slice message)
+static void on_chunk(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner;
-    uint8_t *room = grpc_call_send(call, message.size);
-    if (!room)
+    uint8_t *payload = grpc_call_send(call, message.size);
+    if (!payload)
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, NULL);
     else if (message.size > 0)
-        memcpy(room, message.data, message.size);
+        memcpy(payload, message.data, message.size);
 }
 
-static void on_pieces_end(void *owner, struct grpc_call *call)
+static void on_chunks_end(void *owner, struct grpc_call *call)
 {
     (void)owner;
     grpc_call_finish(call, GRPC_OK, NULL);
@@ -87,7 +86,7 @@ static const struct grpc_method methods[] = {
     { "/t.T/Echo", false, on_echo, NULL },
     { "/t.T/Hold", false, on_hold, NULL },
     { "/t.T/Outer", false, on_outer, NULL },
-    { "/t.T/Pieces", true, on_piece, on_pieces_end },
+    { "/t.T/Pieces", true, on_chunk, on_chunks_end },
 };
 
 static void on_closed(void *owner)
@@ -124,7 +123,7 @@ static void node_open(struct node *n)
     cr_assert_eq(grpc_server_listen(n->server, &any, &bound), 0);
 }
 
-/* Until nothing is left to do at this moment. */
+/* Runs the server until it is idle, without advancing the clock. */
 static void node_turn(struct node *n)
 {
     for (int i = 0; i < 8 && !n->closed; i++) {
@@ -160,7 +159,7 @@ struct recording {
     size_t size;
     nghttp2_session *ng;
     struct slice message;
-    bool stays_open; /* the requests do not end with their message */
+    bool stays_open; /* requests omit END_STREAM */
 };
 
 static ssize_t on_record(nghttp2_session *ng, const uint8_t *data, size_t size, int flags,
@@ -175,14 +174,14 @@ static ssize_t on_record(nghttp2_session *ng, const uint8_t *data, size_t size, 
     return (ssize_t)size;
 }
 
-static ssize_t on_message(nghttp2_session *ng, int32_t id, uint8_t *to, size_t room,
+static ssize_t on_message(nghttp2_session *ng, int32_t id, uint8_t *to, size_t payload,
                           uint32_t *flags, nghttp2_data_source *source, void *owner)
 {
     (void)ng;
     (void)id;
     const struct recording *r = owner;
     struct slice *left = source->ptr;
-    size_t take = left->size < room ? left->size : room;
+    size_t take = left->size < payload ? left->size : payload;
     if (take > 0)
         memcpy(to, left->data, take);
     *left = slice_of(left->data + take, left->size - take);
@@ -229,20 +228,20 @@ static int32_t record_call(struct recording *r, const char *path, struct slice m
     return id;
 }
 
-/* A bit of everything that clients send. */
+/* Records a session with a sample of everything that clients send. */
 static void record_all(struct recording *r)
 {
     static uint8_t large[5 + 2000];
-    static uint8_t pieces[3 * (5 + 50)];
+    static uint8_t chunks[3 * (5 + 50)];
     uint8_t small[32];
     struct slice text = slice_of_text("sixteen bytes...");
     size_t small_size = h2_message(small, 0, text);
     h2_message(large, 0, slice_of(large + 5, 2000));
     for (size_t i = 0; i < 3; i++)
-        h2_message(pieces + i * 55, 0, slice_of(large, 50));
+        h2_message(chunks + i * 55, 0, slice_of(large, 50));
     recording_open(r);
     record_call(r, "/t.T/Echo", slice_of(small, small_size));
-    record_call(r, "/t.T/Pieces", slice_of(pieces, sizeof pieces));
+    record_call(r, "/t.T/Pieces", slice_of(chunks, sizeof chunks));
     int32_t held = record_call(r, "/t.T/Hold", slice_of(small, small_size));
     record_call(r, "/t.T/Echo", slice_of(large, sizeof large));
     cr_assert_eq(nghttp2_submit_ping(r->ng, NGHTTP2_FLAG_NONE, NULL), 0);
@@ -252,9 +251,9 @@ static void record_all(struct recording *r)
     nghttp2_session_del(r->ng);
 }
 
-/* ---- time ---- */
+/* ---- timeouts ---- */
 
-Test(grpc_fault, handshakes_have_ten_seconds)
+Test(grpc_fault, handshakes_time_out_after_ten_seconds)
 {
     struct node n;
     node_open(&n);
@@ -282,7 +281,7 @@ Test(grpc_fault, handshakes_have_ten_seconds)
     node_close(&n);
 }
 
-Test(grpc_fault, idle_sessions_stay_as_long_as_they_answer)
+Test(grpc_fault, idle_sessions_stay_open_while_they_ack_pings)
 {
     struct node n;
     node_open(&n);
@@ -311,9 +310,9 @@ Test(grpc_fault, idle_sessions_stay_as_long_as_they_answer)
     node_close(&n);
 }
 
-/* Its GOAWAY does not name the stream, so the client takes the request for one that nobody acted
- * on, and sends it to another member: acted on here, too, it would take effect twice. */
-Test(grpc_fault, nothing_begins_behind_the_last_goaway)
+/* The GOAWAY does not cover the new stream, so the client treats the request as unprocessed and
+ * retries it on another member. Executing it here as well would apply it twice. */
+Test(grpc_fault, no_call_starts_after_the_final_goaway)
 {
     struct node n;
     node_open(&n);
@@ -332,12 +331,12 @@ Test(grpc_fault, nothing_begins_behind_the_last_goaway)
     node_turn(&n);
     node_advance(&n, 2000);
     cr_assert(n.closed);
-    cr_assert_eq(n.gone, 1, "the first alone was taken");
+    cr_assert_eq(n.gone, 1, "only the first call was accepted");
     fake_net_done(&n.net);
 }
 
-/* Otherwise it could be refused for lack of room in the middle of its handler. */
-Test(grpc_fault, a_call_within_a_call_leaves_the_outer_one_alone)
+/* Otherwise the outer call could be refused for lack of memory in the middle of its handler. */
+Test(grpc_fault, nested_call_does_not_affect_the_outer_call)
 {
     struct node n;
     node_open(&n);
@@ -352,7 +351,7 @@ Test(grpc_fault, a_call_within_a_call_leaves_the_outer_one_alone)
     node_close(&n);
 }
 
-/* How many requests were taken; the one in r was not. */
+/* Returns the number of requests that the server read. The one left in `r` was not read. */
 static size_t calls_until_paused(struct node *n, struct recording *r, int fd)
 {
     n->net.holds_sends = true;
@@ -363,11 +362,11 @@ static size_t calls_until_paused(struct node *n, struct recording *r, int fd)
             return taken;
         node_turn(n);
     }
-    cr_assert(false, "it reads on and on");
+    cr_assert(false, "reading never paused");
     return 0;
 }
 
-/* A client with wide windows, and requests until the server stops reading. */
+/* Connects a client with large windows and sends requests until the server stops reading. */
 static size_t big_calls(struct node *n, struct recording *r, int *ret_fd)
 {
     node_open(n);
@@ -382,14 +381,14 @@ static size_t big_calls(struct node *n, struct recording *r, int *ret_fd)
     return calls_until_paused(n, r, *ret_fd);
 }
 
-/* The socket takes everything, but the client's windows are closed. */
-Test(grpc_fault, small_answers_have_a_cap_too)
+/* The socket accepts everything, but the client's flow-control windows are exhausted. */
+Test(grpc_fault, small_responses_are_limited_too)
 {
     struct node n;
     node_open(&n);
     static struct recording r;
-    /* A frame of 16005 bytes, and in it a message of 16000. */
-    static uint8_t piece[9 + 5 + 16000] = "\0\x3e\x85\0\0\0\0\0\1\0\0\0\x3e\x80";
+    /* A 16005-byte frame that holds a 16000-byte message. */
+    static uint8_t chunk[9 + 5 + 16000] = "\0\x3e\x85\0\0\0\0\0\1\0\0\0\x3e\x80";
     recording_open(&r);
     r.stays_open = true;
     record_call(&r, "/t.T/Pieces", slice_of("\0\0\0\0", 5));
@@ -397,7 +396,7 @@ Test(grpc_fault, small_answers_have_a_cap_too)
     int fd = fake_net_connect(&n.net);
     fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
     for (int i = 0; i < 200; i++) {
-        cr_assert(fake_net_bytes(&n.net, fd, slice_of(piece, sizeof piece)));
+        cr_assert(fake_net_bytes(&n.net, fd, slice_of(chunk, sizeof chunk)));
         node_turn(&n);
         cr_assert_leq(grpc_server_usage(n.server).response_bytes, 1 << 20);
     }
@@ -405,8 +404,8 @@ Test(grpc_fault, small_answers_have_a_cap_too)
     node_close(&n);
 }
 
-/* Streams past the cap are reset, and the resets wait, too. */
-Test(grpc_fault, reading_pauses_while_too_many_resets_wait)
+/* Streams over the limit are reset, and those resets queue up too. */
+Test(grpc_fault, reading_pauses_while_too_many_resets_are_queued)
 {
     struct node n;
     node_open(&n);
@@ -421,14 +420,14 @@ Test(grpc_fault, reading_pauses_while_too_many_resets_wait)
     uint32_t id = 1;
     for (bool is_read = true; is_read; id += 2) {
         uint8_t headers[] = { 0, 0, 1, 1, 5, 0, 0, (uint8_t)(id >> 8), (uint8_t)id, 0x82 };
-        cr_assert_lt(id, 10000, "it reads on and on");
+        cr_assert_lt(id, 10000, "reading never paused");
         is_read = fake_net_bytes(&n.net, fd, slice_of(headers, sizeof headers));
         node_turn(&n);
     }
     node_close(&n);
 }
 
-/* The socket takes nothing: reading stops once too much waits, and then the time is up. */
+/* The socket is blocked: reading pauses once too much is queued, then the stall timeout fires. */
 Test(grpc_fault, reading_pauses_while_nothing_can_be_sent)
 {
     struct node n;
@@ -436,7 +435,7 @@ Test(grpc_fault, reading_pauses_while_nothing_can_be_sent)
     int fd;
     size_t taken = big_calls(&n, &r, &fd);
     nghttp2_session_del(r.ng);
-    /* The first answer is on its way, and as many wait behind it as just pass 256 KiB. */
+    /* The first response is in flight, and those queued after it just exceed 256 KiB. */
     cr_assert_eq(taken, 1 + (1 << 18) / BIG_BYTES + 1, "%zu", taken);
     node_advance(&n, 4999);
     cr_assert_eq(counters(&n)->connections.stalled, 0);
@@ -446,7 +445,7 @@ Test(grpc_fault, reading_pauses_while_nothing_can_be_sent)
     node_close(&n);
 }
 
-/* And goes on when the socket does. */
+/* Reading resumes when the socket drains. */
 Test(grpc_fault, reading_resumes)
 {
     struct node n;
@@ -458,7 +457,7 @@ Test(grpc_fault, reading_resumes)
         node_turn(&n);
         node_turn(&n);
         cr_assert_eq(counters(&n)->calls_open, 0);
-        cr_assert(fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size)), "the one that waited");
+        cr_assert(fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size)), "the unread request");
         node_turn(&n);
         taken += 1 + calls_until_paused(&n, &r, fd);
     }
@@ -473,8 +472,8 @@ Test(grpc_fault, reading_resumes)
     node_close(&n);
 }
 
-/* However little the windows let through: while something leaves, nobody is stalled. */
-Test(grpc_fault, a_slow_client_is_not_a_stalled_one)
+/* A client is not stalled while any data gets through, however small its windows are. */
+Test(grpc_fault, a_slow_client_is_not_stalled)
 {
     struct node n;
     node_open(&n);
@@ -501,8 +500,8 @@ Test(grpc_fault, a_slow_client_is_not_a_stalled_one)
     node_close(&n);
 }
 
-/* The receive buffer is gone when the request ends in a later one. */
-Test(grpc_fault, a_whole_message_outlives_its_receive_buffer)
+/* END_STREAM arrives in a later read, after the message's receive buffer has been freed. */
+Test(grpc_fault, a_complete_message_outlives_its_receive_buffer)
 {
     struct node n;
     node_open(&n);
@@ -528,9 +527,9 @@ Test(grpc_fault, a_whole_message_outlives_its_receive_buffer)
     node_close(&n);
 }
 
-/* ---- refused operations ---- */
+/* ---- failed I/O ---- */
 
-Test(grpc_fault, each_operation_refused_in_turn)
+Test(grpc_fault, any_io_failure_is_cleaned_up)
 {
     static struct recording r;
     record_all(&r);
@@ -543,7 +542,7 @@ Test(grpc_fault, each_operation_refused_in_turn)
         if (fd >= 0)
             fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
         node_turn(&n);
-        survived = n.net.fail_at != 0; /* there were not so many operations */
+        survived = n.net.fail_at != 0; /* the fault was never reached */
         n.net.fail_at = 0;
         if (fd >= 0)
             fake_net_end(&n.net, fd);
@@ -554,9 +553,9 @@ Test(grpc_fault, each_operation_refused_in_turn)
     }
 }
 
-/* ---- damaged bytes ---- */
+/* ---- corrupted input ---- */
 
-static size_t session_damage(struct prng *p, const struct recording *r, uint8_t *bytes)
+static size_t session_corrupt(struct prng *p, const struct recording *r, uint8_t *bytes)
 {
     size_t size = r->size;
     memcpy(bytes, r->bytes, size);
@@ -574,11 +573,11 @@ static void session_feed(struct node *n, struct prng *p, struct slice bytes)
     cr_assert_geq(fd, 0);
     bool reading = true;
     while (bytes.size > 0 && reading) {
-        size_t piece = 1 + (size_t)prng_below(p, prng_below(p, 2) ? 64 : 16384);
-        if (piece > bytes.size)
-            piece = bytes.size;
-        reading = fake_net_bytes(&n->net, fd, slice_of(bytes.data, piece));
-        bytes = slice_of(bytes.data + piece, bytes.size - piece);
+        size_t chunk = 1 + (size_t)prng_below(p, prng_below(p, 2) ? 64 : 16384);
+        if (chunk > bytes.size)
+            chunk = bytes.size;
+        reading = fake_net_bytes(&n->net, fd, slice_of(bytes.data, chunk));
+        bytes = slice_of(bytes.data + chunk, bytes.size - chunk);
         if (prng_below(p, 3) == 0)
             node_turn(n);
     }
@@ -589,7 +588,7 @@ static void session_feed(struct node *n, struct prng *p, struct slice bytes)
     node_advance(n, CONN_LINGER_MS);
 }
 
-Test(grpc_fault, the_recording_itself_is_fine)
+Test(grpc_fault, uncorrupted_session_succeeds)
 {
     static struct recording r;
     record_all(&r);
@@ -604,30 +603,30 @@ Test(grpc_fault, the_recording_itself_is_fine)
     node_close(&n);
 }
 
-Test(grpc_fault, damaged_sessions, .timeout = 600)
+Test(grpc_fault, corrupted_sessions, .timeout = 600)
 {
     static struct recording r;
     static uint8_t bytes[SESSION_BYTES_MAX];
     record_all(&r);
     struct node n;
     node_open(&n);
-    for (uint64_t seed = 1; seed <= DAMAGED_SESSIONS; seed++) {
+    for (uint64_t seed = 1; seed <= CORRUPT_SESSIONS; seed++) {
         struct prng p = prng_seeded(seed);
-        size_t size = session_damage(&p, &r, bytes);
+        size_t size = session_corrupt(&p, &r, bytes);
         session_feed(&n, &p, slice_of(bytes, size));
         cr_assert_eq(counters(&n)->connections.open, 0, "seed %lu", (unsigned long)seed);
         cr_assert_eq(counters(&n)->calls_open, 0, "seed %lu", (unsigned long)seed);
     }
     const struct grpc_counters *c = counters(&n);
-    cr_assert_eq(c->connections.accepted, DAMAGED_SESSIONS);
-    cr_assert_gt(c->connections.broken, DAMAGED_SESSIONS / 10, "the damage reaches the parsers");
-    cr_assert_gt(c->calls_started, DAMAGED_SESSIONS / 10);
+    cr_assert_eq(c->connections.accepted, CORRUPT_SESSIONS);
+    cr_assert_gt(c->connections.broken, CORRUPT_SESSIONS / 10, "corruption reaches the parsers");
+    cr_assert_gt(c->calls_started, CORRUPT_SESSIONS / 10);
     node_close(&n);
 }
 
-/* ---- what a client may keep from others ---- */
+/* ---- fairness between clients ---- */
 
-/* A client with its calls begun, their messages announced, and no more to come. */
+/* Connects a client that starts `count` calls but never completes their messages. */
 static int begin_calls(struct node *n, struct recording *r, int count)
 {
     static const uint8_t part[] = { 0, 0, 0, 1, 0, 'x' };
@@ -648,17 +647,17 @@ Test(grpc_fault, open_calls_are_shared_between_connections)
     static struct recording r;
     struct node n;
     node_open(&n);
-    /* Half of what its principal may have of the users' part of the pool. */
+    /* A connection gets half of its principal's share of the users' pool. */
     enum { SHARE = ((CALLS_MAX - CALLS_MAX / 16) * 8 + 7) / 9 / 2 };
     begin_calls(&n, &r, CALLS_MAX);
     cr_assert_eq(counters(&n)->calls_open, SHARE);
     cr_assert_eq(counters(&n)->calls_refused, CALLS_MAX - SHARE);
     begin_calls(&n, &r, 5);
-    cr_assert_eq(counters(&n)->calls_open, SHARE + 5, "the next one finds room");
+    cr_assert_eq(counters(&n)->calls_open, SHARE + 5, "another connection is still served");
     node_close(&n);
 }
 
-Test(grpc_fault, a_request_that_does_not_go_on_is_ended)
+Test(grpc_fault, stalled_request_is_cancelled)
 {
     static struct recording r;
     struct node n;
@@ -669,12 +668,12 @@ Test(grpc_fault, a_request_that_does_not_go_on_is_ended)
     node_advance(&n, 1000);
     cr_assert_eq(counters(&n)->calls_stalled, 3);
     cr_assert_eq(counters(&n)->calls_open, 0);
-    cr_assert_eq(counters(&n)->connections.open, 1, "its connection stays");
+    cr_assert_eq(counters(&n)->connections.open, 1, "the connection stays open");
     node_close(&n);
 }
 
-/* A byte each that names a field of 3 KB in the header table. */
-Test(grpc_fault, a_block_that_unfolds_to_megabytes_ends_its_connection)
+/* An HPACK bomb: each byte refers to a 3 KB field in the header table. */
+Test(grpc_fault, hpack_bomb_closes_the_connection)
 {
     static struct recording r;
     static char value[2900];

@@ -1,4 +1,4 @@
-/* Clients that try to cost the server much with little, in frames that are written by hand. */
+/* Resource exhaustion attacks, built from hand-written frames. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -8,14 +8,14 @@
 
 enum { MESSAGE_BYTES = 1 << 18, FRAME_BYTES = 16384, CALLS_MAX = 200 };
 
-/* POST, http, the path and the content type. */
+/* HPACK for POST, http, the path and the content type. */
 #define FIELDS(method) "\x83\x86\x04\x04/t/" method "\x0f\x10\020application/grpc"
 #define BYTES(text)    slice_of(text, sizeof(text) - 1)
 #define EMPTY          BYTES("\0\0\0\0\0")
 
 struct client {
     int fd;
-    uint32_t stream; /* the newest */
+    uint32_t stream; /* the latest stream ID */
 };
 
 static struct fake_net net;
@@ -47,7 +47,7 @@ static void on_decoded(void *owner, struct grpc_call *call, struct slice message
     served += arena_alloc(grpc_call_arena(call), MESSAGE_BYTES) != NULL;
 }
 
-static void on_piece(void *owner, struct grpc_call *call, struct slice message)
+static void on_message(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner, (void)call, (void)message;
     served++;
@@ -55,13 +55,13 @@ static void on_piece(void *owner, struct grpc_call *call, struct slice message)
 
 static void on_unary(void *owner, struct grpc_call *call, struct slice message)
 {
-    on_piece(owner, call, message);
+    on_message(owner, call, message);
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
 static const struct grpc_method methods[] = {
     { "/t/A", false, on_at_once, NULL }, { "/t/B", false, on_big, NULL },
-    { "/t/D", false, on_decoded, NULL }, { "/t/P", true, on_piece, NULL },
+    { "/t/D", false, on_decoded, NULL }, { "/t/P", true, on_message, NULL },
     { "/t/U", false, on_unary, NULL },
 };
 
@@ -137,51 +137,51 @@ static void begin(struct client *c, struct slice fields)
     send_frame(c, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, fields);
 }
 
-static void ask(struct client *c, struct slice fields, struct slice body)
+static void request(struct client *c, struct slice fields, struct slice body)
 {
     begin(c, fields);
     send_frame(c, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, body);
 }
 
-Test(grpc_hostile, answers_that_nobody_takes_leave_room_for_other_connections)
+Test(grpc_hostile, unread_responses_do_not_starve_other_connections)
 {
     struct client greedy = client_open();
     struct client other = client_open();
     for (int i = 0; i < 20; i++)
-        ask(&greedy, BYTES(FIELDS("B")), EMPTY);
+        request(&greedy, BYTES(FIELDS("B")), EMPTY);
     cr_assert_gt(counters->responses_refused, 0);
     served = 0;
-    ask(&other, BYTES(FIELDS("B")), EMPTY);
+    request(&other, BYTES(FIELDS("B")), EMPTY);
     cr_assert_eq(served, 1);
 }
 
-Test(grpc_hostile, small_blocks_that_nobody_takes_have_the_same_cap)
+Test(grpc_hostile, small_unread_blocks_have_the_same_limit)
 {
     struct client c = client_open();
     block_bytes = 60000;
     for (int i = 0; i < 100; i++)
-        ask(&c, BYTES(FIELDS("B")), EMPTY);
+        request(&c, BYTES(FIELDS("B")), EMPTY);
     struct grpc_usage usage = grpc_server_usage(server);
     cr_assert_lt(usage.response_bytes, usage.response_bytes_max - MESSAGE_BYTES);
 }
 
-/* Of the newest call of the first connection. */
+/* Returns the arena size of the first connection's latest call. */
 static size_t newest_arena_bytes(void)
 {
     const struct http2 *session = LIST_ENTRY(server->conns.all.next, struct conn, link)->session;
     return grpc_call_arena((struct grpc_call *)session->current)->total_bytes;
 }
 
-Test(grpc_hostile, an_answer_that_nobody_takes_does_not_keep_its_request)
+Test(grpc_hostile, an_unread_response_does_not_retain_its_request)
 {
     struct client c = client_open();
     net.holds_sends = true;
-    ask(&c, BYTES(FIELDS("A")), EMPTY);
+    request(&c, BYTES(FIELDS("A")), EMPTY);
     cr_assert_eq(served, 1);
     cr_assert_eq(newest_arena_bytes(), 0);
     budget_set_limit(grpc_server_budget(server), BUDGET_REQUEST_BYTES,
                      (struct budget_limit){ 1, 1 });
-    ask(&c, BYTES(FIELDS("A")), EMPTY);
+    request(&c, BYTES(FIELDS("A")), EMPTY);
     cr_assert_eq(counters->calls_refused, 1);
     cr_assert_eq(newest_arena_bytes(), 0);
 }
@@ -189,7 +189,7 @@ Test(grpc_hostile, an_answer_that_nobody_takes_does_not_keep_its_request)
 Test(grpc_hostile, an_arena_is_charged_whenever_it_grows)
 {
     struct client c = client_open();
-    ask(&c, BYTES(FIELDS("D")), EMPTY);
+    request(&c, BYTES(FIELDS("D")), EMPTY);
     const struct http2 *session = LIST_ENTRY(server->conns.all.next, struct conn, link)->session;
     struct grpc_call *call = (struct grpc_call *)session->current;
     uint64_t before = grpc_server_usage(server).request_bytes;
@@ -206,7 +206,7 @@ Test(grpc_hostile, an_arena_is_charged_whenever_it_grows)
 Test(grpc_hostile, the_unused_space_of_an_arena_is_small_and_charged)
 {
     struct client c = client_open();
-    ask(&c, BYTES(FIELDS("D")), EMPTY);
+    request(&c, BYTES(FIELDS("D")), EMPTY);
     const struct http2 *session = LIST_ENTRY(server->conns.all.next, struct conn, link)->session;
     struct arena *arena = grpc_call_arena((struct grpc_call *)session->current);
     for (size_t used = MESSAGE_BYTES; used < MESSAGE_BYTES * 3 / 2; used += 1024) {
@@ -227,7 +227,7 @@ static struct client client_with_token(void)
     struct client c = client_open();
     uint8_t fields[sizeof NEW_TOKEN - 1 + 4000] = NEW_TOKEN;
     memset(fields + sizeof NEW_TOKEN - 1, 't', 4000);
-    ask(&c, slice_of(fields, sizeof fields), EMPTY);
+    request(&c, slice_of(fields, sizeof fields), EMPTY);
     cr_assert_eq(served, 1);
     return c;
 }
@@ -236,11 +236,11 @@ Test(grpc_hostile, a_large_token_may_be_used_at_any_rate)
 {
     struct client c = client_with_token();
     for (int i = 1; i < 5000; i++)
-        ask(&c, BYTES(FIELDS("U") TOKEN), EMPTY);
+        request(&c, BYTES(FIELDS("U") TOKEN), EMPTY);
     cr_assert_eq(served, 5000);
 }
 
-Test(grpc_hostile, many_lists_that_are_too_long_end_the_connection)
+Test(grpc_hostile, repeated_oversized_header_lists_close_the_connection)
 {
     struct client c = client_with_token();
     for (int i = 0; i <= HTTP2_LONG_LISTS_MAX; i++) {
@@ -250,7 +250,7 @@ Test(grpc_hostile, many_lists_that_are_too_long_end_the_connection)
     cr_assert_eq(counters->connections.broken, 1);
 }
 
-Test(grpc_hostile, the_headers_of_a_refused_stream_count)
+Test(grpc_hostile, headers_of_a_refused_stream_count_toward_the_limit)
 {
     struct client c = client_with_token();
     while (counters->calls_refused == 0)
@@ -259,7 +259,7 @@ Test(grpc_hostile, the_headers_of_a_refused_stream_count)
     cr_assert_eq(counters->connections.broken, 1);
 }
 
-Test(grpc_hostile, a_call_that_is_refused_for_its_metadata_does_not_keep_it)
+Test(grpc_hostile, a_call_refused_for_its_metadata_releases_it)
 {
     struct client c = client_with_token();
     net.holds_sends = true;
@@ -268,7 +268,7 @@ Test(grpc_hostile, a_call_that_is_refused_for_its_metadata_does_not_keep_it)
     for (int i = 0; i < 2; i++)
         begin(&c, BYTES(FIELDS("U") TOKEN));
     cr_assert_eq(counters->calls_refused, 2);
-    cr_assert_eq(counters->calls_open, 1, "the second refusal waits for the socket");
+    cr_assert_eq(counters->calls_open, 1, "the second refusal is still queued");
     cr_assert_eq(newest_arena_bytes(), 0);
 }
 
@@ -278,7 +278,7 @@ Test(grpc_hostile, a_malformed_call_does_not_keep_its_metadata)
     net.holds_sends = true;
     for (int i = 0; i < 2; i++)
         begin(&c, BYTES(FIELDS("U") TOKEN "\x83"));
-    cr_assert_eq(counters->calls_open, 1, "the second reset waits for the socket");
+    cr_assert_eq(counters->calls_open, 1, "the second reset is still queued");
     cr_assert_eq(newest_arena_bytes(), 0);
 }
 
@@ -286,15 +286,15 @@ Test(grpc_hostile, a_malformed_call_does_not_keep_its_metadata)
 
 static uint8_t zeros[MESSAGE_BYTES];
 
-static void send_slowly(const struct client *c, struct slice piece)
+static void send_slowly(const struct client *c, struct slice chunk)
 {
     for (int i = 0; i < 3; i++) {
         advance(GRPC_UPLOAD_STALL_MS - 1000);
-        send_frame(c, NGHTTP2_DATA, 0, piece);
+        send_frame(c, NGHTTP2_DATA, 0, chunk);
     }
 }
 
-Test(grpc_hostile, a_byte_now_and_then_is_no_progress)
+Test(grpc_hostile, trickled_bytes_do_not_count_as_progress)
 {
     struct client c = client_open();
     begin(&c, BYTES(FIELDS("U")));
@@ -305,12 +305,12 @@ Test(grpc_hostile, a_byte_now_and_then_is_no_progress)
     cr_assert_eq(counters->calls_stalled, 1);
 }
 
-Test(grpc_hostile, a_small_message_of_a_stream_is_progress)
+Test(grpc_hostile, a_small_stream_message_counts_as_progress)
 {
     struct client c = client_open();
     begin(&c, BYTES(FIELDS("P")));
     send_frame(&c, NGHTTP2_DATA, 0, slice_of(zeros, 1));
-    send_slowly(&c, EMPTY); /* each ends one message, and begins the next */
+    send_slowly(&c, EMPTY); /* each completes one message and starts the next */
     cr_assert_eq(served, 3);
     cr_assert_eq(counters->calls_stalled, 0);
 }
@@ -326,11 +326,11 @@ Test(grpc_hostile, an_idle_stream_does_not_keep_the_buffer_of_its_last_message)
     cr_assert_eq(((struct grpc_call *)session->current)->in.capacity, 0);
 }
 
-Test(grpc_hostile, a_small_request_that_is_large_when_decoded_counts)
+Test(grpc_hostile, a_request_is_charged_for_its_decoded_size)
 {
     struct client c = client_open();
     for (int i = 0; i < 3; i++)
-        ask(&c, BYTES(FIELDS("D")), EMPTY);
+        request(&c, BYTES(FIELDS("D")), EMPTY);
     cr_assert_eq(served, 2);
     cr_assert_eq(counters->calls_refused, 1);
     fake_net_end(&net, c.fd);
@@ -338,14 +338,14 @@ Test(grpc_hostile, a_small_request_that_is_large_when_decoded_counts)
     cr_assert_eq(grpc_server_usage(server).request_bytes, 0);
 }
 
-/* Each request that is served takes a second. */
+/* A clock on which each served request takes one second. */
 static uint64_t slow_now_us(struct io *io)
 {
     (void)io;
     return (uint64_t)served * 1000000;
 }
 
-Test(grpc_hostile, a_few_bytes_that_complete_many_buffered_requests_do_not_take_one_turn)
+Test(grpc_hostile, buffered_requests_that_complete_together_are_spread_over_turns)
 {
     enum { REQUESTS = 8, BYTES_EACH = 4000 };
     static struct io_ops ops;
@@ -369,7 +369,7 @@ Test(grpc_hostile, a_few_bytes_that_complete_many_buffered_requests_do_not_take_
     cr_assert_eq(served, REQUESTS);
 }
 
-/* Sends the frames at once. Each of their `count` messages takes longer than a turn may. */
+/* Sends the frames in one read. Each of their `count` messages exceeds the time limit of a turn. */
 static void expect_one_message_at_a_time(int fd, struct slice frames, int count)
 {
     static struct io_ops ops;
@@ -406,8 +406,8 @@ Test(grpc_hostile, time_is_checked_between_small_requests)
 
 /* ---- anonymous callers ---- */
 
-static enum budget_tier nobody(void *owner, struct grpc_metadata *metadata, const char *cert_name,
-                               struct slice *ret_name)
+static enum budget_tier identify_anonymous(void *owner, struct grpc_metadata *metadata,
+                                           const char *cert_name, struct slice *ret_name)
 {
     (void)owner, (void)metadata, (void)cert_name, (void)ret_name;
     return BUDGET_ANONYMOUS;
@@ -415,9 +415,9 @@ static enum budget_tier nobody(void *owner, struct grpc_metadata *metadata, cons
 
 Test(grpc_hostile, an_anonymous_call_has_a_deadline)
 {
-    server->options.identify = nobody;
+    server->options.identify = identify_anonymous;
     struct client c = client_open();
-    ask(&c, BYTES(FIELDS("P")), EMPTY);
+    request(&c, BYTES(FIELDS("P")), EMPTY);
     advance(GRPC_ANONYMOUS_CALL_MS - 1);
     cr_assert_eq(counters->calls_open, 1);
     advance(1);
@@ -425,7 +425,7 @@ Test(grpc_hostile, an_anonymous_call_has_a_deadline)
     cr_assert_eq(counters->calls_open, 0);
 }
 
-/* The response is still unsent, as it would be behind a full socket, so the stream stays open. */
+/* The response is still unsent, as with a full socket, so the stream stays open. */
 Test(grpc_hostile, a_call_that_times_out_within_its_headers_ends_only_once)
 {
     struct client c = client_open();
@@ -434,27 +434,27 @@ Test(grpc_hostile, a_call_that_times_out_within_its_headers_ends_only_once)
     fake_net_advance(&net, 1 + GRPC_DEADLINE_GRACE_MS);
     send_frame(&c, NGHTTP2_CONTINUATION, NGHTTP2_FLAG_END_HEADERS, BYTES(""));
     cr_assert_eq(counters->calls_open, 0);
-    ask(&c, BYTES(FIELDS("U")), EMPTY);
+    request(&c, BYTES(FIELDS("U")), EMPTY);
     cr_assert_eq(served, 1);
 }
 
-Test(grpc_hostile, anonymous_calls_cost_the_heaviest_connection_and_refuse_no_other)
+Test(grpc_hostile, anonymous_overload_evicts_only_the_heaviest_connection)
 {
-    server->options.identify = nobody;
+    server->options.identify = identify_anonymous;
     budget_set_limit(grpc_server_budget(server), BUDGET_CALLS, (struct budget_limit){ 100, 20 });
     struct client heavy = client_open();
     for (int i = 0; i < 6; i++)
-        ask(&heavy, BYTES(FIELDS("P")), EMPTY);
+        request(&heavy, BYTES(FIELDS("P")), EMPTY);
     for (int i = 0; i < 5; i++) {
         struct client light = client_open();
-        ask(&light, BYTES(FIELDS("P")), EMPTY);
+        request(&light, BYTES(FIELDS("P")), EMPTY);
     }
     cr_assert_eq(counters->connections.evicted, 1);
     cr_assert_eq(counters->calls_refused, 0);
     cr_assert_eq(counters->calls_open, 5);
 }
 
-/* ---- when the auth state changes ---- */
+/* ---- auth state changes ---- */
 
 static enum budget_tier ann_tier;
 
@@ -483,9 +483,9 @@ static enum budget_tier tier_after_change(enum budget_tier tier)
 Test(grpc_hostile, a_connection_without_a_user_follows_the_auth_state)
 {
     struct client c = client_open();
-    ask(&c, BYTES(FIELDS("U")), EMPTY);
+    request(&c, BYTES(FIELDS("U")), EMPTY);
     cr_assert_eq(tier_after_change(BUDGET_ANONYMOUS), BUDGET_USER);
-    server->options.identify = nobody;
+    server->options.identify = identify_anonymous;
     cr_assert_eq(tier_after_change(BUDGET_ANONYMOUS), BUDGET_ANONYMOUS);
     cr_assert_eq(counters->connections.evicted, 0);
 }
@@ -496,8 +496,8 @@ Test(grpc_hostile, the_first_request_of_a_user_is_not_charged_to_its_address)
     ops = *net.io.ops;
     ops.now_us = slow_now_us;
     net.io.ops = &ops;
-    server->options.identify = nobody;
-    client_open(); /* keeps the address's principal */
+    server->options.identify = identify_anonymous;
+    client_open(); /* keeps the address's principal alive */
     struct conn *idle = LIST_ENTRY(server->conns.all.next, struct conn, link);
     struct client c = client_open();
     server->options.identify = ann;
@@ -513,7 +513,7 @@ Test(grpc_hostile, a_connection_loses_its_tier_with_its_user)
     server->options.identify = ann;
     ann_tier = BUDGET_ROOT;
     struct client c = client_open();
-    ask(&c, BYTES(FIELDS("U")), EMPTY);
+    request(&c, BYTES(FIELDS("U")), EMPTY);
     cr_assert_eq(tier_after_change(BUDGET_ROOT), BUDGET_ROOT);
     cr_assert_eq(tier_after_change(BUDGET_USER), BUDGET_USER);
     cr_assert_eq(tier_after_change(BUDGET_ROOT), BUDGET_USER, "only a call raises it");

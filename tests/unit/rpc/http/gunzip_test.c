@@ -11,7 +11,7 @@ enum { PLAIN_BYTES_MAX = 100000, PACKED_BYTES_MAX = PLAIN_BYTES_MAX + 1000 };
 static uint8_t plain[PLAIN_BYTES_MAX];
 static uint8_t packed[PACKED_BYTES_MAX];
 
-/* Of bytes that shrink well, or not at all. */
+/* Compresses `size` random bytes below `values`. Fewer distinct values compress better. */
 static struct slice pack(size_t size, uint8_t values, struct prng *p)
 {
     for (size_t i = 0; i < size; i++)
@@ -26,7 +26,7 @@ static struct slice pack(size_t size, uint8_t values, struct prng *p)
     return result;
 }
 
-Test(gunzip, slow_gives_back_what_was_packed)
+Test(gunzip, slow_round_trip)
 {
     struct prng p = prng_seeded(3);
     for (int i = 0; i < 300; i++) {
@@ -36,7 +36,7 @@ Test(gunzip, slow_gives_back_what_was_packed)
         size_t got;
         cr_assert_eq(gunzip(compressed, size, &bytes, &got), GUNZIP_OK);
         cr_assert_eq(got, size);
-        cr_assert_leq(malloc_usable_size(bytes), size + 64, "takes no more than it is counted for");
+        cr_assert_leq(malloc_usable_size(bytes), size + 64, "allocates no more than is charged");
         cr_assert(slice_equal(slice_of(bytes, got), slice_of(plain, size)));
         free(bytes);
         if (size > 0)
@@ -44,7 +44,7 @@ Test(gunzip, slow_gives_back_what_was_packed)
     }
 }
 
-Test(gunzip, refuses_every_part_of_a_stream)
+Test(gunzip, rejects_every_truncated_stream)
 {
     struct prng p = prng_seeded(4);
     struct slice compressed = pack(500, 40, &p);
@@ -55,7 +55,7 @@ Test(gunzip, refuses_every_part_of_a_stream)
                      "%zu bytes", size);
 }
 
-Test(gunzip, refuses_a_stream_of_empty_blocks)
+Test(gunzip, rejects_a_stream_of_empty_blocks)
 {
     z_stream z = { .next_out = packed, .avail_out = sizeof packed };
     cr_assert_eq(deflateInit2(&z, 6, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY), Z_OK);

@@ -1,4 +1,4 @@
-/* HTTP/1.1 sessions over connections that the test moves by hand. */
+/* HTTP/1.1 sessions on a fake network. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,14 +7,13 @@
 #include "rpc/http/http1.h"
 #include "tests/support/fake_net.h"
 
-/* ---- a server that echoes ----
+/* ---- an echo server ----
  *
- * /echo    the body, when the request has ended
- * /head    method, path, query and the header "x", from the head alone
- * /stream  each piece of the body at once, until the request has ended
- * /wait    nothing, until the test answers
- * /large   a million bytes, as there is room for them
- */
+ * /echo    returns the body once the request has ended
+ * /head    returns the method, the query and the header "x" without waiting for the body
+ * /stream  echoes each chunk of the body immediately, until the request ends
+ * /wait    leaves the response to the test
+ * /large   returns a million bytes, as buffer space allows */
 
 struct exchange {
     char body[2 * HTTP1_STEP_BYTES];
@@ -83,7 +82,7 @@ static void on_closed(struct http1 *h)
         waiting = NULL;
 }
 
-/* A message of a WebSocket is shown to end by a "|". */
+/* Marks the end of a WebSocket message with "|". */
 static void on_message_end(struct http1 *h)
 {
     on_body(h, slice_of("|", 1));
@@ -199,7 +198,7 @@ static void client_close(int fd)
     fake_net_done(&net);
 }
 
-static void say(int fd, const char *text)
+static void send_text(int fd, const char *text)
 {
     cr_assert(fake_net_bytes(&net, fd, slice_of_text(text)));
     turns();
@@ -207,7 +206,7 @@ static void say(int fd, const char *text)
 
 #define DATE "Date: Sun, 09 Sep 2001 01:46:40 GMT\r\nX-All: 1\r\n"
 
-/* What came since the last time. */
+/* Asserts that exactly `text` was received since the last call. */
 static void expect(int fd, const char *text)
 {
     struct fake_stream *s = &net.streams[fd];
@@ -219,31 +218,31 @@ static void expect(int fd, const char *text)
 
 /* ---- tests ---- */
 
-Test(http1, the_head_of_a_request)
+Test(http1, request_head_is_parsed)
 {
     int fd = client_open();
-    say(fd, "GET /head?a=1&b#c HTTP/1.1\r\nHost: h\r\nEmpty:\r\nX:  some text \r\n\r\n");
+    send_text(fd, "GET /head?a=1&b#c HTTP/1.1\r\nHost: h\r\nEmpty:\r\nX:  some text \r\n\r\n");
     expect(fd, "HTTP/1.1 200 OK\r\n" DATE "X-More: 1\r\nContent-Type: text/plain\r\n"
                "Content-Length: 21\r\n\r\nGET a=1&b x=some text");
-    say(fd, "HEAD http://host:1/head HTTP/1.1\r\n\r\n");
+    send_text(fd, "HEAD http://host:1/head HTTP/1.1\r\n\r\n");
     expect(fd, "HTTP/1.1 200 OK\r\n" DATE "X-More: 1\r\nContent-Type: text/plain\r\n"
                "Content-Length: 6\r\n\r\n");
     client_close(fd);
 }
 
-Test(http1, pieces_of_any_size_make_the_same_request)
+Test(http1, request_may_be_split_at_any_size)
 {
     static const char request[] = "POST /echo HTTP/1.1\r\nContent-Length: 5\r\nA: b\r\n\r\nhello";
     static const char chunked[] = "POST /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
                                   "3\r\nhel\r\n2\r\nlo\r\n0\r\n\r\n";
-    for (size_t piece = 1; piece < 40; piece++) {
+    for (size_t chunk_bytes = 1; chunk_bytes < 40; chunk_bytes++) {
         int fd = client_open();
         for (int i = 0; i < 2; i++) {
             const char *text = i == 0 ? request : chunked;
-            for (size_t at = 0; at < strlen(text); at += piece) {
+            for (size_t at = 0; at < strlen(text); at += chunk_bytes) {
                 size_t left = strlen(text) - at;
-                cr_assert(
-                    fake_net_bytes(&net, fd, slice_of(text + at, left < piece ? left : piece)));
+                cr_assert(fake_net_bytes(
+                    &net, fd, slice_of(text + at, left < chunk_bytes ? left : chunk_bytes)));
                 turns();
             }
             expect(fd, "HTTP/1.1 200 OK\r\n" DATE "Content-Length: 5\r\n\r\nhello");
@@ -252,12 +251,12 @@ Test(http1, pieces_of_any_size_make_the_same_request)
     }
 }
 
-Test(http1, headers_behind_the_body_do_not_change_the_head)
+Test(http1, trailers_do_not_change_the_head)
 {
     int fd = client_open();
-    say(fd, "POST /wait HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n");
+    send_text(fd, "POST /wait HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n");
     size_t size = waiting->head.size;
-    say(fd, "1\r\na\r\n0\r\nA: x\r\nB: late\r\n\r\n");
+    send_text(fd, "1\r\na\r\n0\r\nA: x\r\nB: late\r\n\r\n");
     cr_assert(waiting->request_ended);
     cr_expect_eq(waiting->head.size, size);
     cr_expect_null(http1_header(waiting, "x").data);
@@ -267,11 +266,11 @@ Test(http1, headers_behind_the_body_do_not_change_the_head)
     client_close(fd);
 }
 
-Test(http1, requests_that_came_together_are_answered_in_order)
+Test(http1, pipelined_requests_are_served_in_order)
 {
     int fd = client_open();
-    say(fd, "GET /wait HTTP/1.1\r\n\r\nPOST /echo HTTP/1.1\r\nContent-Length: 1\r\n\r\n1"
-            "GET /none HTTP/1.1\r\nConnection: close\r\n\r\nGET /head HTTP/1.1\r\n\r\n");
+    send_text(fd, "GET /wait HTTP/1.1\r\n\r\nPOST /echo HTTP/1.1\r\nContent-Length: 1\r\n\r\n1"
+                  "GET /none HTTP/1.1\r\nConnection: close\r\n\r\nGET /head HTTP/1.1\r\n\r\n");
     expect(fd, "");
     http1_respond_text(waiting, 503, NULL, NULL, slice_of_text("later"));
     turns();
@@ -285,12 +284,13 @@ Test(http1, requests_that_came_together_are_answered_in_order)
     client_close(fd);
 }
 
-Test(http1, what_comes_before_its_turn_is_bounded)
+Test(http1, pipelined_input_is_bounded)
 {
     int fd = client_open();
     char many[1024];
     memset(many, 'a', sizeof many);
-    say(fd, "GET /wait HTTP/1.1\r\n\r\nPOST /none HTTP/1.1\r\nContent-Length: 100000\r\n\r\n");
+    send_text(fd,
+              "GET /wait HTTP/1.1\r\n\r\nPOST /none HTTP/1.1\r\nContent-Length: 100000\r\n\r\n");
     size_t taken = 0;
     while (fake_net_bytes(&net, fd, slice_of(many, sizeof many))) {
         taken += sizeof many;
@@ -299,27 +299,27 @@ Test(http1, what_comes_before_its_turn_is_bounded)
     }
     http1_respond_text(waiting, 200, NULL, NULL, slice_of("", 0));
     turns();
-    cr_assert(fake_net_bytes(&net, fd, slice_of(many, 1)), "it reads again");
+    cr_assert(fake_net_bytes(&net, fd, slice_of(many, 1)), "reading has resumed");
     client_close(fd);
 }
 
-Test(http1, an_answer_may_stream_while_the_request_does)
+Test(http1, request_and_response_may_stream_concurrently)
 {
     int fd = client_open();
-    say(fd, "POST /stream HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n");
+    send_text(fd, "POST /stream HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n");
     expect(fd, "");
-    say(fd, "3\r\none\r\n");
+    send_text(fd, "3\r\none\r\n");
     expect(fd, "HTTP/1.1 200 OK\r\n" DATE "Transfer-Encoding: chunked\r\n\r\n"
                "0003\r\none\r\n");
     fake_net_advance(&net, 10 * HTTP1_SILENCE_MS);
-    say(fd, "3\r\ntwo\r\n");
+    send_text(fd, "3\r\ntwo\r\n");
     expect(fd, "0003\r\ntwo\r\n");
-    say(fd, "0\r\n\r\n");
+    send_text(fd, "0\r\n\r\n");
     expect(fd, "0\r\n\r\n");
     client_close(fd);
 }
 
-Test(http1, a_large_response_goes_as_the_client_takes_it)
+Test(http1, large_response_is_paced_by_the_client)
 {
     int fd = client_open();
     net.holds_sends = true;
@@ -334,33 +334,33 @@ Test(http1, a_large_response_goes_as_the_client_takes_it)
     client_close(fd);
 }
 
-Test(http1, a_client_that_asks_first_is_told_to_go_on)
+Test(http1, expect_100_continue)
 {
     int fd = client_open();
-    say(fd, "POST /echo HTTP/1.1\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n");
+    send_text(fd, "POST /echo HTTP/1.1\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n");
     expect(fd, "HTTP/1.1 100 Continue\r\n\r\n");
-    say(fd, "1");
+    send_text(fd, "1");
     expect(fd, "HTTP/1.1 200 OK\r\n" DATE "Content-Length: 1\r\n\r\n1");
-    say(fd, "POST /none HTTP/1.1\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n");
+    send_text(fd, "POST /none HTTP/1.1\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n");
     expect(fd,
            "HTTP/1.1 404 Not Found\r\n" DATE "Content-Length: 2\r\nConnection: close\r\n\r\nno");
     client_close(fd);
 }
 
-Test(http1, another_protocol_is_not_offered)
+Test(http1, h2c_upgrade_is_ignored)
 {
     int fd = client_open();
-    say(fd, "POST /echo HTTP/1.1\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\n"
-            "Content-Length: 1\r\n\r\n1");
+    send_text(fd, "POST /echo HTTP/1.1\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\n"
+                  "Content-Length: 1\r\n\r\n1");
     expect(fd, "HTTP/1.1 200 OK\r\n" DATE "Content-Length: 1\r\n\r\n1");
     client_close(fd);
 }
 
-Test(http1, what_is_no_request)
+Test(http1, malformed_requests_get_400)
 {
     static const struct {
         const char *text;
-        const char *answer;
+        const char *response;
     } rows[] = {
         { "GET /x HTTP/1.1\r\nbad header\r\n\r\n", "400 Bad Request" },
         { "GET  HTTP/1.1\r\n\r\n", "400 Bad Request" },
@@ -388,19 +388,19 @@ Test(http1, what_is_no_request)
           "400 Bad Request" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        char answer[512];
+        char response[512];
         int fd = client_open();
-        say(fd, rows[i].text);
-        snprintf(answer, sizeof answer,
+        send_text(fd, rows[i].text);
+        snprintf(response, sizeof response,
                  "HTTP/1.1 %s\r\n" DATE "Content-Type: text/plain; charset=utf-8\r\n"
                  "Content-Length: %zu\r\nConnection: close\r\n\r\n%s",
-                 rows[i].answer, strlen(rows[i].answer), rows[i].answer);
-        expect(fd, answer);
+                 rows[i].response, strlen(rows[i].response), rows[i].response);
+        expect(fd, response);
         client_close(fd);
     }
 }
 
-Test(http1, a_head_has_a_limit)
+Test(http1, head_size_is_limited)
 {
     int fd = client_open();
     char value[1024];
@@ -409,16 +409,16 @@ Test(http1, a_head_has_a_limit)
     cr_assert(fake_net_bytes(&net, fd, slice_of_text("GET /head HTTP/1.1\r\n")));
     size_t sent = 0;
     for (; sent < 2 * HTTP1_HEAD_BYTES_MAX && net.streams[fd].out_size == 0; sent += 1024) {
-        say(fd, "name: ");
-        say(fd, value);
-        say(fd, "\r\n");
+        send_text(fd, "name: ");
+        send_text(fd, value);
+        send_text(fd, "\r\n");
     }
     cr_assert_leq(sent, HTTP1_HEAD_BYTES_MAX + 1024);
     cr_assert(memmem(net.streams[fd].out, net.streams[fd].out_size, "HTTP/1.1 431 ", 13));
     client_close(fd);
 }
 
-Test(http1, bad_bytes_within_a_body_end_the_connection)
+Test(http1, malformed_chunks_close_the_connection)
 {
     static const char *const bodies[] = {
         "not a size\r\n",    "1\na\r\n",        "1\rXa\r\n",       "1\r\naXX0\r\n\r\n",
@@ -426,10 +426,10 @@ Test(http1, bad_bytes_within_a_body_end_the_connection)
     };
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
         int fd = client_open();
-        say(fd, "POST /wait HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n");
-        say(fd, bodies[i]);
+        send_text(fd, "POST /wait HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n");
+        send_text(fd, bodies[i]);
         cr_assert_not(net.streams[fd].open, "row %zu", i);
-        cr_assert_null(waiting, "its owner was told");
+        cr_assert_null(waiting, "the handler was notified");
         client_close(fd);
     }
 }
@@ -437,8 +437,9 @@ Test(http1, bad_bytes_within_a_body_end_the_connection)
 Test(http1, a_body_may_have_any_line_endings)
 {
     int fd = client_open();
-    say(fd, "POST /echo HTTP/1.1\r\nContent-Length: 4\r\n\r\n \n\t\r"
-            "POST /echo HTTP/1.1\r\nTransfer-Encoding: Chunked\r\n\r\n4\r\n \n\t\r\r\n0\r\n\r\n");
+    send_text(fd,
+              "POST /echo HTTP/1.1\r\nContent-Length: 4\r\n\r\n \n\t\r"
+              "POST /echo HTTP/1.1\r\nTransfer-Encoding: Chunked\r\n\r\n4\r\n \n\t\r\r\n0\r\n\r\n");
     expect(fd, "HTTP/1.1 200 OK\r\n" DATE "Content-Length: 4\r\n\r\n \n\t\r"
                "HTTP/1.1 200 OK\r\n" DATE "Content-Length: 4\r\n\r\n \n\t\r");
     client_close(fd);
@@ -451,16 +452,16 @@ Test(http1, chunk_extensions_and_trailers_have_a_limit)
     memset(filler, 'x', sizeof filler - 1);
     for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
         int fd = client_open();
-        say(fd, "POST /wait HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n");
-        say(fd, starts[i]);
+        send_text(fd, "POST /wait HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n");
+        send_text(fd, starts[i]);
         cr_assert(net.streams[fd].open);
-        say(fd, filler);
+        send_text(fd, filler);
         cr_assert_not(net.streams[fd].open, "row %zu", i);
         client_close(fd);
     }
 }
 
-Test(http1, silence_ends_a_connection)
+Test(http1, silent_connections_time_out)
 {
     static const struct {
         const char *text;
@@ -473,7 +474,7 @@ Test(http1, silence_ends_a_connection)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         int fd = client_open();
-        say(fd, rows[i].text);
+        send_text(fd, rows[i].text);
         fake_net_advance(&net, rows[i].after_ms - 1);
         turns();
         cr_assert(net.streams[fd].open, "%s", rows[i].text);
@@ -484,16 +485,16 @@ Test(http1, silence_ends_a_connection)
     }
 }
 
-Test(http1, a_byte_now_and_then_is_no_progress)
+Test(http1, trickled_bytes_do_not_count_as_progress)
 {
     static char step[HTTP1_STEP_BYTES + 1];
     memset(step, 'x', HTTP1_STEP_BYTES);
     int fd = client_open();
-    say(fd, "POST /echo HTTP/1.1\r\nContent-Length: 10000\r\n\r\n");
+    send_text(fd, "POST /echo HTTP/1.1\r\nContent-Length: 10000\r\n\r\n");
     fake_net_advance(&net, HTTP1_SILENCE_MS - 1);
-    say(fd, step);
+    send_text(fd, step);
     fake_net_advance(&net, HTTP1_SILENCE_MS - 1);
-    say(fd, "x");
+    send_text(fd, "x");
     cr_assert(net.streams[fd].open);
     fake_net_advance(&net, 1);
     turns();
@@ -506,7 +507,7 @@ Test(http1, a_byte_now_and_then_is_no_progress)
 #define SOCKET                                                                               \
     "Connection: keep-alive, Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n" \
     "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
-/* What follows in a literal has no escape that could go on into it. */
+/* A masked frame. Separate literals keep a hex escape from running into the bytes after it. */
 #define FRAME(head, bytes) head "\0\0\0\0" bytes
 
 static int socket_open(const char *path)
@@ -514,18 +515,18 @@ static int socket_open(const char *path)
     char text[512];
     int fd = client_open();
     snprintf(text, sizeof text, "GET %s HTTP/1.1\r\n" SOCKET, path);
-    say(fd, text);
+    send_text(fd, text);
     expect(fd, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
                "Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n");
     return fd;
 }
 
-static void talk(int fd, struct slice frames, struct slice answer)
+static void round_trip(int fd, struct slice frames, struct slice response)
 {
     struct fake_stream *s = &net.streams[fd];
     cr_assert(fake_net_bytes(&net, fd, frames));
     turns();
-    cr_assert(slice_equal(slice_of(s->out, s->out_size), answer), "%zu bytes", s->out_size);
+    cr_assert(slice_equal(slice_of(s->out, s->out_size), response), "%zu bytes", s->out_size);
     s->out_size = 0;
 }
 
@@ -536,50 +537,50 @@ static void expect_end(int fd)
     cr_assert_not(net.streams[fd].open);
 }
 
-#define TALK(fd, frames, answer) \
-    talk(fd, slice_of(frames, sizeof frames - 1), slice_of(answer, sizeof answer - 1))
+#define ROUND_TRIP(fd, frames, response) \
+    round_trip(fd, slice_of(frames, sizeof frames - 1), slice_of(response, sizeof response - 1))
 
 Test(http1, a_websocket_carries_messages_both_ways)
 {
     int fd = socket_open("/stream");
     fake_net_advance(&net, 10 * HTTP1_SILENCE_MS);
     turns();
-    TALK(fd, FRAME("\x81\x83", "a\nb"),
-         "\x01\x04"
-         "a\nb|");
-    TALK(fd, FRAME("\x89\x82", "hi"), "\x8a\x02hi"); /* a ping between two pieces */
-    TALK(fd, FRAME("\x01\x81", "c"),
-         "\x00\x01"
-         "c");
-    TALK(fd, FRAME("\x88\x82", "\x03\xe8"), "\x88\x02\x03\xe8");
+    ROUND_TRIP(fd, FRAME("\x81\x83", "a\nb"),
+               "\x01\x04"
+               "a\nb|");
+    ROUND_TRIP(fd, FRAME("\x89\x82", "hi"), "\x8a\x02hi"); /* a ping between two fragments */
+    ROUND_TRIP(fd, FRAME("\x01\x81", "c"),
+               "\x00\x01"
+               "c");
+    ROUND_TRIP(fd, FRAME("\x88\x82", "\x03\xe8"), "\x88\x02\x03\xe8");
     expect_end(fd);
     client_close(fd);
 }
 
-Test(http1, an_empty_websocket_frame_is_no_piece_of_the_body)
+Test(http1, an_empty_websocket_frame_delivers_no_body_chunk)
 {
     int fd = socket_open("/stream");
-    TALK(fd, FRAME("\x81\x80", ""), "\x01\x01|");
+    ROUND_TRIP(fd, FRAME("\x81\x80", ""), "\x01\x01|");
     client_close(fd);
 }
 
-Test(http1, what_breaks_a_websocket_is_told_so)
+Test(http1, websocket_protocol_errors_are_reported)
 {
     int fd = socket_open("/stream");
-    TALK(fd, "\x81\x01x", "\x88\x02\x03\xea"); /* a client has to mask */
+    ROUND_TRIP(fd, "\x81\x01x", "\x88\x02\x03\xea"); /* clients must mask their frames */
     expect_end(fd);
     client_close(fd);
     fd = client_open();
-    say(fd, "POST /stream HTTP/1.1\r\n" SOCKET);
+    send_text(fd, "POST /stream HTTP/1.1\r\n" SOCKET);
     cr_assert_eq(memcmp(net.streams[fd].out, "HTTP/1.1 400 ", 13), 0);
     client_close(fd);
 }
 
-Test(http1, a_websocket_ends_with_its_answer)
+Test(http1, a_websocket_closes_after_its_response)
 {
     int fd = socket_open("/wait");
     http1_respond_text(waiting, 404, "text/plain", NULL, slice_of_text("no"));
-    TALK(fd, FRAME("\x81\x81", "x"), "\x81\x02no\x88\x02\x03\xe8");
+    ROUND_TRIP(fd, FRAME("\x81\x81", "x"), "\x81\x02no\x88\x02\x03\xe8");
     expect_end(fd);
     client_close(fd);
 }

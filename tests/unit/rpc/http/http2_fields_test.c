@@ -1,4 +1,4 @@
-/* Which requests are malformed (RFC 9113 §8.1.1, §8.2, §8.3). */
+/* Detection of malformed requests (RFC 9113 §8.1.1, §8.2, §8.3). */
 #include <criterion/criterion.h>
 
 #include "rpc/http/http2_fields.h"
@@ -7,10 +7,10 @@ enum { FIELDS_MAX = 8 };
 
 static const struct {
     const char *rule;
-    bool is_good;
+    bool is_valid;
     const char *fields[FIELDS_MAX][2];
 } rows[] = {
-    { "what gRPC's clients send",
+    { "a typical gRPC request",
       true,
       { { ":method", "POST" },
         { ":scheme", "http" },
@@ -18,7 +18,7 @@ static const struct {
         { ":authority", "host" },
         { "te", "trailers" },
         { "content-type", "application/grpc" } } },
-    { "etcd's clients up to 3.4 name the whole endpoint",
+    { "etcd clients up to 3.4 send the whole endpoint URL",
       true,
       { { ":method", "POST" },
         { ":scheme", "http" },
@@ -34,10 +34,10 @@ static const struct {
     { "an unknown pseudo-header field",
       false,
       { { ":method", "POST" }, { ":scheme", "http" }, { ":path", "/a" }, { ":test", "x" } } },
-    { "a pseudo-header field of responses",
+    { "a response pseudo-header field",
       false,
       { { ":method", "POST" }, { ":scheme", "http" }, { ":path", "/a" }, { ":status", "200" } } },
-    { "a pseudo-header field behind a regular one",
+    { "a pseudo-header field after a regular one",
       false,
       { { ":method", "POST" }, { ":scheme", "http" }, { "x", "y" }, { ":path", "/a" } } },
     { "an uppercase name",
@@ -55,7 +55,7 @@ static const struct {
     { "te with anything but trailers",
       false,
       { { ":method", "POST" }, { ":scheme", "http" }, { ":path", "/a" }, { "te", "gzip" } } },
-    { "a length that is no number",
+    { "a non-numeric length",
       false,
       { { ":method", "POST" },
         { ":scheme", "http" },
@@ -63,23 +63,23 @@ static const struct {
         { "content-length", "1x" } } },
 };
 
-Test(http2_fields, malformed_requests_are_told_from_good_ones)
+Test(http2_fields, malformed_requests_are_detected)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct http2_fields f = { 0 };
-        bool is_good = true;
+        bool is_valid = true;
         for (size_t j = 0; j < FIELDS_MAX && rows[i].fields[j][0]; j++)
-            is_good &= http2_fields_take(&f, slice_of_text(rows[i].fields[j][0]),
-                                         slice_of_text(rows[i].fields[j][1]));
-        is_good &= http2_fields_are_complete(&f);
-        cr_assert_eq(is_good, rows[i].is_good, "%s", rows[i].rule);
+            is_valid &= http2_fields_take(&f, slice_of_text(rows[i].fields[j][0]),
+                                          slice_of_text(rows[i].fields[j][1]));
+        is_valid &= http2_fields_are_complete(&f);
+        cr_assert_eq(is_valid, rows[i].is_valid, "%s", rows[i].rule);
     }
 }
 
-Test(http2_fields, a_body_is_as_long_as_it_said)
+Test(http2_fields, body_must_match_content_length)
 {
     struct http2_fields f = { 0 };
-    cr_assert(http2_fields_take_body(&f, 1000), "nothing was said");
+    cr_assert(http2_fields_take_body(&f, 1000), "no length was declared");
     cr_assert(http2_fields_body_is_whole(&f));
     cr_assert(http2_fields_take(&f, slice_of_text("content-length"), slice_of_text("10")));
     cr_assert(http2_fields_take_body(&f, 6));
@@ -89,7 +89,7 @@ Test(http2_fields, a_body_is_as_long_as_it_said)
     cr_assert_not(http2_fields_take_body(&f, 1));
 }
 
-/* Wherever it stands, in the middle of eight bytes or behind them. */
+/* Covers every position, both within a full eight-byte word and in the tail. */
 Test(http2_fields, control_characters_are_found_anywhere)
 {
     for (size_t size = 1; size < 20; size++) {
@@ -99,10 +99,10 @@ Test(http2_fields, control_characters_are_found_anywhere)
                 memset(value, 'v', size);
                 value[at] = (char)byte;
                 struct http2_fields f = { 0 };
-                bool is_good = http2_fields_take(&f, slice_of_text("x"), slice_of(value, size));
+                bool is_valid = http2_fields_take(&f, slice_of_text("x"), slice_of(value, size));
                 bool is_text = (byte >= 0x20 && byte != 0x7f) || byte == '\t';
                 bool is_edge = (byte == ' ' || byte == '\t') && (at == 0 || at == size - 1);
-                cr_assert_eq(is_good, is_text || is_edge, "0x%02x at %zu of %zu", byte, at, size);
+                cr_assert_eq(is_valid, is_text || is_edge, "0x%02x at %zu of %zu", byte, at, size);
             }
         }
     }

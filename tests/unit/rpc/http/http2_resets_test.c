@@ -1,4 +1,4 @@
-/* Resets of streams that never began do not reach the session; all other bytes do. */
+/* Resets of streams that were never opened are filtered out. All other bytes reach the session. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 
@@ -17,7 +17,7 @@ static void add(struct text *t, const void *bytes, size_t size)
     t->size += size;
 }
 
-/* The payload is made of bytes that look like the type of a reset. */
+/* The payload bytes equal the RST_STREAM frame type, to catch a parser that loses its place. */
 static void add_frame(struct text *t, uint8_t type, uint8_t id, uint8_t size)
 {
     static const uint8_t payload[64] = { [0 ... 63] = 3 };
@@ -39,7 +39,7 @@ static struct text passed(struct slice all, size_t step)
     return out;
 }
 
-Test(http2_resets, only_those_of_no_stream_are_left_out)
+Test(http2_resets, only_resets_of_unopened_streams_are_dropped)
 {
     static const struct {
         uint8_t type, id, size;

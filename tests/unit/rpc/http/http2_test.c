@@ -1,4 +1,4 @@
-/* Frames that no client's library sends, and the frames that the server answers with. */
+/* How the server responds to frames that client libraries never send. */
 #include <criterion/criterion.h>
 #include <nghttp2/nghttp2.h>
 
@@ -7,7 +7,7 @@
 #include "tests/support/fake_net.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
-/* Blocks of HPACK. */
+/* HPACK header blocks. */
 #define GET        BYTES("\x82\x86\x84")
 #define HEAD       BYTES("\2\4HEAD\x86\x84")
 #define CALL(path) BYTES("\x83\x86\4\4" path "\x0f\x10\020application/grpc")
@@ -21,7 +21,7 @@ static struct grpc_server *server;
 static int fd;
 static uint8_t waiting[512];
 static size_t waiting_size;
-static size_t piece_bytes;
+static size_t chunk_bytes;
 
 static void on_call(void *owner, struct grpc_call *call, struct slice message)
 {
@@ -39,12 +39,12 @@ static void frame(uint8_t type, uint8_t flags, uint32_t id, struct slice payload
     waiting_size += HEAD_BYTES + payload.size;
 }
 
-/* Sends the frames that wait, and takes the answer in place of the one before. */
+/* Sends the queued frames. The server's output replaces that of the previous exchange. */
 static void exchange(void)
 {
     net.streams[fd].out_size = 0;
-    for (size_t at = 0; at < waiting_size; at += piece_bytes) {
-        size_t size = piece_bytes < waiting_size - at ? piece_bytes : waiting_size - at;
+    for (size_t at = 0; at < waiting_size; at += chunk_bytes) {
+        size_t size = chunk_bytes < waiting_size - at ? chunk_bytes : waiting_size - at;
         cr_assert(fake_net_bytes(&net, fd, slice_of(waiting + at, size)));
     }
     waiting_size = 0;
@@ -56,11 +56,11 @@ static void exchange(void)
 
 struct found {
     size_t count;
-    uint8_t flags; /* of the last one, like the payload */
+    uint8_t flags; /* flags and payload are those of the last match */
     struct slice payload;
 };
 
-static struct found answered(uint8_t type, uint32_t id)
+static struct found received(uint8_t type, uint32_t id)
 {
     const struct fake_stream *s = &net.streams[fd];
     struct found found = { 0 };
@@ -75,8 +75,8 @@ static struct found answered(uint8_t type, uint32_t id)
 
 static void expect_reset(uint32_t id, uint32_t code)
 {
-    struct found reset = answered(NGHTTP2_RST_STREAM, id);
-    cr_assert_eq(reset.count, 1, "%zu resets, in pieces of %zu", reset.count, piece_bytes);
+    struct found reset = received(NGHTTP2_RST_STREAM, id);
+    cr_assert_eq(reset.count, 1, "%zu resets, in chunks of %zu", reset.count, chunk_bytes);
     cr_assert_eq(get_be32(reset.payload.data), code);
 }
 
@@ -85,11 +85,11 @@ static void expect_served(uint32_t id)
     frame(NGHTTP2_HEADERS, OPEN, id, CALL("/t/A"));
     frame(NGHTTP2_DATA, END, id, MESSAGE);
     exchange();
-    cr_assert(answered(NGHTTP2_HEADERS, id).flags & END);
-    cr_assert_eq(answered(NGHTTP2_RST_STREAM, id).count, 0);
+    cr_assert(received(NGHTTP2_HEADERS, id).flags & END);
+    cr_assert_eq(received(NGHTTP2_RST_STREAM, id).count, 0);
 }
 
-static void begin(size_t piece)
+static void begin(size_t chunk)
 {
     static const struct grpc_method method = { "/t/A", false, on_call, NULL };
     fake_net_init(&net);
@@ -112,7 +112,7 @@ static void begin(size_t piece)
     cr_assert_eq(grpc_server_open(&server, &o), GRPC_SERVER_OK);
     cr_assert_eq(grpc_server_listen(server, &any, &any), 0);
     fd = fake_net_connect(&net);
-    piece_bytes = piece;
+    chunk_bytes = chunk;
     cr_assert(fake_net_bytes(&net, fd, BYTES(NGHTTP2_CLIENT_MAGIC)));
     frame(NGHTTP2_SETTINGS, 0, 0, BYTES(""));
     exchange();
@@ -134,30 +134,30 @@ static void end(void)
     fake_net_done(&net);
 }
 
-Test(http2, what_is_not_grpc_gets_a_text_as_the_window_allows)
+Test(http2, non_grpc_request_gets_a_flow_controlled_text_response)
 {
     begin(sizeof waiting);
     frame(NGHTTP2_SETTINGS, 0, 0, BYTES("\0\4\0\0\0\4"));
     frame(NGHTTP2_HEADERS, OPEN | END, 1, GET);
     exchange();
-    cr_assert(slice_equal(answered(NGHTTP2_DATA, 1).payload, BYTES("HTTP")));
-    cr_assert_eq(answered(NGHTTP2_DATA, 1).flags, 0);
+    cr_assert(slice_equal(received(NGHTTP2_DATA, 1).payload, BYTES("HTTP")));
+    cr_assert_eq(received(NGHTTP2_DATA, 1).flags, 0);
     frame(NGHTTP2_WINDOW_UPDATE, 0, 1, BYTES("\0\0\1\0"));
     exchange();
-    cr_assert_eq(answered(NGHTTP2_DATA, 1).flags, END);
-    cr_assert_arr_eq(answered(NGHTTP2_DATA, 1).payload.data, "/2 ", 3);
-    cr_assert_eq(answered(NGHTTP2_HEADERS, 1).count, 0, "no trailers");
+    cr_assert_eq(received(NGHTTP2_DATA, 1).flags, END);
+    cr_assert_arr_eq(received(NGHTTP2_DATA, 1).payload.data, "/2 ", 3);
+    cr_assert_eq(received(NGHTTP2_HEADERS, 1).count, 0, "no trailers");
     cr_assert_eq(grpc_server_counters(server)->calls_open, 0);
     frame(NGHTTP2_HEADERS, OPEN | END, 3, HEAD);
     exchange();
-    cr_assert(answered(NGHTTP2_HEADERS, 3).flags & END, "HEAD gets no body");
+    cr_assert(received(NGHTTP2_HEADERS, 3).flags & END, "HEAD gets no body");
     end();
 }
 
-Test(http2, data_after_the_clients_own_end_is_an_error_of_that_stream)
+Test(http2, data_after_the_client_closes_a_stream_is_a_stream_error)
 {
-    for (size_t piece = 1; piece < 80; piece++) {
-        begin(piece);
+    for (size_t chunk = 1; chunk < 80; chunk++) {
+        begin(chunk);
         expect_served(1);
         frame(NGHTTP2_DATA, 0, 1, MESSAGE);
         frame(NGHTTP2_DATA, END, 1, MESSAGE);
@@ -166,7 +166,7 @@ Test(http2, data_after_the_clients_own_end_is_an_error_of_that_stream)
         expect_served(3);
         end();
 
-        begin(piece);
+        begin(chunk);
         frame(NGHTTP2_HEADERS, OPEN, 1, CALL("/t/A"));
         frame(NGHTTP2_RST_STREAM, 0, 1, CANCEL);
         frame(NGHTTP2_DATA, END, 1, MESSAGE);
@@ -177,7 +177,7 @@ Test(http2, data_after_the_clients_own_end_is_an_error_of_that_stream)
     }
 }
 
-Test(http2, data_that_was_on_its_way_is_no_error)
+Test(http2, data_already_in_flight_is_not_an_error)
 {
     begin(sizeof waiting);
     frame(NGHTTP2_HEADERS, OPEN, 1, CALL("/t/A"));
@@ -190,7 +190,7 @@ Test(http2, data_that_was_on_its_way_is_no_error)
     expect_reset(3, NGHTTP2_NO_ERROR);
     frame(NGHTTP2_DATA, END, 3, MESSAGE);
     exchange();
-    cr_assert_eq(net.streams[fd].out_size, 0, "after an early answer");
+    cr_assert_eq(net.streams[fd].out_size, 0, "after an early response");
     expect_served(5);
     end();
 
@@ -203,16 +203,16 @@ Test(http2, data_that_was_on_its_way_is_no_error)
     end();
 }
 
-Test(http2, a_stream_may_depend_on_any_but_itself)
+Test(http2, a_stream_may_not_depend_on_itself)
 {
-    for (size_t piece = 1; piece < 20; piece++) {
-        begin(piece);
+    for (size_t chunk = 1; chunk < 20; chunk++) {
+        begin(chunk);
         frame(NGHTTP2_PRIORITY, 0, 1, BYTES("\0\0\0\3\1"));
         expect_served(1);
         frame(NGHTTP2_PRIORITY, 0, 3, BYTES("\x80\0\0\3\1"));
         exchange();
-        struct found goaway = answered(NGHTTP2_GOAWAY, 0);
-        cr_assert_eq(goaway.count, 1, "in pieces of %zu", piece);
+        struct found goaway = received(NGHTTP2_GOAWAY, 0);
+        cr_assert_eq(goaway.count, 1, "in chunks of %zu", chunk);
         cr_assert_eq(get_be32(goaway.payload.data + 4), NGHTTP2_PROTOCOL_ERROR);
         end();
     }

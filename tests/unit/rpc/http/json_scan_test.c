@@ -2,7 +2,7 @@
 
 #include "rpc/http/json_scan.h"
 
-/* All at once, then a byte at a time: the same end, the same rest. */
+/* Scans the text whole, then byte by byte, and checks that result, error and remainder agree. */
 static enum json_scan_result scan(const char *text, struct json_scan *s, size_t *ret_left)
 {
     struct slice bytes = slice_of_text(text);
@@ -56,8 +56,8 @@ Test(json_scan, finds_the_end_of_a_value)
     }
 }
 
-/* What a Go program prints for the same bytes. */
-Test(json_scan, errors_are_worded_as_etcds)
+/* The expected texts are Go's errors for the same input. */
+Test(json_scan, error_messages_match_etcd)
 {
     static const struct {
         const char *text;
@@ -94,7 +94,7 @@ Test(json_scan, errors_are_worded_as_etcds)
     }
 }
 
-Test(json_scan, nothing_but_spaces_is_no_value)
+Test(json_scan, whitespace_alone_is_not_a_value)
 {
     struct json_scan s;
     size_t left;

@@ -1,4 +1,4 @@
-/* JSON and messages, both ways, with the client API's own types. */
+/* Conversion between JSON and protobuf, using the client API's message types. */
 #include <criterion/criterion.h>
 
 #include "base/buffer.h"
@@ -7,26 +7,26 @@
 #include "rpc/http/json_read.h"
 #include "rpc/http/json_write.h"
 
-enum { ROOM = 4096 };
+enum { CAPACITY = 4096 };
 
-/* Back to JSON, in as small pieces as there may be. */
+/* Converts back to JSON, in the smallest chunks allowed. */
 static void write_all(const ProtobufCMessageDescriptor *descriptor, struct slice wire,
                       char *ret_text)
 {
     struct json_write w;
-    struct buffer text = buffer_text(ret_text, ROOM);
+    struct buffer text = buffer_text(ret_text, CAPACITY);
     json_write_begin(&w, descriptor, wire);
     while (!json_write_is_done(&w)) {
         uint8_t storage[JSON_STEP_BYTES];
-        struct buffer piece = buffer_fixed(storage, sizeof storage);
-        json_write(&w, &piece);
-        cr_assert(!piece.has_overflowed && buffer_add(&text, buffer_slice(&piece)));
+        struct buffer chunk = buffer_fixed(storage, sizeof storage);
+        json_write(&w, &chunk);
+        cr_assert(!chunk.has_overflowed && buffer_add(&text, buffer_slice(&chunk)));
     }
     cr_assert(!w.is_bad);
 }
 
 static struct slice read_text(const ProtobufCMessageDescriptor *descriptor, const char *text,
-                              uint8_t wire[ROOM], char error[JSON_ERROR_BYTES])
+                              uint8_t wire[CAPACITY], char error[JSON_ERROR_BYTES])
 {
     size_t size;
     error[0] = '\0';
@@ -36,12 +36,12 @@ static struct slice read_text(const ProtobufCMessageDescriptor *descriptor, cons
     return slice_of(wire, size);
 }
 
-Test(json, there_and_back)
+Test(json, round_trip)
 {
     static const struct {
         const ProtobufCMessageDescriptor *descriptor;
         const char *text;
-        const char *back; /* NULL: the same */
+        const char *back; /* NULL: same as `text` */
     } rows[] = {
         { &etcdserverpb__range_request__descriptor, "{}", NULL },
         { &etcdserverpb__range_request__descriptor, "", "{}" },
@@ -79,9 +79,9 @@ Test(json, there_and_back)
           "{\"name\":\"\xf0\x9f\x98\x80\xc3\xa9\"}" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        uint8_t wire[ROOM];
+        uint8_t wire[CAPACITY];
         char error[JSON_ERROR_BYTES];
-        char back[ROOM];
+        char back[CAPACITY];
         struct slice message = read_text(rows[i].descriptor, rows[i].text, wire, error);
         cr_assert_str_eq(error, "", "%s", rows[i].text);
         struct arena arena;
@@ -95,8 +95,8 @@ Test(json, there_and_back)
     }
 }
 
-/* etcd's texts. */
-Test(json, what_is_wrong)
+/* The expected messages are etcd's. */
+Test(json, invalid_input_is_reported)
 {
     static const struct {
         const ProtobufCMessageDescriptor *descriptor;
@@ -140,7 +140,7 @@ Test(json, what_is_wrong)
         { &etcdserverpb__member__descriptor, "{\"name\":\"", "unexpected EOF" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        uint8_t wire[ROOM];
+        uint8_t wire[CAPACITY];
         char error[JSON_ERROR_BYTES];
         struct slice message = read_text(rows[i].descriptor, rows[i].text, wire, error);
         cr_assert_null(message.data, "%s", rows[i].text);
@@ -173,7 +173,7 @@ Test(json, a_full_buffer_is_an_error)
 {
     static const char text[] = "{\"key\":\"Zm9vZm9vZm9v\",\"lease\":\"1\"}";
     for (size_t capacity = 0; capacity < 64; capacity++) {
-        uint8_t *wire = malloc(capacity + 1); /* so that the sanitizer sees its end */
+        uint8_t *wire = malloc(capacity + 1); /* on the heap, so that ASan catches an overrun */
         char error[JSON_ERROR_BYTES];
         size_t size = 0;
         if (json_read(&etcdserverpb__put_request__descriptor, slice_of_text(text), wire, capacity,
@@ -185,22 +185,22 @@ Test(json, a_full_buffer_is_an_error)
     }
 }
 
-Test(json, packed_numbers_and_what_is_unknown_or_default)
+Test(json, unknown_and_default_fields_are_omitted)
 {
-    /* WatchCreateRequest-like: a list of enums is packed; here a member's fields by hand. */
+    /* A hand-encoded Member message. */
     static const uint8_t wire[] = {
         0x08, 0x00,                  /* ID 0: default */
         0x78, 0x05,                  /* field 15: unknown */
-        0x7a, 0x01, 'x',             /* and with a length */
-        0x12, 0x02, 'm',  0xff,      /* a name that is no UTF-8 */
+        0x7a, 0x01, 'x',             /* unknown, length-delimited */
+        0x12, 0x02, 'm',  0xff,      /* a name with invalid UTF-8 */
         0x1a, 0x00, 0x1a, 0x01, 'u', /* two peer URLs */
     };
-    char text[ROOM];
+    char text[CAPACITY];
     write_all(&etcdserverpb__member__descriptor, slice_of(wire, sizeof wire), text);
     cr_assert_str_eq(text, "{\"name\":\"m\xef\xbf\xbd\",\"peerURLs\":[\"\",\"u\"]}");
 }
 
-Test(json, bytes_that_are_no_message_end_it)
+Test(json, malformed_protobuf_ends_the_output)
 {
     static const struct {
         uint8_t wire[4];

@@ -44,7 +44,7 @@ Test(path, is_cleaned)
     }
 }
 
-Test(path, is_encoded_within_its_room)
+Test(path, is_encoded_within_the_buffer)
 {
     uint8_t to[8];
     struct buffer out = buffer_fixed(to, sizeof to);

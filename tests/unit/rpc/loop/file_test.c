@@ -1,4 +1,4 @@
-/* Files: asynchronous writes that come out whole or fail, and the blocking helpers. */
+/* Files: asynchronous writes, which either complete in full or fail, and the blocking helpers. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -45,7 +45,7 @@ static int32_t write_and_wait(struct file_rig *r, int fd, struct slice bytes, ui
     cr_assert_eq(
         r->io->ops->file_write(r->io, fd, bytes, offset, flags, loop_fixture_on_done, &done, NULL),
         0);
-    cr_assert_eq(done.count, 0, "never inside the call");
+    cr_assert_eq(done.count, 0, "never completes synchronously");
     loop_fixture_run(r->loop);
     cr_assert_eq(done.count, 1);
     return done.result;
@@ -63,7 +63,7 @@ LOOP_TEST(loop_file, a_durable_write_reads_back)
         out[i] = (uint8_t)prng_next(&p);
     cr_expect_eq(write_and_wait(&r, fd, slice_of(out, SIZE), 5, IO_WRITE_DURABLE), SIZE);
     cr_expect_eq(r.io->ops->file_size(r.io, fd), SIZE + 5);
-    cr_expect_eq(r.io->ops->file_read(r.io, fd, in, SIZE + 10, 5), SIZE, "short at the end alone");
+    cr_expect_eq(r.io->ops->file_read(r.io, fd, in, SIZE + 10, 5), SIZE, "short only at EOF");
     cr_expect(memcmp(in, out, SIZE) == 0);
     cr_expect_eq(r.io->ops->file_read(r.io, fd, in, 10, SIZE + 5), 0);
     cr_expect_eq(write_and_wait(&r, fd, slice_of("", 0), 0, 0), 0);
@@ -77,13 +77,13 @@ LOOP_TEST(loop_file, a_durable_write_reads_back)
     free(in);
 }
 
-LOOP_TEST(loop_file, direct_writes_and_reads_go_by_the_block)
+LOOP_TEST(loop_file, direct_io_is_block_aligned)
 {
     struct file_rig r = rig_open();
     int fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_CREATE | IO_OPEN_DIRECT);
     if (fd == -EINVAL) {
         rig_close(&r, (const char *[]){ NULL });
-        cr_skip_test("this file system has no O_DIRECT");
+        cr_skip_test("this file system does not support O_DIRECT");
     }
     cr_assert_geq(fd, 0);
     uint8_t *block = NULL;
@@ -93,7 +93,7 @@ LOOP_TEST(loop_file, direct_writes_and_reads_go_by_the_block)
     cr_expect_eq(write_and_wait(&r, fd, one, IO_ALIGN_BYTES, IO_WRITE_DURABLE), IO_ALIGN_BYTES);
     cr_assert_eq(ftruncate(fd, 2 * IO_ALIGN_BYTES - 100), 0);
     cr_expect_eq(r.io->ops->file_read(r.io, fd, block, 4 * IO_ALIGN_BYTES, 0),
-                 2 * IO_ALIGN_BYTES - 100, "an end off the alignment");
+                 2 * IO_ALIGN_BYTES - 100, "unaligned EOF");
     cr_expect_eq(block[IO_ALIGN_BYTES - 1], 0);
     cr_expect_eq(block[IO_ALIGN_BYTES], 7);
     r.io->ops->file_close(r.io, fd);
@@ -101,9 +101,9 @@ LOOP_TEST(loop_file, direct_writes_and_reads_go_by_the_block)
     free(block);
 }
 
-/* The kernel frees the lock when nothing refers to the descriptor any more, writes that are under
- * way included; tests/e2e/test_disk_faults.py has these. */
-LOOP_TEST(loop_file, an_owned_file_is_its_descriptors_alone)
+/* The kernel releases the lock once nothing refers to the descriptor, including writes in flight.
+ * tests/e2e/test_disk_faults.py covers that case. */
+LOOP_TEST(loop_file, an_owned_file_is_locked_until_closed)
 {
     struct file_rig r = rig_open();
     int fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_CREATE | IO_OPEN_OWN);
@@ -114,12 +114,12 @@ LOOP_TEST(loop_file, an_owned_file_is_its_descriptors_alone)
     cr_expect_eq(flock(other, LOCK_EX | LOCK_NB), 0);
     r.io->ops->file_close(r.io, other);
     fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_OWN);
-    cr_expect_geq(fd, 0, "and the next one gets it");
+    cr_expect_geq(fd, 0, "the next owner gets the lock");
     r.io->ops->file_close(r.io, fd);
     rig_close(&r, (const char *[]){ "a", NULL });
 }
 
-LOOP_TEST(loop_file, a_write_cut_short_goes_on_and_reports_what_stopped_it)
+LOOP_TEST(loop_file, a_short_write_is_retried_and_reports_the_error)
 {
     struct file_rig r = rig_open();
     int fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_CREATE);
@@ -139,7 +139,7 @@ LOOP_TEST(loop_file, a_write_cut_short_goes_on_and_reports_what_stopped_it)
     rig_close(&r, (const char *[]){ "a", NULL });
 }
 
-/* ---- a pipe takes a page at a time: many short writes make one ---- */
+/* ---- short writes: a pipe accepts one page at a time ---- */
 
 enum { PIPED_BYTES = 100000 };
 
@@ -167,7 +167,7 @@ static void reader_done(struct io_job *job)
     loop_fixture_on_done(r->done, (int32_t)r->received);
 }
 
-/* Of io_uring alone: the threads beside epoll write where the offset says, which a pipe refuses. */
+/* io_uring only: the epoll engine's threads write at an offset, which a pipe does not support. */
 Test(loop_file, short_writes_add_up, .timeout = 600)
 {
     loop_fixture_need_io_uring();
@@ -200,7 +200,7 @@ Test(loop_file, short_writes_add_up, .timeout = 600)
 
 /* ---- blocking helpers ---- */
 
-LOOP_TEST(loop_file, names_are_made_moved_and_removed)
+LOOP_TEST(loop_file, files_are_created_renamed_and_removed)
 {
     struct file_rig r = rig_open();
     struct io *io = r.io;

@@ -21,7 +21,7 @@ struct task {
     struct io_job job;
     unsigned number;
     unsigned ran_as;
-    bool ran_elsewhere;
+    bool ran_on_worker;
 };
 
 struct bench {
@@ -30,7 +30,7 @@ struct bench {
     struct task tasks[JOBS];
     atomic_uint started;
     unsigned done;
-    unsigned again; /* offload from done so many times */
+    unsigned again; /* how many times `done` resubmits a job */
     bool done_on_loop;
 };
 
@@ -38,7 +38,7 @@ static void task_run(struct io_job *job)
 {
     struct task *t = LIST_ENTRY(job, struct task, job);
     t->ran_as = atomic_fetch_add(&t->bench->started, 1);
-    t->ran_elsewhere = !pthread_equal(pthread_self(), t->bench->loop_thread);
+    t->ran_on_worker = !pthread_equal(pthread_self(), t->bench->loop_thread);
 }
 
 static void task_done(struct io_job *job)
@@ -89,8 +89,8 @@ static void masked_done(struct io_job *job)
     loop_stop(LIST_ENTRY(job, struct masked, job)->loop);
 }
 
-/* A fault that is blocked ends the process without asking its handler. */
-LOOP_TEST(loop_jobs, take_no_signal_but_their_own_faults)
+/* A blocked fault signal would kill the process without running its handler. */
+LOOP_TEST(loop_jobs, workers_block_all_signals_except_faults)
 {
     struct loop_options options = loop_fixture_options();
     struct loop *l = loop_fixture_open(&options);
@@ -107,25 +107,25 @@ LOOP_TEST(loop_jobs, take_no_signal_but_their_own_faults)
 
 /* ---- order ---- */
 
-LOOP_TEST(loop_jobs, run_elsewhere_in_order_and_are_done_on_the_loop, .timeout = 600)
+LOOP_TEST(loop_jobs, run_in_order_on_a_worker_and_complete_on_the_loop, .timeout = 600)
 {
     struct bench *b = bench_open(1);
     for (unsigned i = 0; i < JOBS; i++)
         io_offload(loop_io(b->loop), &b->tasks[i].job);
-    cr_expect_eq(b->done, 0, "never inside the call");
+    cr_expect_eq(b->done, 0, "never completes synchronously");
     loop_fixture_run(b->loop);
     cr_expect_eq(b->done, JOBS);
     cr_expect(b->done_on_loop);
     for (unsigned i = 0; i < JOBS; i++) {
-        cr_assert_eq(b->tasks[i].ran_as, i, "one thread takes them in order");
-        cr_assert(b->tasks[i].ran_elsewhere);
+        cr_assert_eq(b->tasks[i].ran_as, i, "a single thread runs jobs in order");
+        cr_assert(b->tasks[i].ran_on_worker);
     }
     cr_expect_eq(loop_counters(b->loop)->jobs_started, JOBS);
     loop_close(b->loop);
     free(b);
 }
 
-LOOP_TEST(loop_jobs, several_threads_finish_all, .timeout = 600)
+LOOP_TEST(loop_jobs, several_threads_complete_all_jobs, .timeout = 600)
 {
     struct bench *b = bench_open(8);
     for (unsigned i = 0; i < JOBS; i++)
@@ -146,7 +146,7 @@ static void wait_for_others(struct io_job *job)
         sched_yield();
 }
 
-LOOP_TEST(loop_jobs, who_is_first_does_not_wait_for_others, .timeout = 600)
+LOOP_TEST(loop_jobs, priority_jobs_jump_the_queue, .timeout = 600)
 {
     struct bench *b = bench_open(1);
     b->tasks[0].job.run = wait_for_others;
@@ -160,7 +160,7 @@ LOOP_TEST(loop_jobs, who_is_first_does_not_wait_for_others, .timeout = 600)
     atomic_store(&all_are_queued, true);
     loop_fixture_run(b->loop);
     cr_expect_eq(b->tasks[JOBS - 2].ran_as, 1);
-    cr_expect_eq(b->tasks[JOBS - 1].ran_as, 2, "nor does a later one pass an earlier one");
+    cr_expect_eq(b->tasks[JOBS - 1].ran_as, 2, "priority jobs keep their order");
     cr_expect_eq(b->tasks[1].ran_as, 3);
     loop_close(b->loop);
     free(b);
@@ -181,7 +181,7 @@ static void read_run(struct io_job *job)
     task_run(job);
 }
 
-/* Every thread of one lane is busy until a job of the other has run. */
+/* Every thread of one lane blocks until a job in another lane has run. */
 LOOP_TEST(loop_jobs, lanes_do_not_wait_for_each_other, .timeout = 600)
 {
     struct bench *b = bench_open(2);
@@ -199,8 +199,8 @@ LOOP_TEST(loop_jobs, lanes_do_not_wait_for_each_other, .timeout = 600)
     free(b);
 }
 
-/* A wake-up lost between two jobs would leave this waiting for ever. */
-LOOP_TEST(loop_jobs, a_job_may_be_offloaded_again_from_its_end, .timeout = 600)
+/* A lost wakeup between two jobs would hang this test. */
+LOOP_TEST(loop_jobs, a_job_may_be_resubmitted_from_its_callback, .timeout = 600)
 {
     struct bench *b = bench_open(2);
     b->again = JOBS - 1;
@@ -211,7 +211,7 @@ LOOP_TEST(loop_jobs, a_job_may_be_offloaded_again_from_its_end, .timeout = 600)
     free(b);
 }
 
-LOOP_TEST(loop_jobs, close_waits_for_those_that_are_queued, .timeout = 600)
+LOOP_TEST(loop_jobs, close_waits_for_queued_jobs, .timeout = 600)
 {
     struct bench *b = bench_open(2);
     b->again = 3;
@@ -231,7 +231,7 @@ static void mask_run(struct io_job *job)
     t->ran_as = (unsigned)sigismember(&mask, SIGTERM);
 }
 
-LOOP_TEST(loop_jobs, their_threads_leave_signals_to_the_loop, .timeout = 600)
+LOOP_TEST(loop_jobs, workers_leave_signals_to_the_loop, .timeout = 600)
 {
     struct bench *b = bench_open(1);
     struct task *t = &b->tasks[0];
@@ -289,7 +289,7 @@ LOOP_TEST(loop_watch, every_event_is_seen, .timeout = 600)
     loop_fixture_settle(b->loop);
     unsigned calls = w.calls;
     loop_fixture_settle(b->loop);
-    cr_expect_eq(w.calls, calls, "silent when nothing happens");
+    cr_expect_eq(w.calls, calls, "no callbacks without events");
     loop_close(b->loop);
     close(w.fd);
     free(b);

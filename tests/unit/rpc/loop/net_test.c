@@ -1,4 +1,5 @@
-/* Streams over loopback: both directions, many, slow ones, refused ones, and accept's bad days. */
+/* Streams over loopback: full duplex, many connections, slow readers, errors, and accept under
+ * stress. */
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
 #include <errno.h>
@@ -14,7 +15,7 @@
 
 enum { STREAM_BYTES = 4 << 20, MANY = 1000 };
 
-/* ---- megabytes both ways at once ---- */
+/* ---- full-duplex bulk transfer ---- */
 
 struct duplex {
     struct loop *loop;
@@ -22,7 +23,7 @@ struct duplex {
     const uint8_t *expected;
     uint64_t received;
     unsigned sends;
-    unsigned *open; /* directions of both ends */
+    unsigned *open; /* sends and receives still pending at both ends */
 };
 
 static void duplex_step(struct duplex *d)
@@ -39,7 +40,7 @@ static void duplex_on_recv(void *owner, struct slice bytes, int32_t result)
         return;
     }
     cr_assert_leq(bytes.size, STREAM_BYTES - d->received);
-    cr_assert(memcmp(bytes.data, d->expected + d->received, bytes.size) == 0, "bytes out of place");
+    cr_assert(memcmp(bytes.data, d->expected + d->received, bytes.size) == 0, "bytes out of order");
     d->received += bytes.size;
     if (d->received == STREAM_BYTES)
         duplex_step(d);
@@ -89,7 +90,7 @@ LOOP_TEST(loop_net, megabytes_cross_in_both_directions, .timeout = 600)
     free(b);
 }
 
-/* ---- a reader that stops and goes on: no byte is lost, none comes twice ---- */
+/* ---- a reader that pauses and resumes loses and duplicates nothing ---- */
 
 struct slow {
     struct loop *loop;
@@ -159,37 +160,37 @@ LOOP_TEST(loop_net, a_slow_reader_gets_every_byte_in_order, .timeout = 600)
 
 /* ---- echo on a thousand connections ---- */
 
-struct crowd;
+struct swarm;
 
-struct crowd_end {
-    struct crowd *crowd;
+struct swarm_end {
+    struct swarm *swarm;
     int fd;
     uint32_t token;
     uint8_t echo[4];
     size_t received;
 };
 
-struct crowd {
+struct swarm {
     struct loop *loop;
-    struct crowd_end clients[MANY];
-    struct crowd_end servers[MANY];
+    struct swarm_end clients[MANY];
+    struct swarm_end servers[MANY];
     unsigned accepted;
-    unsigned answered;
+    unsigned completed;
 };
 
-static void crowd_on_sent(void *owner, int32_t result)
+static void swarm_on_sent(void *owner, int32_t result)
 {
     (void)owner;
     cr_assert_eq(result, 4);
 }
 
-static void crowd_send(struct crowd_end *e, const void *bytes)
+static void swarm_send(struct swarm_end *e, const void *bytes)
 {
-    struct io *io = loop_io(e->crowd->loop);
-    cr_assert_eq(io->ops->send(io, e->fd, slice_of(bytes, 4), crowd_on_sent, e, NULL), 0);
+    struct io *io = loop_io(e->swarm->loop);
+    cr_assert_eq(io->ops->send(io, e->fd, slice_of(bytes, 4), swarm_on_sent, e, NULL), 0);
 }
 
-static bool crowd_gather(struct crowd_end *e, struct slice bytes, int32_t result)
+static bool swarm_gather(struct swarm_end *e, struct slice bytes, int32_t result)
 {
     if (bytes.size == 0) {
         cr_assert_eq(result, -ECANCELED, "%d", result);
@@ -201,43 +202,43 @@ static bool crowd_gather(struct crowd_end *e, struct slice bytes, int32_t result
     return e->received == 4;
 }
 
-static void crowd_on_request(void *owner, struct slice bytes, int32_t result)
+static void swarm_on_request(void *owner, struct slice bytes, int32_t result)
 {
-    struct crowd_end *e = owner;
-    if (crowd_gather(e, bytes, result))
-        crowd_send(e, e->echo);
+    struct swarm_end *e = owner;
+    if (swarm_gather(e, bytes, result))
+        swarm_send(e, e->echo);
 }
 
-static void crowd_on_answer(void *owner, struct slice bytes, int32_t result)
+static void swarm_on_response(void *owner, struct slice bytes, int32_t result)
 {
-    struct crowd_end *e = owner;
-    if (!crowd_gather(e, bytes, result))
+    struct swarm_end *e = owner;
+    if (!swarm_gather(e, bytes, result))
         return;
-    cr_assert(memcmp(e->echo, &e->token, 4) == 0, "an answer of another connection");
-    if (++e->crowd->answered == MANY)
-        loop_stop(e->crowd->loop);
+    cr_assert(memcmp(e->echo, &e->token, 4) == 0, "received another connection's response");
+    if (++e->swarm->completed == MANY)
+        loop_stop(e->swarm->loop);
 }
 
-static void crowd_on_accept(void *owner, int fd)
+static void swarm_on_accept(void *owner, int fd)
 {
-    struct crowd *c = owner;
+    struct swarm *c = owner;
     if (fd == -ECANCELED)
         return;
     cr_assert_geq(fd, 0, "%s", strerror(-fd));
-    struct crowd_end *e = &c->servers[c->accepted++];
-    *e = (struct crowd_end){ .crowd = c, .fd = fd };
+    struct swarm_end *e = &c->servers[c->accepted++];
+    *e = (struct swarm_end){ .swarm = c, .fd = fd };
     struct io *io = loop_io(c->loop);
-    cr_assert_eq(io->ops->recv(io, fd, crowd_on_request, e, NULL), 0);
+    cr_assert_eq(io->ops->recv(io, fd, swarm_on_request, e, NULL), 0);
 }
 
-static void crowd_on_connect(void *owner, int32_t result)
+static void swarm_on_connect(void *owner, int32_t result)
 {
-    struct crowd_end *e = owner;
+    struct swarm_end *e = owner;
     cr_assert_geq(result, 0, "%s", strerror(-result));
     e->fd = result;
-    struct io *io = loop_io(e->crowd->loop);
-    cr_assert_eq(io->ops->recv(io, e->fd, crowd_on_answer, e, NULL), 0);
-    crowd_send(e, &e->token);
+    struct io *io = loop_io(e->swarm->loop);
+    cr_assert_eq(io->ops->recv(io, e->fd, swarm_on_response, e, NULL), 0);
+    swarm_send(e, &e->token);
 }
 
 static void descriptors_raise(rlim_t need)
@@ -245,7 +246,7 @@ static void descriptors_raise(rlim_t need)
     struct rlimit limit;
     cr_assert_eq(getrlimit(RLIMIT_NOFILE, &limit), 0);
     if (limit.rlim_max < need)
-        cr_skip_test("too few descriptors allowed here");
+        cr_skip_test("the file descriptor limit is too low");
     limit.rlim_cur = limit.rlim_max;
     cr_assert_eq(setrlimit(RLIMIT_NOFILE, &limit), 0);
 }
@@ -255,17 +256,17 @@ LOOP_TEST(loop_net, a_thousand_connections_echo, .timeout = 600)
     descriptors_raise(2 * MANY + 64);
     struct loop_options options = loop_fixture_options();
     options.op_count_max = 4 * MANY + 64;
-    struct crowd *c = calloc(1, sizeof *c);
+    struct swarm *c = calloc(1, sizeof *c);
     cr_assert(c);
     c->loop = loop_fixture_open(&options);
     struct io *io = loop_io(c->loop);
     struct io_addr any = loop_fixture_loopback(), bound;
     int fd = io->ops->listen(io, &any, &bound);
     cr_assert_geq(fd, 0);
-    cr_assert_eq(io->ops->accept(io, fd, crowd_on_accept, c, NULL), 0);
+    cr_assert_eq(io->ops->accept(io, fd, swarm_on_accept, c, NULL), 0);
     for (uint32_t i = 0; i < MANY; i++) {
-        c->clients[i] = (struct crowd_end){ .crowd = c, .token = i * 2654435761u };
-        cr_assert_eq(io->ops->connect(io, &bound, crowd_on_connect, &c->clients[i], NULL), 0);
+        c->clients[i] = (struct swarm_end){ .swarm = c, .token = i * 2654435761u };
+        cr_assert_eq(io->ops->connect(io, &bound, swarm_on_connect, &c->clients[i], NULL), 0);
     }
     loop_fixture_run(c->loop);
     cr_expect_eq(c->accepted, MANY);
@@ -273,9 +274,9 @@ LOOP_TEST(loop_net, a_thousand_connections_echo, .timeout = 600)
     free(c);
 }
 
-/* ---- ends ---- */
+/* ---- closing and errors ---- */
 
-LOOP_TEST(loop_net, the_end_of_the_stream_is_the_last_call)
+LOOP_TEST(loop_net, end_of_stream_is_the_last_callback)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct io *io = loop_io(l);
@@ -296,7 +297,7 @@ LOOP_TEST(loop_net, the_end_of_the_stream_is_the_last_call)
     loop_close(l);
 }
 
-LOOP_TEST(loop_net, shutdown_ends_both_directions_at_once)
+LOOP_TEST(loop_net, shutdown_closes_both_directions)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct io *io = loop_io(l);
@@ -314,7 +315,7 @@ LOOP_TEST(loop_net, shutdown_ends_both_directions_at_once)
     struct loop_fixture_done sent = { .stop = l };
     cr_assert_eq(io->ops->send(io, fds[0], slice_of("x", 1), loop_fixture_on_done, &sent, NULL), 0);
     loop_fixture_run(l);
-    cr_expect_eq(sent.result, -EPIPE, "no SIGPIPE either");
+    cr_expect_eq(sent.result, -EPIPE, "EPIPE without SIGPIPE");
     loop_close(l);
 }
 
@@ -334,7 +335,7 @@ LOOP_TEST(loop_net, a_reset_is_an_error)
     loop_close(l);
 }
 
-LOOP_TEST(loop_net, a_closed_port_refuses)
+LOOP_TEST(loop_net, connecting_to_a_closed_port_is_refused)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct io *io = loop_io(l);
@@ -344,13 +345,13 @@ LOOP_TEST(loop_net, a_closed_port_refuses)
     io->ops->close(io, fd);
     struct loop_fixture_done done = { .stop = l };
     cr_assert_eq(io->ops->connect(io, &bound, loop_fixture_on_done, &done, NULL), 0);
-    cr_assert_eq(done.count, 0, "never inside the call");
+    cr_assert_eq(done.count, 0, "never completes synchronously");
     loop_fixture_run(l);
     cr_expect_eq(done.result, -ECONNREFUSED);
     loop_close(l);
 }
 
-LOOP_TEST(loop_net, what_cannot_begin_says_why)
+LOOP_TEST(loop_net, invalid_operations_fail_synchronously)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct io *io = loop_io(l);
@@ -368,7 +369,7 @@ LOOP_TEST(loop_net, what_cannot_begin_says_why)
     loop_close(l);
 }
 
-LOOP_TEST(loop_net, sockets_are_prompt_and_private_and_notice_a_lost_host)
+LOOP_TEST(loop_net, sockets_have_nodelay_keepalive_and_cloexec)
 {
     struct loop *l = loop_fixture_open(NULL);
     int fds[2];
@@ -385,7 +386,7 @@ LOOP_TEST(loop_net, sockets_are_prompt_and_private_and_notice_a_lost_host)
     loop_close(l);
 }
 
-/* Accepts a connection from this address to 127.0.0.1. */
+/* Accepts a connection from `host` to 127.0.0.1 and returns its remote address. */
 static struct io_remote remote_from(struct io *io, int listening, const char *host)
 {
     struct sockaddr_in to, from = { .sin_family = AF_INET };
@@ -404,7 +405,7 @@ static struct io_remote remote_from(struct io *io, int listening, const char *ho
     return remote;
 }
 
-LOOP_TEST(loop_net, knows_who_calls_from_the_address_that_was_called)
+LOOP_TEST(loop_net, detects_a_client_on_its_own_address)
 {
     struct loop *l = loop_fixture_open(NULL);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -424,7 +425,7 @@ struct accepts {
     unsigned fds;
     unsigned ended;
     int32_t result;
-    struct rlimit plenty;
+    struct rlimit original;
 };
 
 static void accepts_on_accept(void *owner, int fd)
@@ -441,10 +442,10 @@ static void accepts_on_turn_end(void *owner)
 {
     struct accepts *a = owner;
     if (a->loop && loop_counters(a->loop)->accept_pauses > 0)
-        cr_assert_eq(setrlimit(RLIMIT_NOFILE, &a->plenty), 0);
+        cr_assert_eq(setrlimit(RLIMIT_NOFILE, &a->original), 0);
 }
 
-/* One client waits to be accepted, and there is no descriptor for it. */
+/* Leaves one client waiting to be accepted, with no descriptor available for it. */
 static void accepts_starve(struct accepts *a, struct loop *l, struct io_ref *ret_ref)
 {
     struct io *io = loop_io(l);
@@ -454,15 +455,15 @@ static void accepts_starve(struct accepts *a, struct loop *l, struct io_ref *ret
     cr_assert_eq(io->ops->accept(io, fd, accepts_on_accept, a, ret_ref), 0);
     static struct loop_fixture_done connected;
     cr_assert_eq(io->ops->connect(io, &bound, loop_fixture_on_done, &connected, NULL), 0);
-    cr_assert_eq(getrlimit(RLIMIT_NOFILE, &a->plenty), 0);
+    cr_assert_eq(getrlimit(RLIMIT_NOFILE, &a->original), 0);
     int next = dup(fd);
     close(next);
-    struct rlimit none = { .rlim_cur = (rlim_t)next, .rlim_max = a->plenty.rlim_max };
+    struct rlimit none = { .rlim_cur = (rlim_t)next, .rlim_max = a->original.rlim_max };
     cr_assert_eq(setrlimit(RLIMIT_NOFILE, &none), 0);
     a->loop = l;
 }
 
-LOOP_TEST(loop_net, accepting_survives_a_lack_of_descriptors, .timeout = 600)
+LOOP_TEST(loop_net, accept_survives_descriptor_exhaustion, .timeout = 600)
 {
     struct accepts a = { 0 };
     struct loop_options options = loop_fixture_options();
@@ -486,7 +487,7 @@ static void accepts_on_turn_end_stop(void *owner)
         loop_stop(a->loop);
 }
 
-LOOP_TEST(loop_net, accepting_can_be_cancelled_while_it_rests, .timeout = 600)
+LOOP_TEST(loop_net, accept_can_be_cancelled_while_paused, .timeout = 600)
 {
     for (int by_close = 0; by_close < 2; by_close++) {
         struct accepts a = { 0 };
@@ -507,11 +508,11 @@ LOOP_TEST(loop_net, accepting_can_be_cancelled_while_it_rests, .timeout = 600)
         loop_close(l);
         cr_expect_eq(a.ended, 1);
         cr_expect_eq(a.result, -ECANCELED);
-        cr_assert_eq(setrlimit(RLIMIT_NOFILE, &a.plenty), 0);
+        cr_assert_eq(setrlimit(RLIMIT_NOFILE, &a.original), 0);
     }
 }
 
-LOOP_TEST(loop_net, accepting_ends_with_its_socket)
+LOOP_TEST(loop_net, accept_ends_when_its_socket_is_shut_down)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct io *io = loop_io(l);
@@ -532,7 +533,7 @@ LOOP_TEST(loop_net, accepting_ends_with_its_socket)
 
 struct flood {
     struct loop *loop;
-    int free_fd; /* the lowest */
+    int free_fd; /* the lowest free descriptor */
     unsigned accepted;
     unsigned in_turn;
     unsigned in_turn_max;

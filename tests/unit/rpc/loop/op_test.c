@@ -1,4 +1,4 @@
-/* Slots: caps, generations, cancelling, and what is in flight when the loop closes. */
+/* Operation slots: limits, generations, cancellation, and closing the loop with I/O in flight. */
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
 #include <errno.h>
@@ -20,7 +20,7 @@ static void pipe_full(int fds[2])
     cr_assert_eq(fcntl(fds[1], F_SETFL, 0), 0);
 }
 
-LOOP_TEST(loop_op, refuses_one_more_than_its_cap_and_takes_it_when_there_is_room)
+LOOP_TEST(loop_op, operations_are_refused_until_a_slot_is_free)
 {
     struct loop_options options = loop_fixture_options();
     options.op_count_max = 64;
@@ -30,11 +30,11 @@ LOOP_TEST(loop_op, refuses_one_more_than_its_cap_and_takes_it_when_there_is_room
     loop_fixture_pair(l, fds);
     static struct loop_fixture_sink sinks[64];
     struct io_ref refs[64];
-    unsigned begun = 0;
-    while (begun < 64 &&
-           io->ops->recv(io, fds[0], loop_fixture_on_recv, &sinks[begun], &refs[begun]) == 0)
-        begun++;
-    cr_expect_eq(begun, 63, "one is the loop's own");
+    unsigned started = 0;
+    while (started < 64 &&
+           io->ops->recv(io, fds[0], loop_fixture_on_recv, &sinks[started], &refs[started]) == 0)
+        started++;
+    cr_expect_eq(started, 63, "the loop uses one slot itself");
     struct io_ref ref = { 7, 7 };
     cr_expect_eq(io->ops->recv(io, fds[0], loop_fixture_on_recv, &sinks[63], &ref), -EAGAIN);
     cr_expect_eq(ref.slot, 7, "untouched");
@@ -59,7 +59,7 @@ LOOP_TEST(loop_op, refuses_one_more_than_its_cap_and_takes_it_when_there_is_room
     cr_expect_eq(sinks[63].result, -ECANCELED);
 }
 
-LOOP_TEST(loop_op, a_stale_reference_names_nothing)
+LOOP_TEST(loop_op, a_stale_reference_is_ignored)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct io *io = loop_io(l);
@@ -96,7 +96,7 @@ Test(loop_op, a_late_completion_is_dropped_and_counted)
         .res = -EIO,
     };
     loop_ring_on_cqe(l, &late);
-    late.user_data = (uint64_t)1 << 32 | 250; /* a slot never used */
+    late.user_data = (uint64_t)1 << 32 | 250; /* a slot that was never used */
     loop_ring_on_cqe(l, &late);
     cr_expect_eq(sink.ended, 0);
     cr_expect_eq(loop_counters(l)->completions_late, 2);
@@ -115,7 +115,7 @@ LOOP_TEST(loop_op, generations_skip_zero_when_they_wrap)
     loop_close(l);
 }
 
-/* ---- cancel, once for each kind ---- */
+/* ---- cancelling each kind of operation ---- */
 
 struct stuck {
     struct loop *loop;
@@ -144,7 +144,7 @@ static int begin_accept(struct stuck *s, struct loop_fixture_done *done, struct 
     return io->ops->accept(io, s->fds[0], on_accept, done, ret_ref);
 }
 
-/* Past a full backlog the kernel drops SYNs, so this connect waits. */
+/* The kernel drops SYNs when the backlog is full, so this connect stays pending. */
 static int begin_connect(struct stuck *s, struct loop_fixture_done *done, struct io_ref *ret_ref)
 {
     struct io *io = loop_io(s->loop);
@@ -194,7 +194,8 @@ static const struct {
 
 enum { KINDS = sizeof kinds / sizeof *kinds };
 
-/* Without io_uring a thread writes, and nothing stops a thread; a file does not block for ever. */
+/* The epoll engine writes on a thread, which cannot be interrupted, so skip writes there. Real
+ * files do not block forever. */
 static size_t kinds_to_cancel(void)
 {
     return loop_fixture_engine == LOOP_ENGINE_EPOLL ? KINDS - 1 : KINDS;
@@ -227,7 +228,7 @@ LOOP_TEST(loop_op, every_kind_can_be_cancelled, .timeout = 600)
     }
 }
 
-LOOP_TEST(loop_op, every_kind_can_be_cancelled_in_the_turn_that_began_it, .timeout = 600)
+LOOP_TEST(loop_op, every_kind_can_be_cancelled_in_the_turn_that_started_it, .timeout = 600)
 {
     for (size_t i = 0; i < kinds_to_cancel(); i++) {
         struct stuck s = { .loop = loop_fixture_open(NULL), .fds = { -1, -1 } };
@@ -244,7 +245,7 @@ LOOP_TEST(loop_op, every_kind_can_be_cancelled_in_the_turn_that_began_it, .timeo
     }
 }
 
-LOOP_TEST(loop_op, close_ends_whatever_is_in_flight, .timeout = 600)
+LOOP_TEST(loop_op, close_cancels_everything_in_flight, .timeout = 600)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct stuck s[KINDS];
@@ -262,7 +263,7 @@ LOOP_TEST(loop_op, close_ends_whatever_is_in_flight, .timeout = 600)
     }
 }
 
-/* Owners answer the end of one operation with the next. */
+/* An owner that starts a new operation whenever one completes. */
 struct stubborn {
     struct loop *loop;
     int fd;
@@ -288,7 +289,7 @@ static void stubborn_on_timer(void *owner)
     cr_assert_fail("timers do not run while the loop closes");
 }
 
-LOOP_TEST(loop_op, nothing_begins_while_the_loop_closes)
+LOOP_TEST(loop_op, nothing_starts_while_the_loop_closes)
 {
     struct loop *l = loop_fixture_open(NULL);
     int fds[2];
@@ -304,9 +305,9 @@ LOOP_TEST(loop_op, nothing_begins_while_the_loop_closes)
     cr_expect(s.timer_refused);
 }
 
-/* ---- more in one turn than the submission queue holds ---- */
+/* ---- submission queue overflow ---- */
 
-Test(loop_op, a_full_submission_queue_is_submitted_and_goes_on, .timeout = 600)
+Test(loop_op, a_full_submission_queue_is_flushed, .timeout = 600)
 {
     loop_fixture_need_io_uring();
     struct loop_options options = loop_fixture_options();
@@ -327,7 +328,7 @@ Test(loop_op, a_full_submission_queue_is_submitted_and_goes_on, .timeout = 600)
     loop_close(l);
 }
 
-/* ---- more completions at once than the completion queue holds ---- */
+/* ---- completion queue overflow ---- */
 
 Test(loop_op, an_overflowing_completion_queue_loses_nothing, .timeout = 600)
 {

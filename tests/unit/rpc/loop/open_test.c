@@ -1,4 +1,5 @@
-/* Opening: options, what is said where io_uring is missing, and the total at start-up. */
+/* Opening a loop: option checks, diagnostics when io_uring is unavailable, and the memory
+ * estimate. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <linux/filter.h>
@@ -42,7 +43,7 @@ Test(loop_open, names_the_option_that_is_out_of_bounds)
     }
 }
 
-/* As a container's profile does it. */
+/* Blocks io_uring with seccomp, as a container runtime does. */
 static void forbid_io_uring(int error)
 {
     struct sock_filter code[] = {
@@ -68,28 +69,28 @@ static void expect_detail(int error, enum loop_err expected, const char *part)
     cr_expect(strstr(detail.message, part), "%s", detail.message);
 }
 
-Test(loop_open, says_that_the_kernel_has_no_io_uring)
+Test(loop_open, reports_that_the_kernel_has_no_io_uring)
 {
     expect_detail(ENOSYS, LOOP_E_UNSUPPORTED, "io_uring is missing");
 }
 
-Test(loop_open, says_that_io_uring_is_disabled)
+Test(loop_open, reports_that_io_uring_is_disabled)
 {
     expect_detail(EPERM, LOOP_E_UNSUPPORTED, "kernel.io_uring_disabled");
 }
 
-Test(loop_open, says_which_kernel_it_needs)
+Test(loop_open, reports_the_required_kernel_version)
 {
     expect_detail(EINVAL, LOOP_E_UNSUPPORTED, "Linux 6.1");
 }
 
-Test(loop_open, says_what_else_the_system_answered)
+Test(loop_open, reports_other_system_errors)
 {
     expect_detail(EMFILE, LOOP_E_SYSTEM, "Too many open files");
 }
 
-/* What containerd and Docker do by default. */
-Test(loop_open, epoll_stands_in_and_says_why)
+/* containerd and Docker block io_uring this way by default. */
+Test(loop_open, falls_back_to_epoll_and_reports_why)
 {
     forbid_io_uring(EPERM);
     struct loop_options options = loop_fixture_options();
@@ -102,7 +103,7 @@ Test(loop_open, epoll_stands_in_and_says_why)
     loop_close(l);
 }
 
-Test(loop_open, io_uring_goes_first)
+Test(loop_open, prefers_io_uring)
 {
     loop_fixture_need_io_uring();
     struct loop_options options = loop_fixture_options();
@@ -115,7 +116,7 @@ Test(loop_open, io_uring_goes_first)
     loop_close(l);
 }
 
-Test(loop_open, counts_its_buffers_and_slots)
+Test(loop_open, memory_estimate_includes_buffers_and_slots)
 {
     struct loop_options options = loop_fixture_options();
     uint64_t before = loop_memory_bytes(&options);
@@ -129,14 +130,14 @@ Test(loop_open, counts_its_buffers_and_slots)
     cr_expect_gt(loop_memory_bytes(&options), before);
 }
 
-Test(loop_open, every_error_has_a_text)
+Test(loop_open, every_error_has_a_message)
 {
     for (int err = LOOP_OK; err <= LOOP_E_SYSTEM; err++)
         cr_expect_str_neq(loop_strerror((enum loop_err)err), "unknown error");
     cr_expect_str_eq(loop_strerror((enum loop_err)99), "unknown error");
 }
 
-Test(loop_open, closing_nothing_is_fine)
+Test(loop_open, closing_null_or_an_unused_loop_is_safe)
 {
     loop_close(NULL);
     loop_close(loop_fixture_open(NULL));

@@ -1,4 +1,4 @@
-/* The ring of receive buffers: fewer and smaller than what arrives, and always all given back. */
+/* The receive buffer ring, with more input than it can hold. Every buffer must be recycled. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <unistd.h>
@@ -27,7 +27,7 @@ static void on_recv(void *owner, struct slice bytes, int32_t result)
         return;
     }
     for (size_t i = 0; i < bytes.size; i++)
-        cr_assert_eq(bytes.data[i], s->letter, "a buffer of another connection");
+        cr_assert_eq(bytes.data[i], s->letter, "received another connection's data");
     s->received += bytes.size;
     if (s->received == EACH_BYTES && --s->all->left == 0)
         loop_stop(s->all->loop);
@@ -58,7 +58,7 @@ static void many_senders_share(uint32_t buffer_count, uint32_t buffer_bytes)
         loop_fixture_run(l);
     cr_expect_eq(sent.count, SENDERS);
     if (loop_fixture_engine == LOOP_ENGINE_IO_URING)
-        cr_expect_gt(loop_counters(l)->recv_without_buffer, 0, "the ring ran dry, as meant here");
+        cr_expect_gt(loop_counters(l)->recv_without_buffer, 0, "the ring should have run empty");
     loop_close(l);
 }
 
@@ -84,10 +84,10 @@ struct stopper {
 static void stopper_on_recv(void *owner, struct slice bytes, int32_t result)
 {
     struct stopper *s = owner;
-    cr_assert_eq(s->ended, 0, "a callback after the last one");
+    cr_assert_eq(s->ended, 0, "callback after the end of the stream");
     s->calls++;
     s->bytes += bytes.size;
-    io_cancel(loop_io(s->loop), s->recv); /* each time: twice does no harm */
+    io_cancel(loop_io(s->loop), s->recv); /* cancelling twice is harmless */
     if (bytes.size > 0)
         return;
     s->ended++;
@@ -112,7 +112,7 @@ LOOP_TEST(loop_recv, cancel_from_its_callback_ends_it_once)
     cr_assert_eq(io->ops->send(io, fds[0], slice_of("de", 2), loop_fixture_on_done, &sent, NULL),
                  0);
     loop_fixture_settle(l);
-    cr_expect_eq(s.calls, 2, "what comes later stays in the socket");
+    cr_expect_eq(s.calls, 2, "later data stays in the socket");
     struct loop_fixture_sink rest = { 0 };
     cr_assert_eq(io->ops->recv(io, fds[1], loop_fixture_on_recv, &rest, NULL), 0);
     loop_fixture_settle(l);
@@ -137,14 +137,14 @@ LOOP_TEST(loop_recv, cancel_at_the_end_of_the_stream_still_ends_it_once)
     loop_close(l);
 }
 
-/* ---- a stream with much data does not take all buffers ---- */
+/* ---- a busy stream does not monopolize the buffers ---- */
 
 enum { FEW_BUFFERS = 2, GREEDY_BYTES = 50000, GREEDY_MAX = 4 * FEW_BUFFERS };
 
 struct modest {
     struct loop_fixture_sink *greedy;
     struct loop *loop;
-    uint64_t greedy_bytes; /* what the other one had received when this one got its bytes */
+    uint64_t greedy_bytes; /* bytes the greedy streams had received when this one was served */
 };
 
 static void greedy_on_recv(void *owner, struct slice bytes, int32_t result)
@@ -187,7 +187,7 @@ static uint64_t greedy_bytes_ahead(int greedy_count)
     return modest.greedy_bytes;
 }
 
-LOOP_TEST(loop_recv, streams_take_turns_when_buffers_are_short, .timeout = 600)
+LOOP_TEST(loop_recv, streams_take_turns_when_buffers_are_scarce, .timeout = 600)
 {
     cr_expect_leq(greedy_bytes_ahead(1), 10 * FEW_BUFFERS * 64);
 }
@@ -197,14 +197,14 @@ LOOP_TEST(loop_recv, more_busy_streams_than_buffers_do_not_starve_another, .time
     cr_expect_leq(greedy_bytes_ahead(GREEDY_MAX), (GREEDY_MAX + FEW_BUFFERS) * 64);
 }
 
-/* ---- a turn does not take long, however much has come ---- */
+/* ---- turns stay short however much input is pending ---- */
 
 enum { SLOW_BUFFERS = 20 };
 
 struct slow {
     struct loop *loop;
     unsigned received;
-    unsigned turns; /* that have ended */
+    unsigned turns; /* completed turns */
 };
 
 static void slow_on_turn_end(void *owner)
@@ -212,7 +212,7 @@ static void slow_on_turn_end(void *owner)
     ((struct slow *)owner)->turns++;
 }
 
-/* Each takes as long as a turn may. */
+/* Each callback uses up a whole turn's time limit. */
 static void slow_on_recv(void *owner, struct slice bytes, int32_t result)
 {
     struct slow *s = owner;
@@ -226,7 +226,7 @@ static void slow_on_recv(void *owner, struct slice bytes, int32_t result)
         loop_stop(s->loop);
 }
 
-LOOP_TEST(loop_recv, turns_end_although_more_is_there, .timeout = 600)
+LOOP_TEST(loop_recv, turns_end_even_with_input_pending, .timeout = 600)
 {
     struct slow s = { 0 };
     struct loop_options options = loop_fixture_options();
@@ -247,15 +247,15 @@ LOOP_TEST(loop_recv, turns_end_although_more_is_there, .timeout = 600)
     loop_close(l);
 }
 
-/* ---- streams with priority do not wait for the others ---- */
+/* ---- priority streams do not wait for the others ---- */
 
-enum { BUSY_STREAMS = 24, TRUSTED_PIECES = 40, TRUSTED_PIECE_BYTES = 100 };
+enum { BUSY_STREAMS = 24, TRUSTED_CHUNKS = 40, TRUSTED_CHUNK_BYTES = 100 };
 
-/* Sends numbered pieces one after another, and receives them at the other end. */
+/* Sends numbered chunks one after another and receives them at the other end. */
 struct trusted {
     struct slow *slow;
     int fds[2];
-    uint8_t piece[TRUSTED_PIECE_BYTES];
+    uint8_t chunk[TRUSTED_CHUNK_BYTES];
     unsigned sent;
     unsigned received_bytes;
 };
@@ -266,11 +266,11 @@ static void trusted_send(void *owner, int32_t result)
     struct io *io = loop_io(t->slow->loop);
     struct io_ref ref;
     cr_assert_geq(result, 0);
-    if (t->sent == TRUSTED_PIECES)
+    if (t->sent == TRUSTED_CHUNKS)
         return;
-    memset(t->piece, (int)t->sent++, sizeof t->piece);
-    struct slice piece = slice_of(t->piece, sizeof t->piece);
-    cr_assert_eq(io->ops->send(io, t->fds[0], piece, trusted_send, t, &ref), 0);
+    memset(t->chunk, (int)t->sent++, sizeof t->chunk);
+    struct slice chunk = slice_of(t->chunk, sizeof t->chunk);
+    cr_assert_eq(io->ops->send(io, t->fds[0], chunk, trusted_send, t, &ref), 0);
     io->ops->prioritize(io, ref);
 }
 
@@ -279,13 +279,13 @@ static void trusted_on_recv(void *owner, struct slice bytes, int32_t result)
     struct trusted *t = owner;
     cr_assert(result > 0 || result == -ECANCELED);
     for (size_t i = 0; i < bytes.size; i++)
-        cr_assert_eq(bytes.data[i], t->received_bytes++ / TRUSTED_PIECE_BYTES);
-    if (t->received_bytes == TRUSTED_PIECES * TRUSTED_PIECE_BYTES)
+        cr_assert_eq(bytes.data[i], t->received_bytes++ / TRUSTED_CHUNK_BYTES);
+    if (t->received_bytes == TRUSTED_CHUNKS * TRUSTED_CHUNK_BYTES)
         loop_stop(t->slow->loop);
 }
 
-/* Opens a loop whose streams have a turn's work for each buffer. It stops before a round of all of
- * them is complete. */
+/* Opens a loop with busy streams, each buffer of which takes a whole turn to process. The loop
+ * stops before all of them have been served once. */
 static struct io *busy_open(struct slow *s, int ret_quiet_fds[2])
 {
     struct loop_options options = loop_fixture_options();
@@ -315,7 +315,7 @@ LOOP_TEST(loop_recv, a_stream_with_priority_overtakes_busy_ones, .timeout = 600)
     io->ops->prioritize(io, ref);
     trusted_send(&t, 0);
     loop_fixture_run(s.loop);
-    cr_expect_eq(t.received_bytes, TRUSTED_PIECES * TRUSTED_PIECE_BYTES);
+    cr_expect_eq(t.received_bytes, TRUSTED_CHUNKS * TRUSTED_CHUNK_BYTES);
     loop_close(s.loop);
 }
 

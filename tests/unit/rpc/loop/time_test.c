@@ -1,4 +1,4 @@
-/* Timers, clocks, turns, and what an idle loop costs. */
+/* Timers, clocks, turns, and the cost of an idle loop. */
 #include <criterion/criterion.h>
 
 #include "tests/support/loop_fixture.h"
@@ -20,7 +20,7 @@ struct clock_rig {
     char order[32];
     size_t order_size;
     uint64_t last_ms;
-    uint64_t stop_at; /* ticks */
+    uint64_t stop_at; /* stop after this many ticks */
 };
 
 static void on_tick(void *owner)
@@ -28,7 +28,7 @@ static void on_tick(void *owner)
     struct tick *t = owner;
     struct clock_rig *r = t->rig;
     cr_assert_geq(io_now_ms(r->io), t->timer.deadline_ms, "a timer ran early");
-    cr_assert_geq(io_now_ms(r->io), r->last_ms, "the clock went back");
+    cr_assert_geq(io_now_ms(r->io), r->last_ms, "the clock went backwards");
     r->last_ms = io_now_ms(r->io);
     cr_assert_lt(r->order_size, sizeof r->order - 1);
     r->order[r->order_size++] = t->name;
@@ -75,7 +75,7 @@ static void on_tick_again(void *owner)
     cr_assert(io_timer_set(t->rig->io, &t->timer, io_now_ms(t->rig->io)));
 }
 
-LOOP_TEST(loop_time, a_timer_may_set_itself_again_and_shares_each_turn)
+LOOP_TEST(loop_time, a_timer_that_rearms_itself_runs_once_per_turn)
 {
     struct clock_rig r = rig_open(NULL);
     rig_start(&r, on_tick_again);
@@ -84,7 +84,7 @@ LOOP_TEST(loop_time, a_timer_may_set_itself_again_and_shares_each_turn)
     r.stop_at = 10;
     loop_fixture_run(r.loop);
     cr_expect_str_eq(r.order, "ababababab");
-    cr_expect_geq(loop_counters(r.loop)->turns, 5, "a turn runs each once");
+    cr_expect_geq(loop_counters(r.loop)->turns, 5, "each timer runs once per turn");
     loop_close(r.loop);
 }
 
@@ -97,7 +97,7 @@ static void on_tick_cancel_others(void *owner)
     loop_stop(t->rig->loop);
 }
 
-LOOP_TEST(loop_time, a_timer_may_cancel_those_due_with_it)
+LOOP_TEST(loop_time, a_timer_may_cancel_others_that_are_due)
 {
     struct clock_rig r = rig_open(NULL);
     rig_start(&r, on_tick_cancel_others);
@@ -110,7 +110,7 @@ LOOP_TEST(loop_time, a_timer_may_cancel_those_due_with_it)
     loop_close(r.loop);
 }
 
-LOOP_TEST(loop_time, refuses_and_counts_a_timer_past_its_cap)
+LOOP_TEST(loop_time, a_timer_over_the_limit_is_refused_and_counted)
 {
     struct loop_options options = loop_fixture_options();
     options.timer_count_max = TIMERS - 1;
@@ -149,7 +149,7 @@ LOOP_TEST(loop_time, a_wake_up_causes_one_turn)
     loop_close(r.loop);
 }
 
-LOOP_TEST(loop_time, the_clock_stands_still_within_a_turn_and_not_before)
+LOOP_TEST(loop_time, the_clock_is_not_cached_outside_a_turn)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct io *io = loop_io(l);
@@ -157,7 +157,7 @@ LOOP_TEST(loop_time, the_clock_stands_still_within_a_turn_and_not_before)
     uint64_t start_us = io->ops->now_us(io);
     while (io->ops->now_us(io) < start_us + 2000)
         ;
-    cr_expect_gt(io_now_ms(io), first_ms, "outside of callbacks it is read afresh");
+    cr_expect_gt(io_now_ms(io), first_ms, "the clock is not cached outside callbacks");
     cr_expect_gt(io->ops->wall_ms(io), UINT64_C(1700000000000));
     loop_close(l);
 }

@@ -1,4 +1,4 @@
-/* Bytes that no member would send: they end their own connection, are counted, and do no more. */
+/* Invalid input on the peer port closes only the offending connection, and is counted. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -28,7 +28,7 @@ static void pair_up(void)
     peer_rig_run(&rig, pair_is_up);
 }
 
-/* Whatever came in beside it, the pair's own links are untouched. */
+/* Checks that the test did not affect the pair's own links. */
 static void pair_done(void)
 {
     cr_assert(pair_is_up(&rig));
@@ -36,7 +36,7 @@ static void pair_done(void)
     peer_rig_close(&rig);
 }
 
-/* b knows member 3, which is the test itself. */
+/* Adds member 3, played by the test, to b. */
 static void stranger_known(void)
 {
     const char *nowhere = "http://127.0.0.1:1";
@@ -58,7 +58,7 @@ static void send_out(struct peer_rig_raw *raw, struct peer_out *out)
     free(out);
 }
 
-/* Introduced as member 3. */
+/* Connects to b and completes the handshake as member 3. */
 static void raw_up(struct peer_rig_raw *raw)
 {
     peer_rig_raw_open(raw, b);
@@ -72,7 +72,7 @@ static uint64_t bad(void)
     return peer_net_counters(b->net)->frames_bad;
 }
 
-/* The node closes the connection, and counts one more bad frame. */
+/* Asserts that the node closes the connection and counts one more bad frame. */
 static void expect_bad(struct peer_rig_raw *raw, uint64_t bad_before, const char *what)
 {
     peer_rig_raw_wait_end(raw);
@@ -118,13 +118,13 @@ Test(peer_bytes, every_flipped_byte_of_a_hello, .init = pair_up, .fini = pair_do
     free(out);
 }
 
-static bool b_is_rid_of_it(struct peer_rig *r)
+static bool b_timed_it_out(struct peer_rig *r)
 {
     (void)r;
     return peer_net_counters(b->net)->connections_silent > 0;
 }
 
-Test(peer_bytes, a_truncated_hello_waits_for_its_time_out)
+Test(peer_bytes, a_truncated_hello_times_out)
 {
     peer_rig_open(&rig);
     b->options.handshake_timeout_ms = 20;
@@ -134,7 +134,7 @@ Test(peer_bytes, a_truncated_hello_waits_for_its_time_out)
     struct peer_rig_raw raw;
     peer_rig_raw_open(&raw, b);
     peer_rig_raw_send(&raw, slice_of(out->bytes, out->size - 1));
-    peer_rig_run(&rig, b_is_rid_of_it);
+    peer_rig_run(&rig, b_timed_it_out);
     peer_rig_raw_wait_end(&raw);
     cr_assert_eq(bad(), 0);
     peer_rig_raw_close(&raw);
@@ -157,7 +157,7 @@ Test(peer_bytes, messages_before_the_hello, .init = pair_up, .fini = pair_done)
     cr_assert_eq(b->raft_count, 0);
 }
 
-/* A length that is fine later on, and more than anybody may ask for unknown. */
+/* This length is valid after the handshake, but too large for an unidentified peer. */
 Test(peer_bytes, a_large_frame_before_the_hello, .init = pair_up, .fini = pair_done)
 {
     uint8_t header[PEER_FRAME_HEADER_BYTES + PEER_FRAME_BYTES_MIN] = { 0 };
@@ -175,7 +175,7 @@ static bool b_got_one(struct peer_rig *r)
     return b->raft_count == 1;
 }
 
-Test(peer_bytes, a_hello_split_into_bytes_is_one, .init = pair_up, .fini = pair_done)
+Test(peer_bytes, a_hello_may_arrive_byte_by_byte, .init = pair_up, .fini = pair_done)
 {
     stranger_known();
     struct peer_hello hello = stranger_hello();
@@ -200,17 +200,17 @@ Test(peer_bytes, an_entry_that_fails_its_own_checksum, .init = pair_up, .fini = 
                             .term = 3,
                             .append = {
                                 .prev = { 3, 10 }, .entries = entries.entries, .entry_count = 3 } };
-    entries.block->data[entries.entries[0].bytes.size * 2 - 1] ^= 1; /* the second's last byte */
+    entries.block->data[entries.entries[0].bytes.size * 2 - 1] ^= 1; /* last byte of entry 2 */
     struct peer_rig_raw raw;
     raw_up(&raw);
     uint64_t before = bad();
     send_out(&raw, peer_encode_raft(&msg, 1 << 20));
     expect_bad(&raw, before, "entry");
-    cr_assert_eq(b->raft_count, 0, "not even the good entries");
+    cr_assert_eq(b->raft_count, 0, "not even the valid entries are delivered");
     block_unref(entries.block);
 }
 
-Test(peer_bytes, a_frame_over_the_cap, .init = pair_up, .fini = pair_done)
+Test(peer_bytes, a_frame_over_the_limit, .init = pair_up, .fini = pair_done)
 {
     stranger_known();
     struct peer_rig_raw raw;
@@ -220,7 +220,7 @@ Test(peer_bytes, a_frame_over_the_cap, .init = pair_up, .fini = pair_done)
     struct peer_forward forward = { .command = slice_of(command, 1 << 20) };
     struct peer_out *out = peer_encode_forward(&forward, 2 << 20);
     peer_rig_raw_send(&raw, slice_of(out->bytes, PEER_FRAME_HEADER_BYTES));
-    expect_bad(&raw, before, "over the cap");
+    expect_bad(&raw, before, "over the limit");
     free(out);
     free(command);
 }
@@ -236,7 +236,7 @@ Test(peer_bytes, a_second_hello, .init = pair_up, .fini = pair_done)
     expect_bad(&raw, before, "second hello");
 }
 
-Test(peer_bytes, pings_are_answered, .init = pair_up, .fini = pair_done)
+Test(peer_bytes, pings_are_echoed, .init = pair_up, .fini = pair_done)
 {
     stranger_known();
     struct peer_rig_raw raw;
@@ -250,14 +250,14 @@ Test(peer_bytes, pings_are_answered, .init = pair_up, .fini = pair_done)
     peer_rig_raw_close(&raw);
 }
 
-static bool b_has_a_death(struct peer_rig *r)
+static bool b_saw_a_process_die(struct peer_rig *r)
 {
     (void)r;
     return b->deaths > 0;
 }
 
-/* What formation relies on: see peer.h, Disks. */
-Test(peer_bytes, the_newest_connection_is_the_member, .init = pair_up, .fini = pair_done)
+/* Bootstrap relies on this; see peer.h. */
+Test(peer_bytes, a_new_connection_replaces_the_old_one, .init = pair_up, .fini = pair_done)
 {
     stranger_known();
     struct peer_rig_raw first, second, restarted;
@@ -269,7 +269,7 @@ Test(peer_bytes, the_newest_connection_is_the_member, .init = pair_up, .fini = p
     struct peer_hello hello = stranger_hello();
     memset(hello.process, 0x77, sizeof hello.process);
     send_out(&restarted, peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
-    peer_rig_run(&rig, b_has_a_death);
+    peer_rig_run(&rig, b_saw_a_process_die);
     peer_rig_raw_wait_end(&second);
     cr_assert_eq(bad(), 0);
     cr_assert_eq(peer_net_counters(b->net)->connections_silent, 0, "closed, not timed out");
@@ -278,8 +278,8 @@ Test(peer_bytes, the_newest_connection_is_the_member, .init = pair_up, .fini = p
     peer_rig_raw_close(&restarted);
 }
 
-/* The same when it is our own dialled connection that meets the new process. */
-Test(peer_bytes, an_answer_of_another_process_ends_the_old_connection, .init = pair_up,
+/* The same holds when our own outgoing connection reaches the new process. */
+Test(peer_bytes, a_hello_from_a_new_process_closes_the_old_connection, .init = pair_up,
      .fini = pair_done)
 {
     struct peer_rig_node *c = &rig.nodes[2];
@@ -289,7 +289,7 @@ Test(peer_bytes, an_answer_of_another_process_ends_the_old_connection, .init = p
     raw_up(&old);
     peer_rig_node_open(c, 9);
     cr_assert_eq(peer_net_add(c->net, b->id, &nowhere, 1), PEER_OK);
-    peer_rig_add(b, c); /* where member 3 really is */
+    peer_rig_add(b, c); /* member 3's real address */
     peer_rig_raw_wait_end(&old);
     cr_assert_eq(b->deaths, 1);
     cr_assert_eq(peer_net_counters(b->net)->connections_silent, 0, "closed, not timed out");
@@ -297,7 +297,7 @@ Test(peer_bytes, an_answer_of_another_process_ends_the_old_connection, .init = p
     peer_rig_raw_close(&old);
 }
 
-enum { CROWD = 40 };
+enum { FLOOD = 40 };
 
 static bool b_has_refused(struct peer_rig *r)
 {
@@ -305,28 +305,28 @@ static bool b_has_refused(struct peer_rig *r)
     return peer_net_counters(b->net)->accepts_refused > 0;
 }
 
-Test(peer_bytes, a_crowd_of_strangers_is_capped, .init = pair_up, .fini = pair_done)
+Test(peer_bytes, unidentified_connections_are_limited, .init = pair_up, .fini = pair_done)
 {
-    struct peer_rig_raw *raws = calloc(CROWD, sizeof *raws);
-    for (size_t i = 0; i < CROWD; i++)
+    struct peer_rig_raw *raws = calloc(FLOOD, sizeof *raws);
+    for (size_t i = 0; i < FLOOD; i++)
         peer_rig_raw_open(&raws[i], b);
     peer_rig_run(&rig, b_has_refused);
-    for (size_t i = 0; i < CROWD; i++)
+    for (size_t i = 0; i < FLOOD; i++)
         peer_rig_raw_close(&raws[i]);
     free(raws);
 }
 
-/* They hold their connections, and say nothing: a member gets in all the same. */
-Test(peer_bytes, a_silent_crowd_keeps_no_member_out, .init = pair_up, .fini = pair_done)
+/* A member can connect even while silent connections occupy every slot. */
+Test(peer_bytes, silent_connections_do_not_lock_out_a_member, .init = pair_up, .fini = pair_done)
 {
-    struct peer_rig_raw *raws = calloc(CROWD, sizeof *raws);
+    struct peer_rig_raw *raws = calloc(FLOOD, sizeof *raws);
     stranger_known();
-    for (size_t i = 0; i < CROWD; i++)
+    for (size_t i = 0; i < FLOOD; i++)
         peer_rig_raw_open(&raws[i], b);
     peer_rig_run(&rig, b_has_refused);
     struct peer_rig_raw member;
     raw_up(&member);
-    for (size_t i = 0; i < CROWD; i++)
+    for (size_t i = 0; i < FLOOD; i++)
         peer_rig_raw_close(&raws[i]);
     peer_rig_raw_close(&member);
     free(raws);

@@ -9,7 +9,7 @@
 
 enum { FRAME_MAX = 1 << 20, ARENA_MAX = 1 << 20, FLIPS = 4000 };
 
-/* A frame taken apart as a receiver does, after the checksums. */
+/* A frame that has been verified and parsed as a receiver would. */
 struct received {
     struct arena arena;
     struct block *block;
@@ -41,7 +41,7 @@ static void received_done(struct received *r)
     block_unref(r->block);
 }
 
-/* Every kind, every field different and not zero. */
+/* Every message type, with distinct nonzero values in its fields. */
 static const struct raft_msg kinds[] = {
     { .type = RAFT_MSG_VOTE, .term = 1, .vote = { true, false, false, { 2, 3 } } },
     { .type = RAFT_MSG_VOTE,
@@ -166,17 +166,17 @@ static void round_trip(const struct raft_msg *msg)
     free(out);
 }
 
-Test(peer_codec, every_kind_of_raft_message_comes_back)
+Test(peer_codec, every_raft_message_type_round_trips)
 {
     unsigned seen = 0;
     for (size_t i = 0; i < KINDS; i++) {
         round_trip(&kinds[i]);
         seen |= 1u << kinds[i].type;
     }
-    cr_assert_eq(seen, 0x3fe, "a kind has no row");
+    cr_assert_eq(seen, 0x3fe, "a message type is missing from the table");
 }
 
-Test(peer_codec, all_zero_messages_come_back)
+Test(peer_codec, all_zero_messages_round_trip)
 {
     for (size_t i = 0; i < KINDS; i++)
         round_trip(&(struct raft_msg){ .type = kinds[i].type });
@@ -192,7 +192,7 @@ static struct raft_msg append_of(const struct peer_entries *entries, struct raft
                                           .entry_count = entries->count } };
 }
 
-Test(peer_codec, entries_come_back_as_views_into_the_frame)
+Test(peer_codec, decoded_entries_are_views_into_the_frame)
 {
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 20, 100);
     struct raft_msg msg = append_of(&entries, (struct raft_pos){ 2, 10 });
@@ -208,7 +208,7 @@ Test(peer_codec, entries_come_back_as_views_into_the_frame)
     block_unref(entries.block);
 }
 
-/* An append of a command and a configuration, whose payload is given. */
+/* Encodes an append with a command entry and a configuration entry that has this payload. */
 static struct peer_out *append_with_config(struct block *block, struct slice payload)
 {
     struct entry_header header = { .type = RAFT_ENTRY_COMMAND, .pos = { 3, 11 } };
@@ -231,8 +231,9 @@ static struct peer_out *append_with_config(struct block *block, struct slice pay
     return peer_encode_raft(&msg, FRAME_MAX);
 }
 
-/* The core decodes nothing: what a configuration entry says comes with it. */
-Test(peer_codec, configurations_come_decoded)
+/* The Raft core does no decoding, so the codec passes decoded configurations along with the
+ * entries. */
+Test(peer_codec, configurations_are_decoded)
 {
     static const uint8_t payload[] = { 0x12, 4, 8, 1, 48, 1, 0x12, 4, 8, 7, 48, 4 };
     struct block *block = block_new(1 << 12);
@@ -259,7 +260,7 @@ Test(peer_codec, configurations_come_decoded)
     block_unref(block);
 }
 
-Test(peer_codec, a_frame_over_the_cap_is_not_made)
+Test(peer_codec, a_frame_over_the_limit_is_not_encoded)
 {
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 4, 1000);
     struct raft_msg msg = append_of(&entries, (struct raft_pos){ 2, 10 });
@@ -273,8 +274,8 @@ Test(peer_codec, a_frame_over_the_cap_is_not_made)
     block_unref(entries.block);
 }
 
-/* Appends that contradict themselves: what is changed in a good one, { term 3, index 11 .. 13 }
- * after { 2, 10 } in term 4. */
+/* Inconsistent appends. Each row varies a valid one: entries { term 3, index 11 .. 13 } after { 2,
+ * 10 }, sent in term 4. */
 static const struct {
     const char *rule;
     struct raft_pos prev;
@@ -283,21 +284,21 @@ static const struct {
     size_t attachment_less;
     bool accepted;
 } bad_appends[] = {
-    { "as it is", { 2, 10 }, 4, 3, 0, true },
-    { "an equal term before", { 3, 10 }, 4, 3, 0, true },
+    { "unchanged", { 2, 10 }, 4, 3, 0, true },
+    { "prev in the same term", { 3, 10 }, 4, 3, 0, true },
     { "a gap after prev", { 2, 9 }, 4, 3, 0, false },
     { "entries at or before prev", { 2, 11 }, 4, 3, 0, false },
-    { "a last index before", { 2, UINT64_MAX }, 4, 3, 0, false },
-    { "terms that go back", { 4, 10 }, 4, 3, 0, false },
+    { "prev at the maximum index", { 2, UINT64_MAX }, 4, 3, 0, false },
+    { "decreasing terms", { 4, 10 }, 4, 3, 0, false },
     { "entries of a later term than the sender's", { 2, 10 }, 2, 3, 0, false },
-    { "fewer entries than bytes", { 2, 10 }, 4, 2, 0, false },
-    { "more entries than bytes", { 2, 10 }, 4, 4, 0, false },
-    { "a count that no frame holds", { 2, 10 }, 4, UINT32_MAX, 0, false },
-    { "none, but an attachment", { 2, 10 }, 4, 0, 0, false },
+    { "a count that is too low", { 2, 10 }, 4, 2, 0, false },
+    { "a count that is too high", { 2, 10 }, 4, 4, 0, false },
+    { "a count too large for any frame", { 2, 10 }, 4, UINT32_MAX, 0, false },
+    { "no entries, but an attachment", { 2, 10 }, 4, 0, 0, false },
     { "a truncated last entry", { 2, 10 }, 4, 3, 1, false },
 };
 
-Test(peer_codec, appends_that_contradict_themselves_are_refused)
+Test(peer_codec, inconsistent_appends_are_rejected)
 {
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 3, 50);
     size_t bytes = entries.entries[0].bytes.size * 3;
@@ -324,7 +325,7 @@ Test(peer_codec, appends_that_contradict_themselves_are_refused)
     block_unref(entries.block);
 }
 
-Test(peer_codec, an_attachment_fits_no_other_kind)
+Test(peer_codec, only_appends_may_have_an_attachment)
 {
     struct arena a;
     arena_init(&a, ARENA_MAX);
@@ -357,7 +358,7 @@ static struct peer_hello hello_sample(void)
     return hello;
 }
 
-Test(peer_codec, hello_comes_back)
+Test(peer_codec, hello_round_trips)
 {
     struct peer_hello hello = hello_sample();
     struct peer_out *out = peer_encode_hello(&hello, "no", PEER_UNWELCOME_DISK);
@@ -386,7 +387,7 @@ Test(peer_codec, hello_comes_back)
     cr_assert_not(peer_decode_hello(r.message->hello, &back), "a long URL");
     r.message->hello->peer_urls[0] = good_url;
     r.message->hello->n_peer_urls = PEER_URLS_MAX + 1;
-    cr_assert_not(peer_decode_hello(r.message->hello, &back), "many URLs");
+    cr_assert_not(peer_decode_hello(r.message->hello, &back), "too many URLs");
     r.message->hello->n_peer_urls = 2;
     r.message->hello->incarnation.len--;
     cr_assert_not(peer_decode_hello(r.message->hello, &back), "a short incarnation");
@@ -394,7 +395,7 @@ Test(peer_codec, hello_comes_back)
     free(out);
 }
 
-Test(peer_codec, a_long_refusal_is_cut)
+Test(peer_codec, a_long_refusal_is_truncated)
 {
     char long_text[PEER_REFUSAL_BYTES_MAX * 2];
     memset(long_text, 'x', sizeof long_text - 1);
@@ -407,7 +408,7 @@ Test(peer_codec, a_long_refusal_is_cut)
     free(out);
 }
 
-Test(peer_codec, forwards_come_back)
+Test(peer_codec, forwards_round_trip)
 {
     struct peer_forward forward = { 1, 3, 2, 4, slice_of_text("root"), slice_of_text("put a b") };
     struct peer_out *out = peer_encode_forward(&forward, FRAME_MAX);
@@ -422,22 +423,22 @@ Test(peer_codec, forwards_come_back)
     cr_assert(slice_equal(back.command, forward.command));
     received_done(&r);
     free(out);
-    cr_assert_null(peer_encode_forward(&forward, 40), "over the cap");
+    cr_assert_null(peer_encode_forward(&forward, 40), "over the limit");
 }
 
-Test(peer_codec, refused_forwards_come_back)
+Test(peer_codec, refused_forwards_round_trip)
 {
-    static const enum peer_refusal whys[] = { PEER_REFUSED_NOT_LEADER, PEER_REFUSED_BUSY,
-                                              PEER_REFUSED_LEVEL };
-    for (size_t i = 0; i < sizeof whys / sizeof whys[0]; i++) {
-        struct peer_forward_refused refused = { 7, 3, whys[i] };
+    static const enum peer_refusal reasons[] = { PEER_REFUSED_NOT_LEADER, PEER_REFUSED_BUSY,
+                                                 PEER_REFUSED_LEVEL };
+    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
+        struct peer_forward_refused refused = { 7, 3, reasons[i] };
         struct peer_out *out = peer_encode_forward_refused(&refused);
         struct received r = receive(out);
         struct peer_forward_refused back;
         cr_assert(peer_decode_forward_refused(r.message->forward_refused, &back));
         cr_assert_eq(back.request_id, 7);
         cr_assert_eq(back.term, 3);
-        cr_assert_eq(back.why, whys[i]);
+        cr_assert_eq(back.why, reasons[i]);
         r.message->forward_refused->reason = 77;
         cr_assert_not(peer_decode_forward_refused(r.message->forward_refused, &back));
         received_done(&r);
@@ -472,7 +473,7 @@ Test(peer_codec, golden_snapshot_chunk)
     free(out);
 }
 
-Test(peer_codec, snapshot_chunks_come_back)
+Test(peer_codec, snapshot_chunks_round_trip)
 {
     struct peer_snapshot_chunk chunk = chunk_sample();
     struct peer_out *out = peer_encode_snapshot_chunk(&chunk, FRAME_MAX);
@@ -488,20 +489,20 @@ Test(peer_codec, snapshot_chunks_come_back)
     cr_assert(back.last);
     cr_assert(slice_equal(back.bytes, chunk.bytes));
     pb->pos->term = 10;
-    cr_assert_not(peer_decode_snapshot_chunk(pb, NULL, r.attachment, &back), "from the future");
+    cr_assert_not(peer_decode_snapshot_chunk(pb, NULL, r.attachment, &back), "a future term");
     pb->pos->index = UINT64_MAX;
     pb->pos->term = 8;
     cr_assert_not(peer_decode_snapshot_chunk(pb, NULL, r.attachment, &back), "out of bounds");
     pb->pos->term = 0;
-    cr_assert_not(peer_decode_snapshot_chunk(pb, NULL, r.attachment, &back), "of no term");
+    cr_assert_not(peer_decode_snapshot_chunk(pb, NULL, r.attachment, &back), "term 0");
     pb->pos = NULL;
-    cr_assert_not(peer_decode_snapshot_chunk(pb, NULL, r.attachment, &back), "without position");
+    cr_assert_not(peer_decode_snapshot_chunk(pb, NULL, r.attachment, &back), "no position");
     received_done(&r);
     free(out);
-    cr_assert_null(peer_encode_snapshot_chunk(&chunk, 40), "over the cap");
+    cr_assert_null(peer_encode_snapshot_chunk(&chunk, 40), "over the limit");
 }
 
-Test(peer_codec, snapshot_acks_come_back)
+Test(peer_codec, snapshot_acks_round_trip)
 {
     for (int status = PEER_SNAPSHOT_OK; status <= PEER_SNAPSHOT_INSTALLED; status++) {
         struct peer_snapshot_ack ack = { 7, 5, (enum peer_snapshot_status)status };
@@ -519,7 +520,7 @@ Test(peer_codec, snapshot_acks_come_back)
     }
 }
 
-Test(peer_codec, a_formation_is_checked_before_it_leaves)
+Test(peer_codec, a_formation_is_validated_before_sending)
 {
     cr_assert_null(peer_encode_formation(slice_of_text("\xff\xff")));
     struct peer_out *out = peer_encode_formation(slice_of("\x08\x01", 2));
@@ -530,7 +531,7 @@ Test(peer_codec, a_formation_is_checked_before_it_leaves)
     free(out);
 }
 
-/* Everything a receiver does with bytes whose checksums are right, whatever they hold. */
+/* Runs every decoder that a receiver applies to a frame once its checksums are verified. */
 static bool decode_all(struct slice head, struct slice attachment, struct arena *a)
 {
     arena_reset(a);
@@ -544,7 +545,7 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
     struct peer_snapshot_chunk chunk;
     struct peer_snapshot_ack ack;
     struct peer_join_query query;
-    struct peer_join_response answer;
+    struct peer_join_response response;
     struct peer_log_query log_query;
     switch (m->message_case) {
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RAFT:
@@ -562,7 +563,7 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY:
         return peer_decode_join_query(m->join_query, &query);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER:
-        return peer_decode_join_response(m->join_answer, &answer);
+        return peer_decode_join_response(m->join_answer, &response);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY:
         return peer_decode_log_query(m->log_query, &log_query);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER:
@@ -581,8 +582,8 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
     return false;
 }
 
-/* Each byte string stands at the end of an allocation of its own, so that a sanitizer sees one
- * byte too many. */
+/* Copies each byte string to the end of its own allocation, so that ASan catches a one-byte
+ * overread. */
 static bool decode_copy(const uint8_t *head, size_t head_bytes, const uint8_t *attachment,
                         size_t attachment_bytes, struct arena *a)
 {
@@ -622,7 +623,7 @@ static void torture(struct peer_out *out, struct prng *prng)
     free(out);
 }
 
-Test(peer_codec, no_bytes_can_hurt_the_decoders)
+Test(peer_codec, decoders_survive_corrupt_input)
 {
     struct prng prng = prng_seeded(20);
     for (size_t i = 0; i < KINDS; i++)

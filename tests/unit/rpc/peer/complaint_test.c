@@ -1,5 +1,5 @@
-/* What bad input gets: dropped, counted, told once, and the connection closed; who dialled dials
- * again. */
+/* Bad input is dropped, counted and reported once. The connection is closed, and the dialling side
+ * reconnects. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -40,7 +40,7 @@ static void send_out(struct peer_rig_raw *raw, struct peer_out *out)
     free(out);
 }
 
-/* A sealed frame around this head. */
+/* Sends `head` in a frame with valid checksums. */
 static void send_head(struct peer_rig_raw *raw, const uint8_t *head, uint32_t size)
 {
     uint8_t frame[PEER_FRAME_HEADER_BYTES + 256];
@@ -88,7 +88,7 @@ static void send_no_message(struct peer_rig_raw *raw)
     send_head(raw, head, sizeof head);
 }
 
-/* Field 99 of the PeerMessage: what a newer version may say. */
+/* Sends field 99 of PeerMessage, as a newer version might. */
 static void send_unknown_type(struct peer_rig_raw *raw)
 {
     static const uint8_t head[] = { 0x9a, 0x06, 0x00 };
@@ -109,7 +109,7 @@ static void send_formation(struct peer_rig_raw *raw)
 
 static const struct {
     void (*send)(struct peer_rig_raw *raw);
-    const char *why; /* a part of it */
+    const char *why; /* expected substring */
 } kinds[] = {
     { send_bad_magic, "not a peer protocol frame" },
     { send_newer_frame, "unknown peer protocol version" },
@@ -120,7 +120,7 @@ static const struct {
     { send_formation, "invalid bootstrap announcement" },
 };
 
-static void spoil(size_t kind)
+static void send_bad_input(size_t kind)
 {
     struct peer_rig_raw raw;
     raw_up(&raw);
@@ -129,20 +129,20 @@ static void spoil(size_t kind)
     peer_rig_raw_close(&raw);
 }
 
-Test(peer_complaint, each_kind_is_told_once, .init = node_up, .fini = node_down)
+Test(peer_complaint, each_kind_is_reported_once, .init = node_up, .fini = node_down)
 {
     const struct peer_counters *counters = peer_net_counters(b->net);
     enum { KINDS = sizeof kinds / sizeof kinds[0] };
     b->refuse_messages = true;
     for (uint32_t i = 0; i < KINDS; i++) {
-        spoil(i);
+        send_bad_input(i);
         cr_assert_eq(counters->frames_bad, 2 * i + 1);
         cr_assert_eq(b->complaints, i + 1, "%s", kinds[i].why);
         cr_assert_not_null(strstr(b->complaint_why, kinds[i].why), "%s", b->complaint_why);
         cr_assert_eq(b->complaint_member, STRANGER);
-        spoil(i);
+        send_bad_input(i);
         cr_assert_eq(counters->frames_bad, 2 * i + 2);
-        cr_assert_eq(b->complaints, i + 1, "the same again is counted alone");
+        cr_assert_eq(b->complaints, i + 1, "a repeat is counted but not reported");
     }
 }
 
@@ -151,24 +151,24 @@ Test(peer_complaint, each_kind_is_told_once, .init = node_up, .fini = node_down)
 static void hello_expect(const struct peer_hello *hello, const char *why, uint64_t member)
 {
     uint64_t refused = peer_net_counters(b->net)->hellos_refused;
-    uint32_t told = b->complaints;
+    uint32_t complaints_before = b->complaints;
     struct peer_rig_raw raw;
     peer_rig_raw_open(&raw, b);
     send_out(&raw, peer_encode_hello(hello, NULL, false));
     peer_rig_raw_wait_end(&raw);
     peer_rig_raw_close(&raw);
     cr_assert_eq(peer_net_counters(b->net)->hellos_refused, refused + 1);
-    cr_assert_eq(b->complaints, told + 1);
+    cr_assert_eq(b->complaints, complaints_before + 1);
     cr_assert_not_null(strstr(b->complaint_why, why), "%s", b->complaint_why);
     cr_assert_eq(b->complaint_member, member);
 }
 
-Test(peer_complaint, a_hello_of_another_cluster, .init = node_up, .fini = node_down)
+Test(peer_complaint, a_hello_from_another_cluster, .init = node_up, .fini = node_down)
 {
     struct peer_hello hello = stranger_hello();
     hello.cluster_id++;
     hello_expect(&hello, "another cluster", STRANGER);
-    cr_assert_eq(b->hellos, 0, "the owner is not asked");
+    cr_assert_eq(b->hellos, 0, "on_hello is not called");
 }
 
 Test(peer_complaint, a_hello_that_the_owner_refuses, .init = node_up, .fini = node_down)
@@ -178,8 +178,8 @@ Test(peer_complaint, a_hello_that_the_owner_refuses, .init = node_up, .fini = no
     hello_expect(&hello, "not you", STRANGER);
 }
 
-/* The frame is as ever; the Hello inside says version 2. */
-Test(peer_complaint, a_hello_of_another_version, .init = node_up, .fini = node_down)
+/* The frame is valid, but the Hello inside it has a newer protocol version. */
+Test(peer_complaint, a_hello_with_another_version, .init = node_up, .fini = node_down)
 {
     Holdfastpb__Hello pb = HOLDFASTPB__HELLO__INIT;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
@@ -200,8 +200,8 @@ Test(peer_complaint, a_hello_of_another_version, .init = node_up, .fini = node_d
                        b->complaint_why);
 }
 
-/* Anybody can be one, again and again: one line for all of them. */
-Test(peer_complaint, strangers_are_told_of_together, .init = node_up, .fini = node_down)
+/* Anyone can connect repeatedly, so all unknown senders share one rate-limited report. */
+Test(peer_complaint, unknown_senders_share_one_report, .init = node_up, .fini = node_down)
 {
     struct peer_hello hello = stranger_hello();
     hello.member_id = 77;
@@ -215,7 +215,7 @@ Test(peer_complaint, strangers_are_told_of_together, .init = node_up, .fini = no
     cr_assert_eq(peer_net_counters(b->net)->frames_bad, 1);
 }
 
-/* ---- the other side ---- */
+/* ---- the dialling side ---- */
 
 static bool a_is_up_again(struct peer_rig *r)
 {
@@ -227,7 +227,7 @@ static bool a_is_up(struct peer_rig *r)
     return peer_net_is_up(r->nodes[0].net, b->id) && peer_net_is_up(b->net, r->nodes[0].id);
 }
 
-Test(peer_complaint, the_link_comes_back)
+Test(peer_complaint, the_link_is_reestablished)
 {
     struct peer_rig_node *a = &rig.nodes[0];
     peer_rig_open(&rig);
@@ -243,6 +243,6 @@ Test(peer_complaint, the_link_comes_back)
     peer_rig_run(&rig, a_is_up_again);
     cr_assert_eq(b->raft_count, 1);
     cr_assert_eq(b->complaints, 1);
-    cr_assert_eq(a->deaths + b->deaths, 0, "nobody's process has died");
+    cr_assert_eq(a->deaths + b->deaths, 0, "no process has died");
     peer_rig_close(&rig);
 }

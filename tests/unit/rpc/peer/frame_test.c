@@ -6,7 +6,7 @@
 
 enum { FRAME_BYTES = PEER_FRAME_HEADER_BYTES + 5, MAX = 1000 };
 
-/* Head "abc", attachment "de", protocol version 2. A change here is a new version. */
+/* Head "abc", attachment "de", protocol version 2. Changing these bytes requires a new version. */
 static const uint8_t golden[FRAME_BYTES] = {
     0x48, 0x46, 0x50, 0x46, 0x02, 0x00, 0x00, 0x00, 0x03, 0x00, 0x00, 0x00, 0x02,
     0x00, 0x00, 0x00, 0x9d, 0x29, 0xcc, 0x1d, 0x4d, 0xb5, 0xd9, 0x2d, 0x46, 0xd4,
@@ -35,13 +35,13 @@ Test(peer_frame, golden_bytes_decode)
     cr_assert(peer_frame_body_is_intact(&f, slice_of(golden + PEER_FRAME_HEADER_BYTES, 5)));
 }
 
-Test(peer_frame, one_byte_over_the_cap_is_refused)
+Test(peer_frame, one_byte_over_the_limit_is_rejected)
 {
     struct peer_frame f;
     cr_assert_eq(peer_frame_decode(golden, FRAME_BYTES - 1, &f), PEER_FRAME_E_BOUNDS);
 }
 
-Test(peer_frame, every_flipped_bit_is_noticed)
+Test(peer_frame, every_flipped_bit_is_detected)
 {
     for (size_t bit = 0; bit < FRAME_BYTES * 8; bit++) {
         uint8_t frame[FRAME_BYTES];
@@ -54,22 +54,22 @@ Test(peer_frame, every_flipped_bit_is_noticed)
     }
 }
 
-/* Lengths that add up past 2^32, behind a right checksum. */
+/* Header fields to overwrite. The checksum is recomputed, so only the field's own check applies. */
 static const struct {
     const char *rule;
     size_t offset;
     uint32_t value;
     enum peer_frame_err err;
 } rows[] = {
-    { "another magic", 0, 0x46504648 + 1, PEER_FRAME_E_MAGIC },
+    { "wrong magic", 0, 0x46504648 + 1, PEER_FRAME_E_MAGIC },
     { "a later version", 4, 3, PEER_FRAME_E_VERSION },
     { "a development build", 4, 1, PEER_FRAME_E_VERSION },
     { "version 0", 4, 0, PEER_FRAME_E_VERSION },
     { "reserved bytes in use", 4, 0x00010002, PEER_FRAME_E_BOUNDS },
-    { "a head above its cap", 8, PEER_FRAME_HEAD_BYTES_MAX + 1, PEER_FRAME_E_BOUNDS },
-    { "a frame above the cap", 12, MAX - PEER_FRAME_HEADER_BYTES - 3 + 1, PEER_FRAME_E_BOUNDS },
-    { "an attachment that wraps", 12, UINT32_MAX, PEER_FRAME_E_BOUNDS },
-    { "a frame at the cap", 12, MAX - PEER_FRAME_HEADER_BYTES - 3, PEER_FRAME_OK },
+    { "a head over its limit", 8, PEER_FRAME_HEAD_BYTES_MAX + 1, PEER_FRAME_E_BOUNDS },
+    { "a frame over the limit", 12, MAX - PEER_FRAME_HEADER_BYTES - 3 + 1, PEER_FRAME_E_BOUNDS },
+    { "an attachment length that overflows", 12, UINT32_MAX, PEER_FRAME_E_BOUNDS },
+    { "a frame at the limit", 12, MAX - PEER_FRAME_HEADER_BYTES - 3, PEER_FRAME_OK },
 };
 
 Test(peer_frame, header_rules)
@@ -84,7 +84,7 @@ Test(peer_frame, header_rules)
     }
 }
 
-Test(peer_frame, errors_have_texts)
+Test(peer_frame, errors_have_messages)
 {
     cr_assert_str_eq(peer_frame_strerror(PEER_FRAME_E_CHECKSUM), "frame checksum mismatch");
 }

@@ -26,11 +26,11 @@ static uint32_t joins;
 static uint32_t queries;
 
 static void on_join(void *owner, const struct peer_join_query *query,
-                    struct peer_join_response *ret_answer)
+                    struct peer_join_response *ret_response)
 {
     (void)owner, (void)query;
     joins++;
-    ret_answer->cluster_id = b->options.self.cluster_id;
+    ret_response->cluster_id = b->options.self.cluster_id;
 }
 
 static void on_query(void *owner, uint64_t reader, const struct peer_log_query *query)
@@ -82,7 +82,7 @@ static void greet(struct peer_rig_raw *raw)
     peer_rig_raw_wait_bytes(raw, GREETING_BYTES);
 }
 
-/* Sends one frame to b, and returns the one with which b ends the connection. */
+/* Sends one frame to b and returns the message that b sends before closing the connection. */
 static const Holdfastpb__PeerMessage *exchange(struct peer_out *out, bool is_tls)
 {
     static struct peer_rig_raw raw;
@@ -139,7 +139,7 @@ static void expect_anonymous(const Holdfastpb__Hello *hello)
     cr_assert(hello->process.data[0] == 0 && hello->server_version[0] == '\0');
 }
 
-Test(peer_handshake, an_unproven_hello_reaches_no_handler_and_learns_nothing)
+Test(peer_handshake, an_unauthenticated_hello_reaches_no_handler_and_learns_nothing)
 {
     expect_anonymous(exchange(hello_of(UNKNOWN, UNPROVEN, NULL), true)->hello);
     expect_anonymous(exchange(hello_of(UNKNOWN, NULL, NULL), true)->hello);
@@ -148,7 +148,7 @@ Test(peer_handshake, an_unproven_hello_reaches_no_handler_and_learns_nothing)
     cr_assert_eq(peer_net_counters(b->net)->authentications_failed, 3);
 }
 
-Test(peer_handshake, a_wrong_cluster_id_is_not_corrected)
+Test(peer_handshake, a_refusal_does_not_reveal_the_cluster_id)
 {
     a->options.self.cluster_id++;
     expect_anonymous(exchange(hello_of(UNKNOWN, PROVEN, NULL), true)->hello);
@@ -165,7 +165,7 @@ Test(peer_handshake, the_owner_sees_only_urls_that_are_safe_to_dial)
     cr_assert(b->hellos == 3 && b->hello_urls == 1);
 }
 
-Test(peer_handshake, a_join_must_prove_every_url)
+Test(peer_handshake, a_join_must_authenticate_every_url)
 {
     cr_assert_eq(exchange(join_of(PROVEN, UNPROVEN), true)->join_answer->cluster_id, 0);
     cr_assert_eq(exchange(join_of(PROVEN, PROVEN_PLAINTEXT), true)->join_answer->cluster_id, 0);
@@ -173,7 +173,7 @@ Test(peer_handshake, a_join_must_prove_every_url)
     cr_assert_neq(exchange(join_of(PROVEN, PROVEN), true)->join_answer->cluster_id, 0);
 }
 
-Test(peer_handshake, an_unproven_reader_of_the_log_is_disconnected)
+Test(peer_handshake, an_unauthenticated_log_reader_is_disconnected)
 {
     cr_assert_str_not_empty(exchange(log_query_of(UNPROVEN), true)->log_answer->refusal);
     cr_assert_eq(queries, 0);
@@ -199,7 +199,7 @@ static bool b_is_refused(struct peer_rig *r)
     return b->refusals > 0;
 }
 
-Test(peer_handshake, removal_is_not_believed_over_plaintext_from_a_member_with_tls)
+Test(peer_handshake, removal_is_not_trusted_over_plaintext_from_a_member_with_tls)
 {
     char url[ADDR_TEXT_BYTES_MAX + 8];
     char text[ADDR_TEXT_BYTES_MAX];
@@ -212,7 +212,7 @@ Test(peer_handshake, removal_is_not_believed_over_plaintext_from_a_member_with_t
     cr_assert_eq(b->refused_as, PEER_UNWELCOME_NOW);
 }
 
-Test(peer_handshake, removal_is_not_believed_on_an_accepted_connection)
+Test(peer_handshake, removal_is_not_trusted_on_an_accepted_connection)
 {
     const char *url = PROVEN;
     struct peer_rig_raw raw;

@@ -1,4 +1,4 @@
-/* Two or three members over loopback: handshakes, messages, ends and new beginnings. */
+/* Two or three members over loopback: handshakes, messages, disconnects and reconnects. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 
@@ -37,11 +37,11 @@ static void rig_done(void)
     peer_rig_close(&rig);
 }
 
-Test(peer_link, members_meet, .init = pair_up, .fini = rig_done)
+Test(peer_link, members_connect, .init = pair_up, .fini = rig_done)
 {
     cr_assert_eq(a->links_up, 1);
     cr_assert_eq(b->links_up, 1);
-    cr_assert_eq(a->hellos, 2, "once on what each side dialled");
+    cr_assert_eq(a->hellos, 2, "one Hello per dialled connection");
     cr_assert_eq(a->deaths + b->deaths, 0);
     cr_assert_eq(peer_net_counters(a->net)->connects, 1);
 }
@@ -80,8 +80,8 @@ Test(peer_link, appends_arrive_with_their_entries, .init = pair_up, .fini = rig_
     cr_assert_eq(b->raft.append.prev.index, 10);
     cr_assert_eq(b->raft.append.entry_count, 60);
     cr_assert_eq(b->entry_bytes, 60 * entries.entries[0].bytes.size);
-    cr_assert(slice_equal(b->kept_entry, entries.entries[0].bytes), "kept beyond the callback");
-    cr_assert_eq(b->kept->refs, 1, "nobody else holds the frame");
+    cr_assert(slice_equal(b->kept_entry, entries.entries[0].bytes), "valid after the callback");
+    cr_assert_eq(b->kept->refs, 1, "no other reference to the frame");
     block_unref(entries.block);
 }
 
@@ -99,15 +99,15 @@ Test(peer_link, many_small_messages_keep_their_order, .init = pair_up, .fini = r
     cr_assert_eq(peer_net_counters(a->net)->frames_dropped, 0);
 }
 
-static bool all_kinds_came(struct peer_rig *r)
+static bool all_types_arrived(struct peer_rig *r)
 {
     (void)r;
     return b->formations == 1 && b->forwards == 1 && b->forwards_refused == 1 && b->queries == 1 &&
-           b->reaches == 1 && b->asks == 1 && b->answers == 1 && b->lease_rpcs == 1 &&
-           b->lease_answers == 1;
+           b->reaches == 1 && b->rpc_requests == 1 && b->rpc_responses == 1 && b->lease_rpcs == 1 &&
+           b->lease_responses == 1;
 }
 
-Test(peer_link, the_other_kinds_arrive, .init = pair_up, .fini = rig_done)
+Test(peer_link, other_message_types_arrive, .init = pair_up, .fini = rig_done)
 {
     static const uint8_t formation[] = { 8, 1 };
     peer_net_send_formation(a->net, b->id, slice_of(formation, sizeof formation));
@@ -117,22 +117,24 @@ Test(peer_link, the_other_kinds_arrive, .init = pair_up, .fini = rig_done)
     peer_net_send_forward_refused(a->net, b->id, &refused);
     peer_net_send_forward_query(a->net, b->id, &(struct peer_forward_query){ 4, 5 });
     peer_net_send_forward_reach(a->net, b->id, &(struct peer_forward_reach){ 6, 7, 8 });
-    struct peer_rpc_request ask = { 11, slice_of_text("who?") };
-    cr_assert(peer_net_send_rpc_request(a->net, b->id, &ask));
-    struct peer_rpc_response answer = { 12, slice_of_text("no: "), 13, slice_of_text("nobody") };
-    cr_assert(peer_net_send_rpc_response(a->net, b->id, &answer));
+    struct peer_rpc_request request = { 11, slice_of_text("who?") };
+    cr_assert(peer_net_send_rpc_request(a->net, b->id, &request));
+    struct peer_rpc_response response = { 12, slice_of_text("no: "), 13,
+                                              slice_of_text("nobody") };
+    cr_assert(peer_net_send_rpc_response(a->net, b->id, &response));
     cr_assert(peer_net_send_lease_rpc(a->net, b->id, &(struct peer_lease_rpc){ 1, -2, true }));
     struct peer_lease_response lease = {
         .context = 3, .found = true, .ttl_s = 60, .remaining_s = 9
     };
     peer_net_send_lease_response(a->net, b->id, &lease);
-    peer_rig_run(&rig, all_kinds_came);
-    cr_assert(b->ask_id == 11 && b->answer_index == 13);
-    cr_assert_str_eq(b->question, "who?");
-    cr_assert_str_eq(b->answer, "no: nobody");
+    peer_rig_run(&rig, all_types_arrived);
+    cr_assert(b->rpc_id == 11 && b->rpc_index == 13);
+    cr_assert_str_eq(b->rpc_request, "who?");
+    cr_assert_str_eq(b->rpc_response, "no: nobody");
     cr_assert(b->lease_rpc.context == 1 && b->lease_rpc.id == -2 && b->lease_rpc.renews);
-    cr_assert(b->lease_answer.context == 3 && b->lease_answer.found && !b->lease_answer.refused &&
-              b->lease_answer.ttl_s == 60 && b->lease_answer.remaining_s == 9);
+    cr_assert(b->lease_response.context == 3 && b->lease_response.found &&
+              !b->lease_response.refused && b->lease_response.ttl_s == 60 &&
+              b->lease_response.remaining_s == 9);
     cr_assert(b->query.term == 4 && b->query.context == 5);
     cr_assert(b->reach.term == 6 && b->reach.context == 7 && b->reach.last_index == 8);
     cr_assert_eq(b->formation_bytes, sizeof formation);
@@ -148,17 +150,17 @@ Test(peer_link, nothing_is_queued_while_the_link_is_down)
     peer_rig_node_open(a, 1);
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 1, 10);
     send_append(&entries); /* not even a member */
-    peer_rig_add(a, b);    /* where nobody listens yet: port 0 */
+    peer_rig_add(a, b);    /* not listening yet: port 0 */
     send_append(&entries);
     struct peer_forward forward = { .request_id = 1 };
-    cr_assert_not(peer_net_send_forward(a->net, b->id, &forward), "the client is told");
+    cr_assert_not(peer_net_send_forward(a->net, b->id, &forward), "the caller sees the failure");
     cr_assert_eq(peer_net_counters(a->net)->frames_dropped, 0);
     block_unref(entries.block);
     peer_rig_close(&rig);
 }
 
-/* Three appends of 400 kB do not fit into 1 MiB: the oldest goes, heartbeats stay. */
-Test(peer_link, at_the_cap_the_oldest_append_goes, .init = pair_up, .fini = rig_done)
+/* Three 400 kB appends exceed 1 MiB, so the oldest is dropped. Heartbeats are kept. */
+Test(peer_link, full_queue_drops_the_oldest_append, .init = pair_up, .fini = rig_done)
 {
     struct raft_msg heartbeat = { .type = RAFT_MSG_HEARTBEAT, .to = b->id };
     size_t bytes = 0;
@@ -184,7 +186,7 @@ Test(peer_link, at_the_cap_the_oldest_append_goes, .init = pair_up, .fini = rig_
     cr_assert_eq(b->entry_bytes, bytes, "the second and third append");
 }
 
-Test(peer_link, without_an_append_to_drop_the_new_message_goes, .init = pair_up, .fini = rig_done)
+Test(peer_link, full_queue_without_appends_drops_new_messages, .init = pair_up, .fini = rig_done)
 {
     char command[400000];
     memset(command, 'x', sizeof command);
@@ -206,7 +208,7 @@ static void pair_up_with_long_queues(void)
     peer_rig_run(&rig, both_are_up);
 }
 
-Test(peer_link, forwards_leave_the_queue_short, .init = pair_up_with_long_queues, .fini = rig_done)
+Test(peer_link, forwards_have_a_lower_limit, .init = pair_up_with_long_queues, .fini = rig_done)
 {
     static char command[PEER_FORWARD_QUEUE_BYTES / 4];
     struct peer_forward forward = { .request_id = 1, .command = slice_of(command, sizeof command) };
@@ -265,7 +267,7 @@ Test(peer_link, a_refusal_reaches_the_acceptor)
     peer_rig_close(&rig);
 }
 
-/* What a's Hello says that b will not have. */
+/* Identities in a's Hello that b refuses. */
 static const struct {
     const char *why;
     uint64_t cluster_id, member_id;
@@ -275,7 +277,7 @@ static const struct {
     { "this member does not know the sender yet", 7, 9 },
 };
 
-Test(peer_link, strangers_are_told_why)
+Test(peer_link, refusals_include_the_reason)
 {
     for (size_t i = 0; i < sizeof strangers / sizeof strangers[0]; i++) {
         peer_rig_open(&rig);
@@ -296,7 +298,7 @@ static bool c_is_refused(struct peer_rig *r)
     return c->refusals > 0;
 }
 
-Test(peer_link, a_url_of_another_member_is_noticed)
+Test(peer_link, dialling_the_wrong_member_is_detected)
 {
     peer_rig_open(&rig);
     peer_rig_node_open(a, 1);
@@ -310,7 +312,7 @@ Test(peer_link, a_url_of_another_member_is_noticed)
     peer_rig_close(&rig);
 }
 
-/* ---- ends and new beginnings ---- */
+/* ---- disconnects and restarts ---- */
 
 static bool b_is_dead_to_a(struct peer_rig *r)
 {
@@ -330,21 +332,21 @@ static bool a_failed_five_times(struct peer_rig *r)
     return peer_net_counters(a->net)->dials_failed >= 5;
 }
 
-Test(peer_link, a_refused_dial_after_a_lost_link_is_a_death, .init = pair_up, .fini = rig_done)
+Test(peer_link, refused_redial_reports_a_dead_process, .init = pair_up, .fini = rig_done)
 {
     peer_rig_node_close(b);
     peer_rig_run(&rig, b_is_dead_to_a);
     cr_assert_eq(a->links_down, 1);
     peer_rig_run(&rig, a_failed_five_times);
-    cr_assert_eq(a->deaths, 1, "told once, not at each refused dial");
+    cr_assert_eq(a->deaths, 1, "reported once, not at each refused dial");
     peer_rig_node_open(b, 3);
     peer_rig_add(b, a);
     peer_rig_run(&rig, a_is_up_again);
-    cr_assert_eq(a->deaths, 1, "told once, not again when it is back");
+    cr_assert_eq(a->deaths, 1, "not reported again on reconnect");
 }
 
-/* b comes back so fast that no dial is ever refused: its Hello gives it away. */
-Test(peer_link, another_process_is_a_death, .init = pair_up, .fini = rig_done)
+/* b restarts so quickly that no dial is refused. Only its Hello reveals the new process. */
+Test(peer_link, new_process_id_reports_a_dead_process, .init = pair_up, .fini = rig_done)
 {
     struct peer_net *old = b->net;
     peer_rig_node_open(c, 4); /* takes b's place on another port */
@@ -358,24 +360,24 @@ Test(peer_link, another_process_is_a_death, .init = pair_up, .fini = rig_done)
     peer_rig_run(&rig, b_is_dead_to_a);
     cr_assert_eq(b->net, old);
     cr_assert_eq(a->deaths, 1);
-    cr_assert_eq(a->links_down, 1, "the link to the old process is given up");
+    cr_assert_eq(a->links_down, 1, "the link to the old process is closed");
 }
 
-static bool a_lost_and_found(struct peer_rig *r)
+static bool a_reconnected(struct peer_rig *r)
 {
     (void)r;
     return a->links_down >= 1 && peer_net_is_up(a->net, b->id);
 }
 
-Test(peer_link, a_mere_reset_is_no_death, .init = pair_up, .fini = rig_done)
+Test(peer_link, a_reset_is_not_a_dead_process, .init = pair_up, .fini = rig_done)
 {
-    peer_net_remove(b->net, a->id); /* closes what a dialled */
+    peer_net_remove(b->net, a->id); /* closes the connection that a dialled */
     peer_rig_add(b, a);
-    peer_rig_run(&rig, a_lost_and_found);
+    peer_rig_run(&rig, a_reconnected);
     cr_assert_eq(a->deaths, 0);
 }
 
-static bool c_listens_and_a_is_up(struct peer_rig *r)
+static bool a_is_up(struct peer_rig *r)
 {
     (void)r;
     return peer_net_is_up(a->net, b->id);
@@ -387,23 +389,23 @@ static bool a_failed_twice(struct peer_rig *r)
     return peer_net_counters(a->net)->dials_failed >= 2;
 }
 
-Test(peer_link, a_member_that_is_not_there_yet_is_dialled_until_it_is)
+Test(peer_link, a_member_is_redialled_until_it_starts)
 {
     peer_rig_open(&rig);
     peer_rig_node_open(b, 2);
-    peer_rig_node_close(b); /* its port is known, and refuses */
+    peer_rig_node_close(b); /* its port is known, but refuses connections */
     peer_rig_node_open(a, 1);
     peer_rig_add(a, b);
     peer_rig_run(&rig, a_failed_twice);
-    cr_assert_eq(a->deaths, 0, "it never lived");
+    cr_assert_eq(a->deaths, 0, "it was never up");
     peer_rig_node_open(b, 2);
     peer_rig_add(b, a);
     peer_net_hurry(a->net, b->id);
-    peer_rig_run(&rig, c_listens_and_a_is_up);
+    peer_rig_run(&rig, a_is_up);
     peer_rig_close(&rig);
 }
 
-Test(peer_link, a_name_that_does_not_resolve_is_passed_over)
+Test(peer_link, an_unresolvable_name_is_skipped)
 {
     peer_rig_open(&rig);
     peer_rig_node_open(a, 1);
@@ -412,19 +414,19 @@ Test(peer_link, a_name_that_does_not_resolve_is_passed_over)
     char url[64];
     char addr[ADDR_TEXT_BYTES_MAX];
     snprintf(url, sizeof url, "http://%s", addr_format(&b->addr, addr));
-    /* A label of more than 63 bytes: the resolver knows without asking (RFC 1035 2.3.4). */
+    /* A label of more than 63 bytes fails without a DNS query (RFC 1035 2.3.4). */
     const char *urls[] = {
         "http://aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
         ":1",
         url
     };
     cr_assert_eq(peer_net_add(a->net, b->id, urls, 2), PEER_OK);
-    peer_rig_run(&rig, c_listens_and_a_is_up);
+    peer_rig_run(&rig, a_is_up);
     cr_assert_geq(peer_net_counters(a->net)->dials_failed, 1);
     peer_rig_close(&rig);
 }
 
-/* ---- handlers that pull the rug ---- */
+/* ---- reentrant handlers and closing ---- */
 
 static bool b_removed_a(struct peer_rig *r)
 {
@@ -459,7 +461,7 @@ Test(peer_link, a_handler_may_close_the_net, .init = pair_up, .fini = rig_done)
     cr_assert_eq(b->raft_count, 1);
 }
 
-Test(peer_link, closing_amid_a_dial_leaves_nothing, .init = pair_open, .fini = rig_done)
+Test(peer_link, closing_during_a_dial_leaks_nothing, .init = pair_open, .fini = rig_done)
 {
     peer_rig_node_close(a);
     peer_rig_node_close(b);
@@ -470,7 +472,7 @@ static void count_one(void *owner)
     (*(unsigned *)owner)++;
 }
 
-Test(peer_link, an_unused_net_closes_at_once)
+Test(peer_link, an_unused_net_closes_immediately)
 {
     peer_rig_open(&rig);
     unsigned closed = 0;
@@ -497,7 +499,7 @@ Test(peer_link, bad_urls_and_too_many_members_are_refused)
     }
     const char *url = "http://127.0.0.1:1";
     cr_assert_eq(peer_net_add(a->net, 6, &url, 1), PEER_E_FULL);
-    cr_assert_eq(peer_net_add(a->net, 5, &url, 1), PEER_OK, "new URLs need no room");
+    cr_assert_eq(peer_net_add(a->net, 5, &url, 1), PEER_OK, "updating URLs needs no free slot");
     peer_net_remove(a->net, 5);
     peer_net_remove(a->net, 5);
     cr_assert_eq(peer_net_add(a->net, 6, &url, 1), PEER_OK);
@@ -522,9 +524,9 @@ Test(peer_link, options_out_of_bounds_are_refused)
     peer_rig_close(&rig);
 }
 
-/* ---- members that are not known yet ---- */
+/* ---- unknown members ---- */
 
-static bool b_meets_a(struct peer_rig *r)
+static bool both_links_came_up(struct peer_rig *r)
 {
     (void)r;
     return b->links_up > 0 && a->links_up > 0;
@@ -544,19 +546,19 @@ Test(peer_link, the_hello_handler_may_add_a_member)
     snprintf(url, sizeof url, "http://%s", addr_format(&a->addr, addr));
     b->add_on_hello = url;
     peer_rig_add(a, b);
-    peer_rig_run(&rig, b_meets_a);
+    peer_rig_run(&rig, both_links_came_up);
     cr_assert_eq(b->hello_urls, 2);
     peer_net_set_own_urls(a->net, urls, 1);
     b->links_up = 0;
     a->links_up = 0;
     peer_net_remove(a->net, b->id);
     peer_rig_add(a, b);
-    peer_rig_run(&rig, b_meets_a);
+    peer_rig_run(&rig, both_links_came_up);
     cr_assert_eq(b->hello_urls, 1);
     peer_rig_close(&rig);
 }
 
-Test(peer_link, a_removal_is_told_as_such)
+Test(peer_link, a_refusal_can_report_removal)
 {
     peer_rig_open(&rig);
     peer_rig_node_open(a, 1);
@@ -569,10 +571,10 @@ Test(peer_link, a_removal_is_told_as_such)
     peer_rig_close(&rig);
 }
 
-Test(peer_link, a_refusal_from_somebody_else_is_never_final)
+Test(peer_link, a_refusal_from_another_cluster_is_never_final)
 {
     peer_rig_open(&rig);
-    b->options.self.cluster_id = 8; /* what runs at b's URL belongs to another cluster */
+    b->options.self.cluster_id = 8; /* the node at b's URL belongs to another cluster */
     peer_rig_node_open(a, 1);
     peer_rig_node_open(b, 2);
     b->refuse_why = PEER_UNWELCOME_REMOVED;
@@ -607,7 +609,7 @@ static bool a_has_an_ack(struct peer_rig *r)
     return a->acks > 0;
 }
 
-Test(peer_link, chunks_wait_behind_all_else, .init = pair_up, .fini = rig_done)
+Test(peer_link, chunks_have_the_lowest_priority, .init = pair_up, .fini = rig_done)
 {
     for (wanted = 0; wanted < 100; wanted++) {
         struct peer_snapshot_chunk chunk = chunk_of(wanted);
@@ -617,8 +619,8 @@ Test(peer_link, chunks_wait_behind_all_else, .init = pair_up, .fini = rig_done)
     peer_net_send_raft(a->net, &msg);
     wanted = 1;
     peer_rig_run(&rig, b_has_messages);
-    /* It has a connection of its own, so the first chunks may be as quick. */
-    cr_assert_lt(b->chunks, 50, "the heartbeat did not wait for them");
+    /* The heartbeat uses a separate connection, so the first chunks may arrive before it. */
+    cr_assert_lt(b->chunks, 50, "the heartbeat overtook the chunks");
     wanted = 100;
     peer_rig_run(&rig, b_has_chunks);
     cr_assert_eq(b->chunk_bytes, 100 * sizeof rows);
@@ -629,7 +631,7 @@ Test(peer_link, chunks_wait_behind_all_else, .init = pair_up, .fini = rig_done)
     cr_assert_eq(a->ack.next_seq, 100);
 }
 
-Test(peer_link, chunks_have_a_cap_of_their_own, .init = pair_up, .fini = rig_done)
+Test(peer_link, chunks_have_their_own_limit, .init = pair_up, .fini = rig_done)
 {
     struct peer_snapshot_chunk chunk = chunk_of(0);
     uint32_t taken = 0;
@@ -661,8 +663,8 @@ static bool b_has_a_heartbeat(struct peer_rig *r)
     return b->raft_count > 0 && b->raft.type == RAFT_MSG_HEARTBEAT;
 }
 
-/* 800 kB are more than a socket takes at once. */
-Test(peer_link, a_heartbeat_passes_a_large_entry, .init = pair_up, .fini = rig_done)
+/* 800 kB is more than a socket accepts in one write. */
+Test(peer_link, a_heartbeat_overtakes_a_large_entry, .init = pair_up, .fini = rig_done)
 {
     peer_rig_run(&rig, both_lanes_are_up);
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 2, 400000);
@@ -671,14 +673,14 @@ Test(peer_link, a_heartbeat_passes_a_large_entry, .init = pair_up, .fini = rig_d
     struct raft_msg heartbeat = { .type = RAFT_MSG_HEARTBEAT, .to = b->id, .term = 3 };
     peer_net_send_raft(a->net, &heartbeat);
     peer_rig_run(&rig, b_has_a_heartbeat);
-    cr_assert_eq(b->raft_count, 1, "the entry is still on its way");
+    cr_assert_eq(b->raft_count, 1, "the append is still in flight");
     wanted = 2;
     peer_rig_run(&rig, b_has_messages);
     cr_assert_eq(b->entry_bytes, 2 * entries.entries[0].bytes.size);
     block_unref(entries.block);
 }
 
-/* Without the second connection everything takes the first one, and the second comes back. */
+/* If the second connection is lost, its traffic uses the first until it is reestablished. */
 Test(peer_link, slow_the_second_connection_may_be_lost, .init = pair_up, .fini = rig_done)
 {
     peer_rig_run(&rig, both_lanes_are_up);

@@ -1,5 +1,5 @@
-/* Hosts that die without a word. The nets' timers run twenty times faster here, so that what
- * takes seconds takes no time; nothing is asserted about how long anything took. */
+/* Hosts that die without closing their connections. Timers run twenty times faster here to keep the
+ * tests short, and nothing is asserted about elapsed time. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -18,9 +18,9 @@ static struct io_ops fast_ops;
 static bool fast_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
 {
     uint64_t now_ms = io_now_ms(io);
-    bool is_patience = t == &rig.patience;
+    bool is_rig_timeout = t == &rig.timeout;
     uint64_t after_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 0;
-    return real_ops->timer_set(io, t, now_ms + (is_patience ? after_ms : after_ms / FASTER));
+    return real_ops->timer_set(io, t, now_ms + (is_rig_timeout ? after_ms : after_ms / FASTER));
 }
 
 static void fast_open(void)
@@ -54,7 +54,7 @@ static bool b_noticed(struct peer_rig *r)
     return silent(b) > 0;
 }
 
-Test(peer_silence, an_accepted_connection_without_a_byte, .init = fast_open, .fini = fast_done)
+Test(peer_silence, silent_accepted_connection_is_closed, .init = fast_open, .fini = fast_done)
 {
     peer_rig_node_open(b, 2);
     const char *nowhere = "http://127.0.0.1:1";
@@ -71,7 +71,7 @@ Test(peer_silence, an_accepted_connection_without_a_byte, .init = fast_open, .fi
     peer_rig_raw_close(&raw);
 }
 
-/* A member that accepts, says Hello, and then nothing. */
+/* A member that accepts a connection, sends its Hello, and then stays silent. */
 struct mute {
     int listen_fd;
     struct io_ref accept_ref;
@@ -109,7 +109,7 @@ static void mute_on_accept(void *owner, int fd)
         mute.accepting = false;
         return;
     }
-    if (mute.fd >= 0) { /* once is enough */
+    if (mute.fd >= 0) { /* accept only one connection */
         io->ops->close(io, fd);
         return;
     }
@@ -134,7 +134,7 @@ static bool a_noticed(struct peer_rig *r)
     return silent(a) > 0;
 }
 
-Test(peer_silence, a_dialled_connection_without_an_answer, .init = fast_open, .fini = fast_done)
+Test(peer_silence, silent_dialled_connection_is_closed, .init = fast_open, .fini = fast_done)
 {
     struct io *io = rig.io;
     struct peer_hello hello = b->options.self;
@@ -149,7 +149,7 @@ Test(peer_silence, a_dialled_connection_without_an_answer, .init = fast_open, .f
     peer_rig_run(&rig, a_noticed);
     cr_assert_eq(a->links_up, 1);
     cr_assert_eq(a->links_down, 1, "the link does not stay up");
-    cr_assert_eq(a->deaths, 0, "silence proves no death");
+    cr_assert_eq(a->deaths, 0, "silence does not prove that the process died");
     io_cancel(io, mute.accept_ref);
     peer_rig_node_close(a);
     peer_rig_run(&rig, mute_is_done);
@@ -160,22 +160,21 @@ Test(peer_silence, a_dialled_connection_without_an_answer, .init = fast_open, .f
 
 static uint64_t frames_wanted;
 
-static bool pings_went(struct peer_rig *r)
+static bool pings_were_sent(struct peer_rig *r)
 {
     (void)r;
     return peer_net_is_up(a->net, b->id) && peer_net_is_up(b->net, a->id) &&
            peer_net_counters(a->net)->frames_sent >= frames_wanted;
 }
 
-Test(peer_silence, members_that_have_nothing_to_say_stay_connected, .init = fast_open,
-     .fini = fast_done)
+Test(peer_silence, idle_members_stay_connected, .init = fast_open, .fini = fast_done)
 {
     peer_rig_node_open(a, 1);
     peer_rig_node_open(b, 2);
     peer_rig_add(a, b);
     peer_rig_add(b, a);
-    frames_wanted = 24; /* pings and answers, long past all the limits */
-    peer_rig_run(&rig, pings_went);
+    frames_wanted = 24; /* enough pings and replies to outlast every timeout */
+    peer_rig_run(&rig, pings_were_sent);
     cr_assert_eq(a->links_down + b->links_down, 0);
     cr_assert_eq(silent(a) + silent(b), 0);
 }

@@ -1,4 +1,4 @@
-/* Connections that do not say who they are. */
+/* Connections that have not authenticated yet. */
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -6,15 +6,15 @@
 #include "tests/support/peer_rig.h"
 #include "tests/support/split_filter.h"
 
-enum { FLOOD = 40, CONNS_MAX = 160, PATIENCE_MS = 60000 };
+enum { FLOOD = 40, CONNS_MAX = 160, TIMEOUT_MS = 60000 };
 
 static struct peer_rig rig;
 static const struct io_ops *real_ops;
 static struct io_ops ops;
 
-/* Hosts as the net sees them: all connections of this test come from one. */
+/* The faked source host of the next connection. In reality, all of them come from loopback. */
 static uint32_t host;
-static bool is_ipv6; /* then `host` is the end of an address in one /64 */
+static bool is_ipv6; /* if set, `host` is the suffix of an address in one /64 */
 static int seen;
 static int expected;
 
@@ -53,8 +53,8 @@ static struct peer_rig_raw flood[CONNS_MAX];
 static int flood_count;
 static struct split_filter filter;
 
-/* Handshakes that wait until the test ends. A real worker thread could start late, find that its
- * connection has been closed meanwhile, and finish at once. */
+/* Handshake jobs are held until the test ends. A real worker thread might start late, find its
+ * connection already closed, and finish immediately. */
 static bool holds_jobs;
 static struct io_job *held_jobs[CONNS_MAX];
 static int held_count;
@@ -85,7 +85,7 @@ static void begin(bool is_tls)
     rig.io->ops = &ops;
     filter = split_filter_new();
     b->options.filter = is_tls ? &filter.filter : NULL;
-    b->options.handshake_timeout_ms = PATIENCE_MS;
+    b->options.handshake_timeout_ms = TIMEOUT_MS;
     peer_rig_node_open(b, 2);
     cr_assert_eq(peer_net_add(b->net, a->id, &nowhere, 1), PEER_OK);
     peer_rig_run(&rig, has_dialled);
@@ -108,7 +108,7 @@ static struct peer_rig_raw *flood_from(uint32_t from)
     return &flood[flood_count++];
 }
 
-static void expect_answer(struct peer_rig_raw *raw, struct peer_out *out)
+static void expect_response(struct peer_rig_raw *raw, struct peer_out *out)
 {
     size_t size = raw->size;
     cr_assert_not(raw->ended);
@@ -117,34 +117,34 @@ static void expect_answer(struct peer_rig_raw *raw, struct peer_out *out)
     free(out);
 }
 
-static void expect_member_gets_in(struct peer_rig_raw *raw)
+static void expect_member_accepted(struct peer_rig_raw *raw)
 {
     struct peer_hello hello = a->options.self;
     hello.to_member_id = b->id;
-    expect_answer(raw, peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
+    expect_response(raw, peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
 }
 
 static const struct peer_log_query log_query = { 7, { 3, 1 }, "http://127.0.0.1:1", false, false };
 
-/* Returns the connection, which has become a reader. */
+/* Connects from this host, authenticates as a log reader, and returns the connection. */
 static struct peer_rig_raw *authenticate_from(uint32_t from)
 {
     struct peer_rig_raw *raw = flood_from(from);
-    expect_answer(raw, peer_encode_log_query(&log_query));
+    expect_response(raw, peer_encode_log_query(&log_query));
     return raw;
 }
 
-Test(peer_strangers, of_one_host_do_not_push_out_those_of_another, .fini = end)
+Test(peer_strangers, from_one_host_do_not_evict_those_from_another, .fini = end)
 {
     begin(false);
     struct peer_rig_raw *member = flood_from(1);
     for (int i = 0; i < FLOOD; i++)
         flood_from(2);
     peer_rig_raw_wait_end(&flood[1]);
-    expect_member_gets_in(member);
+    expect_member_accepted(member);
 }
 
-Test(peer_strangers, of_many_hosts_do_not_push_out_a_member_or_a_standby, .fini = end)
+Test(peer_strangers, from_many_hosts_do_not_evict_a_member_or_a_standby, .fini = end)
 {
     begin(false);
     struct peer_rig_raw *member = flood_from(htonl(INADDR_LOOPBACK));
@@ -152,11 +152,11 @@ Test(peer_strangers, of_many_hosts_do_not_push_out_a_member_or_a_standby, .fini 
     for (uint32_t i = 0; i < FLOOD; i++)
         flood_from(2 + i);
     peer_rig_raw_wait_end(&flood[2]);
-    expect_member_gets_in(member);
-    expect_answer(standby, peer_encode_log_query(&log_query));
+    expect_member_accepted(member);
+    expect_response(standby, peer_encode_log_query(&log_query));
 }
 
-Test(peer_strangers, of_one_ipv6_prefix_count_as_one_source, .fini = end)
+Test(peer_strangers, from_one_ipv6_prefix_count_as_one_source, .fini = end)
 {
     begin(false);
     struct peer_rig_raw *member = flood_from(1);
@@ -164,10 +164,10 @@ Test(peer_strangers, of_one_ipv6_prefix_count_as_one_source, .fini = end)
     for (uint32_t i = 0; i < FLOOD; i++)
         flood_from(2 + i);
     peer_rig_raw_wait_end(&flood[1]);
-    expect_member_gets_in(member);
+    expect_member_accepted(member);
 }
 
-/* Floods from many hosts, until the first of these connections has been evicted. */
+/* Floods from many hosts until the first of those connections is evicted. */
 static void overflow_strangers(void)
 {
     struct peer_rig_raw *first = &flood[flood_count];
@@ -176,26 +176,26 @@ static void overflow_strangers(void)
     peer_rig_raw_wait_end(first);
 }
 
-Test(peer_strangers, in_the_prefix_of_a_member_do_not_push_it_out, .fini = end)
+Test(peer_strangers, in_the_prefix_of_a_member_do_not_evict_it, .fini = end)
 {
     begin(false);
     is_ipv6 = true;
-    expect_member_gets_in(flood_from(1));
+    expect_member_accepted(flood_from(1));
     struct peer_rig_raw *member = flood_from(1);
     overflow_strangers();
-    expect_member_gets_in(member);
+    expect_member_accepted(member);
 }
 
-Test(peer_strangers, do_not_push_out_a_host_that_has_authenticated, .fini = end)
+Test(peer_strangers, do_not_evict_a_host_that_has_authenticated, .fini = end)
 {
     begin(false);
     authenticate_from(1);
     struct peer_rig_raw *standby = flood_from(1);
     overflow_strangers();
-    expect_answer(standby, peer_encode_log_query(&log_query));
+    expect_response(standby, peer_encode_log_query(&log_query));
 }
 
-Test(peer_strangers, include_a_familiar_host_beyond_its_slots, .fini = end)
+Test(peer_strangers, include_a_known_host_beyond_its_slots, .fini = end)
 {
     begin(false);
     authenticate_from(1);
@@ -204,20 +204,20 @@ Test(peer_strangers, include_a_familiar_host_beyond_its_slots, .fini = end)
     struct peer_rig_raw *excess = flood_from(1);
     overflow_strangers();
     peer_rig_raw_wait_end(excess);
-    expect_member_gets_in(&flood[1]);
+    expect_member_accepted(&flood[1]);
 }
 
 Test(peer_strangers, include_a_forgotten_host_but_never_a_member, .fini = end)
 {
     begin(false);
-    expect_member_gets_in(flood_from(1));
+    expect_member_accepted(flood_from(1));
     for (uint32_t i = 0; i < PEER_KNOWN_HOSTS_MAX; i++)
         authenticate_from(2 + i);
     struct peer_rig_raw *member = flood_from(1);
     struct peer_rig_raw *forgotten = flood_from(2);
     overflow_strangers();
     peer_rig_raw_wait_end(forgotten);
-    expect_member_gets_in(member);
+    expect_member_accepted(member);
 }
 
 static unsigned takes;
@@ -248,7 +248,7 @@ static void flood_with_handshake(uint32_t from)
     peer_rig_run(&rig, has_queued_all);
 }
 
-Test(peer_strangers, whose_handshakes_pile_up_are_bounded_and_leave_space, .fini = end)
+Test(peer_strangers, with_pending_handshakes_are_bounded_and_do_not_block_members, .fini = end)
 {
     begin(true);
     holds_jobs = true;

@@ -1,4 +1,4 @@
-/* URLs as etcd's flags take them. */
+/* URLs in the form that etcd's flags accept. */
 #include "rpc/wire/addr.h"
 
 #include <arpa/inet.h>
@@ -6,7 +6,7 @@
 #include <netdb.h>
 #include <stdlib.h>
 
-Test(addr, takes_what_etcd_takes)
+Test(addr, accepts_the_same_urls_as_etcd)
 {
     static const struct {
         const char *text;
@@ -34,11 +34,11 @@ Test(addr, takes_what_etcd_takes)
     }
 }
 
-Test(addr, says_what_is_wrong)
+Test(addr, reports_why_a_url_is_invalid)
 {
     static const struct {
         const char *text;
-        const char *why; /* a part of it */
+        const char *why; /* expected substring */
     } cases[] = {
         { "", "http://" },
         { "127.0.0.1:2379", "http://" },
@@ -85,7 +85,7 @@ Test(addr, says_what_is_wrong)
     }
 }
 
-Test(addr, bounds_the_host_and_sees_nul_bytes)
+Test(addr, rejects_long_hosts_and_nul_bytes)
 {
     char text[ADDR_HOST_BYTES_MAX + 32];
     struct addr_url url;
@@ -101,8 +101,8 @@ Test(addr, bounds_the_host_and_sees_nul_bytes)
     cr_expect_not(addr_parse_url((struct slice){ 0 }, &url, &why));
 }
 
-/* A copy of exactly that size lets the sanitizers see a read past the end. */
-Test(addr, any_cut_of_a_url_is_read_within_its_bounds)
+/* An exact-size copy lets ASan catch a read past the end. */
+Test(addr, truncated_urls_are_not_overread)
 {
     static const char *const texts[] = { "https://[fe80::1%eth0]:2379", "http://127.0.0.1:65535" };
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
@@ -144,24 +144,24 @@ Test(addr, resolves_and_formats_addresses)
     }
 }
 
-Test(addr, resolves_the_local_name)
+Test(addr, resolves_localhost)
 {
     struct addr_url url = { .host = "localhost", .port = 5 };
     struct io_addr addr;
     cr_assert_eq(addr_resolve(&url, &addr), 0);
-    cr_expect_eq(addr.sa.ss_family, AF_INET, "also where localhost is ::1 first");
+    cr_expect_eq(addr.sa.ss_family, AF_INET, "IPv4 even if localhost resolves to ::1 first");
     cr_expect_eq(addr_port(&addr), 5);
 }
 
 Test(addr, a_name_that_does_not_exist_is_an_error)
 {
-    struct addr_url url = { .host = "..", .port = 5 }; /* refused without asking a server */
+    struct addr_url url = { .host = "..", .port = 5 }; /* fails without a DNS query */
     struct io_addr addr = { .sa_size = 9 };
     cr_expect_neq(addr_resolve(&url, &addr), 0);
     cr_expect_eq(addr.sa_size, 9, "untouched");
 }
 
-Test(addr, formats_what_it_does_not_know_too)
+Test(addr, formats_an_unknown_address_family)
 {
     struct io_addr none = { 0 };
     char text[ADDR_TEXT_BYTES_MAX];
@@ -169,7 +169,7 @@ Test(addr, formats_what_it_does_not_know_too)
     cr_expect_eq(addr_port(&none), 0);
 }
 
-Test(addr, knows_this_machine)
+Test(addr, detects_loopback_addresses)
 {
     static const struct {
         const char *url;

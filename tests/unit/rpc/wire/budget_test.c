@@ -42,7 +42,7 @@ static uint64_t exhaust(struct budget_account *a)
     return a->held[BUDGET_CALLS];
 }
 
-Test(budget, more_connections_do_not_get_a_principal_more)
+Test(budget, more_connections_do_not_increase_a_principals_share)
 {
     uint64_t total = 0;
     for (int i = 0; i < 100; i++)
@@ -66,7 +66,7 @@ Test(budget, an_overdraft_takes_nothing_from_higher_tiers)
     cr_assert_gt(exhaust(account(BUDGET_CONTROL, 1)), CALLS / 256);
 }
 
-Test(budget, an_overdraft_leaves_familiar_addresses_a_reserve)
+Test(budget, an_overdraft_leaves_a_reserve_for_known_addresses)
 {
     struct budget_identity ann = { .tier = BUDGET_USER, .id = 7, .name = slice_of_text("ann") };
     cr_assert(budget_move(account(BUDGET_ANONYMOUS, 1), ann));
@@ -86,7 +86,7 @@ Test(budget, each_tier_has_a_reserve_that_lower_tiers_cannot_use)
     cr_assert_eq(budget_used(&budget, BUDGET_CALLS), 2 * CALLS);
 }
 
-Test(budget, a_connection_moves_with_all_that_it_holds_or_not_at_all)
+Test(budget, a_connection_moves_with_all_its_charges_or_not_at_all)
 {
     struct budget_account *a = account(BUDGET_ANONYMOUS, 1);
     cr_assert(budget_take(a, BUDGET_CALLS, 100));
@@ -187,7 +187,7 @@ static void spend(uint64_t address, uint64_t us)
     budget_spend(&budget, (struct budget_identity){ .id = address }, BUDGET_QUEUE_INPUT, us, 0);
 }
 
-/* Serves the next account, and returns its address. */
+/* Serves the next account and returns its address. */
 static uint64_t serve(uint64_t us)
 {
     struct budget_account *a = budget_next(&budget, BUDGET_POOL_ANONYMOUS, BUDGET_QUEUE_INPUT);
@@ -195,7 +195,7 @@ static uint64_t serve(uint64_t us)
     return a->principal->identity.id;
 }
 
-Test(budget, a_light_address_passes_heavy_ones_that_have_reconnected)
+Test(budget, a_light_address_overtakes_heavy_ones_that_have_reconnected)
 {
     enum { ATTACKERS = 200, COSTLY_US = 40 * 1000 };
     for (uint64_t id = 1; id <= ATTACKERS; id++) {
@@ -214,7 +214,7 @@ Test(budget, a_light_address_passes_heavy_ones_that_have_reconnected)
         cr_assert_eq(serve(100), 0);
 }
 
-Test(budget, a_familiar_address_passes_any_number_of_fresh_ones)
+Test(budget, a_known_address_overtakes_any_number_of_new_ones)
 {
     struct budget_identity user = { .tier = BUDGET_USER, .id = 1, .name = slice_of_text("ann") };
     cr_assert(budget_move(account(BUDGET_ANONYMOUS, 0), user));
@@ -231,7 +231,7 @@ Test(budget, a_familiar_address_passes_any_number_of_fresh_ones)
     cr_assert_eq(serve(100), 0);
 }
 
-Test(budget, a_busy_address_is_not_starved_by_fresh_ones)
+Test(budget, a_busy_address_is_not_starved_by_new_ones)
 {
     struct budget_account *busy = account(BUDGET_ANONYMOUS, 0);
     spend(0, 1000 * 1000);
@@ -254,10 +254,10 @@ Test(budget, idle_principals_are_bounded)
     cr_assert_eq(budget.principals[BUDGET_ANONYMOUS].count, BUDGET_IDLE_MAX);
 }
 
-Test(budget, a_familiar_address_is_evicted_last_unless_it_holds_half)
+Test(budget, a_known_address_is_evicted_last_unless_it_holds_half)
 {
     enum { OWN = 20 };
-    struct budget_principal *familiar = account(BUDGET_ANONYMOUS, 0)->principal;
+    struct budget_principal *known = account(BUDGET_ANONYMOUS, 0)->principal;
     for (int i = 1; i < OWN; i++)
         account(BUDGET_ANONYMOUS, 0);
     struct budget_identity user = { .tier = BUDGET_USER, .id = 1, .name = slice_of_text("ann") };
@@ -265,8 +265,8 @@ Test(budget, a_familiar_address_is_evicted_last_unless_it_holds_half)
     for (uint64_t id = 1; id <= OWN + 1; id++)
         account(BUDGET_ANONYMOUS, id);
     for (int i = 0; i < 100; i++)
-        cr_assert_neq(budget_victim(&budget, BUDGET_CONNECTIONS)->principal, familiar);
+        cr_assert_neq(budget_victim(&budget, BUDGET_CONNECTIONS)->principal, known);
     for (int i = 0; i < 4 * OWN; i++)
         account(BUDGET_ANONYMOUS, 0);
-    cr_assert_eq(budget_victim(&budget, BUDGET_CONNECTIONS)->principal, familiar);
+    cr_assert_eq(budget_victim(&budget, BUDGET_CONNECTIONS)->principal, known);
 }

@@ -13,7 +13,7 @@ static struct conn_set conns;
 static struct conn_counters counters;
 static uint64_t processed_bytes;
 static uint64_t user_bytes;
-static uint64_t handler_us; /* on top of the bytes */
+static uint64_t handler_us; /* in addition to the per-byte time */
 static uint64_t paused_us;
 static struct wire_filter *filter;
 static uint64_t pump_us;
@@ -39,8 +39,8 @@ static bool on_open(struct conn *c)
     return true;
 }
 
-/* A request that begins with "PUT" comes from a user. One that ends with "!" runs for LONG_MS, and
- * during one that ends with "?" the process is paused for as long. */
+/* A request that starts with "PUT" comes from a user. A trailing "!" makes it run for LONG_MS, and
+ * a trailing "?" suspends the process for that long. */
 static size_t on_bytes(struct conn *c, struct slice bytes)
 {
     if (bytes.data[0] == 'P')
@@ -146,14 +146,14 @@ Test(conn_input, anonymous_connections_share_one_quantum_and_users_do_not_wait_f
     turn(0);
     uint64_t before = processed_bytes;
     turn(1);
-    cr_assert_eq(processed_bytes, before, "they sit out as long as they have run");
+    cr_assert_eq(processed_bytes, before, "they back off for as long as they ran");
     for (int i = 0; i < 200; i++)
         turn(1);
     cr_assert_eq(processed_bytes - user_bytes, 4 * FLOOD_BYTES, "nothing is lost");
     cr_assert_eq(budget_used(&conns.budget, BUDGET_BACKLOG_BYTES), 0);
 }
 
-Test(conn_input, the_first_bytes_of_a_connection_pass_the_backlogs_of_its_address)
+Test(conn_input, the_first_bytes_of_a_connection_overtake_the_backlogs_of_its_address)
 {
     for (int i = 0; i < 4; i++)
         send_on(fake_net_connect(&net), slice_of(flood, sizeof flood));
@@ -171,8 +171,8 @@ Test(conn_input, a_user_gains_no_time_by_opening_new_connections)
     cr_assert_eq(processed_bytes, CONN_CHUNK_BYTES);
 }
 
-/* Sends a request that takes LONG_MS, and returns how long the next one waits after that. */
-static uint64_t rest_ms_after(const char *request)
+/* Sends a request that takes LONG_MS, and returns how much longer the next one has to wait. */
+static uint64_t backoff_ms_after(const char *request)
 {
     int fd = fake_net_connect(&net);
     send_on(fd, slice_of_text(request));
@@ -180,29 +180,29 @@ static uint64_t rest_ms_after(const char *request)
     send_on(fd, slice_of_text("next"));
     conn_set_flush(&conns);
     turn(LONG_MS);
-    uint64_t rest_ms = 0;
-    for (; processed_bytes == before && rest_ms <= 2 * LONG_MS; rest_ms += 10)
+    uint64_t backoff_ms = 0;
+    for (; processed_bytes == before && backoff_ms <= 2 * LONG_MS; backoff_ms += 10)
         turn(10);
-    return rest_ms;
+    return backoff_ms;
 }
 
-Test(conn_input, anonymous_callers_rest_for_as_long_as_they_ran)
+Test(conn_input, anonymous_callers_back_off_for_as_long_as_they_ran)
 {
-    cr_assert_eq(rest_ms_after("GET !"), LONG_MS);
+    cr_assert_eq(backoff_ms_after("GET !"), LONG_MS);
 }
 
-Test(conn_input, a_user_rests_for_as_long_as_it_ran_if_there_are_others)
+Test(conn_input, a_user_backs_off_for_as_long_as_it_ran_if_there_are_others)
 {
     send_on(fake_net_connect(&net), slice_of_text("GET "));
     struct conn *other = LIST_ENTRY(conns.all.next, struct conn, link);
     cr_assert(
         budget_move(conn_account(other), (struct budget_identity){ .tier = BUDGET_USER, .id = 2 }));
-    cr_assert_eq(rest_ms_after("PUT !"), LONG_MS);
+    cr_assert_eq(backoff_ms_after("PUT !"), LONG_MS);
 }
 
-Test(conn_input, a_pause_of_the_process_causes_no_long_rest)
+Test(conn_input, a_process_pause_causes_no_long_backoff)
 {
-    cr_assert_eq(rest_ms_after("GET ?"), 100);
+    cr_assert_eq(backoff_ms_after("GET ?"), 100);
 }
 
 static int64_t slow_read(void *state, uint8_t *to, size_t size)
@@ -216,7 +216,7 @@ static int64_t slow_read(void *state, uint8_t *to, size_t size)
 static struct split_filter split;
 static struct list jobs;
 
-static void offload_later(struct io *io, struct io_job *job)
+static void offload_deferred(struct io *io, struct io_job *job)
 {
     (void)io;
     list_push_back(&jobs, &job->link);
@@ -240,7 +240,7 @@ static void use_slow_filter(void)
     split.filter.ops = &slow_ops;
     filter = &split.filter;
     list_init(&jobs);
-    ops.offload = offload_later;
+    ops.offload = offload_deferred;
 }
 
 static int connect_and_greet(void)
@@ -283,7 +283,7 @@ static size_t jobs_count(void)
     return count;
 }
 
-Test(conn_input, the_handshake_of_a_familiar_address_passes_those_that_wait)
+Test(conn_input, a_handshake_from_a_known_address_skips_the_queue)
 {
     int user = fake_net_connect(&net);
     use_slow_filter();
@@ -296,7 +296,7 @@ Test(conn_input, the_handshake_of_a_familiar_address_passes_those_that_wait)
     jobs_run();
 }
 
-Test(conn_input, ciphertext_is_charged_and_waits_for_time)
+Test(conn_input, ciphertext_is_charged_and_throttled)
 {
     use_slow_filter();
     int fd = connect_and_greet();
@@ -315,7 +315,7 @@ Test(conn_input, ciphertext_is_charged_and_waits_for_time)
     send_on(fd, slice_of_text("it receives again"));
 }
 
-Test(conn_input, a_closed_connection_frees_its_waiting_handshake_at_once)
+Test(conn_input, closing_a_connection_frees_its_queued_handshake_immediately)
 {
     static const uint8_t pausing[WIRE_HELD_BYTES];
     use_slow_filter();
@@ -332,7 +332,7 @@ Test(conn_input, a_closed_connection_frees_its_waiting_handshake_at_once)
     cr_assert_eq(conns.count, 0);
 }
 
-Test(conn_input, an_excess_that_no_connection_holds_evicts_none)
+Test(conn_input, a_detached_overdraft_evicts_no_connection)
 {
     struct budget_detached detached = { 0 };
     uint64_t charged = 0;
@@ -352,12 +352,12 @@ Test(conn_input, output_that_exceeds_a_slice_is_left_for_the_next_turn)
     pump_us = CONN_FLUSH_US;
     conn_set_flush(&conns);
     cr_assert_eq(pumps, 2);
-    cr_assert_neq(conns.backlog_timer.heap_i, 0, "the next turn begins at once");
+    cr_assert_neq(conns.backlog_timer.heap_i, 0, "the next turn starts immediately");
     conn_set_flush(&conns);
     cr_assert_eq(pumps, 4);
 }
 
-Test(conn_input, the_calls_of_a_failed_connection_end_in_slices)
+Test(conn_input, the_calls_of_a_failed_connection_are_closed_in_slices)
 {
     enum { CALLS = 100, PER_TURN = CONN_FLUSH_US / 1000 + 1 };
     send_on(fake_net_connect(&net), slice_of_text("GET "));
@@ -381,7 +381,7 @@ static void uid_remote(struct io *io, int fd, struct io_remote *ret_remote)
     *ret_remote = (struct io_remote){ .has_uid = true, .uid = remote_uid };
 }
 
-/* NULL: refused. */
+/* Connects as this user. Returns NULL if the connection is refused. */
 static struct conn *connect_as(uint32_t uid)
 {
     ops.remote = uid_remote;
@@ -389,23 +389,23 @@ static struct conn *connect_as(uint32_t uid)
     return fake_net_connect(&net) < 0 ? NULL : LIST_ENTRY(conns.all.prev, struct conn, link);
 }
 
-Test(conn_input, the_last_slots_are_for_light_addresses_and_then_for_familiar_ones)
+Test(conn_input, the_last_slots_are_reserved_for_light_and_then_known_addresses)
 {
-    enum { FAMILIAR, HEAVY, LIGHT, OTHER, EVICTED = 42 };
+    enum { KNOWN, HEAVY, LIGHT, OTHER, EVICTED = 42 };
     conns.options.count_max = 48;
-    cr_assert(budget_move(conn_account(connect_as(FAMILIAR)), ann));
+    cr_assert(budget_move(conn_account(connect_as(KNOWN)), ann));
     conns.count += EVICTED; /* their descriptors are not closed yet */
     while (connect_as(HEAVY))
         ;
     cr_expect_eq(conns.count, 46);
     cr_expect(connect_as(LIGHT));
     cr_expect_not(connect_as(OTHER));
-    cr_expect(connect_as(FAMILIAR));
-    cr_expect_not(connect_as(FAMILIAR), "the cap holds for everyone");
+    cr_expect(connect_as(KNOWN));
+    cr_expect_not(connect_as(KNOWN), "the limit applies to everyone");
     conns.count -= EVICTED;
 }
 
-Test(conn_input, only_a_verified_name_makes_an_address_familiar)
+Test(conn_input, only_a_verified_name_makes_an_address_known)
 {
     struct conn *idle = connect_as(7);
     struct conn *c = connect_as(7);

@@ -43,7 +43,7 @@ static struct handshake_step *add(uint32_t from, enum handshake_stage stage)
     return step;
 }
 
-/* Finishes the oldest running step, and returns the one that started last. */
+/* Finishes the oldest running step and returns the most recently started one. */
 static struct handshake_step *finish(uint64_t cpu_us)
 {
     handshake_queue_finish(&queue,
@@ -69,7 +69,7 @@ static void teardown(void)
 
 TestSuite(handshake_queue, .init = setup, .fini = teardown);
 
-Test(handshake_queue, a_light_source_passes_hundreds_of_heavy_ones)
+Test(handshake_queue, a_light_source_overtakes_hundreds_of_heavy_ones)
 {
     for (uint32_t i = 0; i < ATTACKERS; i++) {
         add(i, HANDSHAKE_NEW);
@@ -83,7 +83,7 @@ Test(handshake_queue, a_light_source_passes_hundreds_of_heavy_ones)
     cr_assert_eq(finish(COSTLY_US), root);
 }
 
-Test(handshake_queue, a_handshake_that_has_begun_is_not_buried_under_new_ones)
+Test(handshake_queue, a_handshake_in_progress_has_priority_over_new_ones)
 {
     for (uint32_t i = 0; i < HANDSHAKE_RUNNING_MAX; i++)
         add(i, HANDSHAKE_NEW);
@@ -119,7 +119,7 @@ Test(handshake_queue, the_newest_handshake_of_a_source_is_next_unless_withdrawn)
     cr_assert_eq(finish(0), newest);
 }
 
-Test(handshake_queue, past_use_fades_and_idle_sources_are_bounded)
+Test(handshake_queue, past_usage_decays_and_idle_sources_are_bounded)
 {
     add(ROOT, HANDSHAKE_NEW);
     finish(COSTLY_US);

@@ -1,4 +1,5 @@
-/* Streams with a filter: clients and members both go through it, and every end is told once. */
+/* Filtered streams. Both clients and members use the filter, and a stream's end is reported
+ * once. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <sched.h>
@@ -18,8 +19,8 @@ struct end {
     struct wire_stream stream;
     const uint8_t *expected;
     size_t received;
-    size_t wanted; /* stops the loop there */
-    int32_t ended; /* > 0: not yet */
+    size_t wanted; /* stop the loop after this many bytes */
+    int32_t ended; /* > 0: still open */
     int32_t sent;
     unsigned sends;
 };
@@ -28,7 +29,7 @@ static void end_on_recv(void *owner, struct slice bytes, int32_t result)
 {
     struct end *e = owner;
     if (bytes.size == 0) {
-        cr_assert_eq(e->ended, 1, "told twice");
+        cr_assert_eq(e->ended, 1, "the end was reported twice");
         e->ended = result;
         loop_stop(e->loop);
         return;
@@ -61,7 +62,7 @@ static void ends_open(struct loop *l, struct split_filter *filter, struct end en
     }
 }
 
-LOOP_TEST(wire_stream, bytes_cross_whole_and_in_order, .timeout = 600)
+LOOP_TEST(wire_stream, bytes_arrive_intact_and_in_order, .timeout = 600)
 {
     enum { SIZE = 3 * WIRE_CHUNK_BYTES + 11 };
     struct loop *l = loop_fixture_open(NULL);
@@ -74,7 +75,7 @@ LOOP_TEST(wire_stream, bytes_cross_whole_and_in_order, .timeout = 600)
     ends[1].expected = bytes;
     ends[1].wanted = SIZE;
     cr_assert_eq(wire_send(&ends[0].stream, slice_of(bytes, SIZE), end_on_sent, &ends[0]), 0);
-    cr_expect_eq(ends[0].sends, 0, "never inside the call");
+    cr_expect_eq(ends[0].sends, 0, "never completes synchronously");
     while (ends[1].received < SIZE || ends[0].sends == 0)
         loop_fixture_run(l);
     cr_expect_eq(ends[0].sent, SIZE);
@@ -90,8 +91,9 @@ LOOP_TEST(wire_stream, bytes_cross_whole_and_in_order, .timeout = 600)
     free(bytes);
 }
 
-/* More comes than is held meanwhile: it waits, and nothing is lost. */
-LOOP_TEST(wire_stream, a_slow_greeting_holds_the_other_side_up, .timeout = 600)
+/* More arrives during the handshake than the stream buffers. The sender waits, and nothing is
+ * lost. */
+LOOP_TEST(wire_stream, a_slow_handshake_applies_backpressure, .timeout = 600)
 {
     enum { SIZE = 1 << 20 };
     struct loop *l = loop_fixture_open(NULL);
@@ -146,8 +148,8 @@ static void long_read_done(struct io_job *job)
     LIST_ENTRY(job, struct long_read, job)->is_done = true;
 }
 
-/* Otherwise reads could keep a member from connecting again. */
-LOOP_TEST(wire_stream, a_greeting_does_not_wait_behind_long_reads, .timeout = 600)
+/* Otherwise long reads could prevent a member from reconnecting. */
+LOOP_TEST(wire_stream, a_handshake_does_not_wait_for_long_reads, .timeout = 600)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct split_filter filter = split_filter_new();
@@ -169,7 +171,7 @@ LOOP_TEST(wire_stream, a_greeting_does_not_wait_behind_long_reads, .timeout = 60
     loop_close(l);
 }
 
-LOOP_TEST(wire_stream, a_bad_greeting_ends_both_operations, .timeout = 600)
+LOOP_TEST(wire_stream, a_failed_handshake_fails_both_operations, .timeout = 600)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct io *io = loop_io(l);
@@ -191,7 +193,7 @@ LOOP_TEST(wire_stream, a_bad_greeting_ends_both_operations, .timeout = 600)
     loop_close(l);
 }
 
-LOOP_TEST(wire_stream, can_be_cancelled_before_anybody_has_greeted, .timeout = 600)
+LOOP_TEST(wire_stream, can_be_cancelled_before_the_handshake, .timeout = 600)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct split_filter filter = split_filter_new();
@@ -211,7 +213,7 @@ LOOP_TEST(wire_stream, can_be_cancelled_before_anybody_has_greeted, .timeout = 6
     loop_close(l);
 }
 
-/* ---- both kinds of connection ---- */
+/* ---- client and peer connections ---- */
 
 static struct grpc_server *server;
 
@@ -237,7 +239,7 @@ static void on_connected(void *owner, int32_t result)
 
 struct client {
     struct wire_stream stream;
-    char answer[1024];
+    char response[1024];
     size_t size;
     bool has_ended;
 };
@@ -247,9 +249,9 @@ static void client_on_recv(void *owner, struct slice bytes, int32_t result)
     (void)result;
     struct client *c = owner;
     c->has_ended = bytes.size == 0;
-    cr_assert_lt(c->size + bytes.size, sizeof c->answer);
+    cr_assert_lt(c->size + bytes.size, sizeof c->response);
     if (bytes.size > 0)
-        memcpy(c->answer + c->size, bytes.data, bytes.size);
+        memcpy(c->response + c->size, bytes.data, bytes.size);
     c->size += bytes.size;
 }
 
@@ -287,16 +289,16 @@ Test(wire_stream, clients_go_through_the_filter, .timeout = 600)
     while (fd < 0)
         loop_fixture_settle(l);
 
-    struct client client = { .answer = "" };
+    struct client client = { .response = "" };
     cr_assert(wire_open(&client.stream, io, fd, &filter.filter, WIRE_DIALLED, "host"));
     cr_assert_eq(wire_recv(&client.stream, client_on_recv, &client), 0);
     struct slice request = slice_of_text("GET / HTTP/1.1\r\n\r\n");
     struct loop_fixture_done sent = { 0 };
     cr_assert_eq(wire_send(&client.stream, request, loop_fixture_on_done, &sent), 0);
-    while (sent.count == 0 || !strstr(client.answer, "\r\n\r\n"))
+    while (sent.count == 0 || !strstr(client.response, "\r\n\r\n"))
         loop_fixture_settle(l);
     cr_expect_eq(filter.greeted, 2);
-    cr_expect(strstr(client.answer, "HTTP/1.1 505 ") == client.answer, "%s", client.answer);
+    cr_expect(strstr(client.response, "HTTP/1.1 505 ") == client.response, "%s", client.response);
     grpc_server_close(server, 0, on_closed, l);
     loop_fixture_run(l);
     while (!client.has_ended)
@@ -306,8 +308,8 @@ Test(wire_stream, clients_go_through_the_filter, .timeout = 600)
     cr_expect_eq(filter.open, 0);
 }
 
-/* The filter's last bytes are sent when neither side has anything else under way. */
-LOOP_TEST(wire_stream, a_client_that_ends_first_gets_the_whole_answer, .timeout = 600)
+/* The filter's closing bytes are sent once neither side has anything else in flight. */
+LOOP_TEST(wire_stream, a_client_that_half_closes_gets_the_whole_response, .timeout = 600)
 {
     struct loop_options loop_options = loop_fixture_options();
     loop_options.turn_end = on_turn_end;
@@ -325,14 +327,14 @@ LOOP_TEST(wire_stream, a_client_that_ends_first_gets_the_whole_answer, .timeout 
     while (filter.opened == 0 || filter.open > 0)
         loop_fixture_settle(l);
 
-    char answer[1024];
-    ssize_t size = recv(fd, answer, sizeof answer - 1, MSG_WAITALL);
+    char response[1024];
+    ssize_t size = recv(fd, response, sizeof response - 1, MSG_WAITALL);
     cr_assert_gt(size, 0);
     for (ssize_t i = 0; i < size; i++)
-        answer[i] ^= SPLIT_FILTER_MASK;
-    answer[size] = '\0';
-    cr_expect(strstr(answer, "HTTP/1.1 505 "), "%s", answer);
-    cr_expect(strstr(answer, "(no TLS)\n" SPLIT_FILTER_FAREWELL), "%s", answer);
+        response[i] ^= SPLIT_FILTER_MASK;
+    response[size] = '\0';
+    cr_expect(strstr(response, "HTTP/1.1 505 "), "%s", response);
+    cr_expect(strstr(response, "(no TLS)\n" SPLIT_FILTER_FAREWELL), "%s", response);
     close(fd);
     grpc_server_close(server, 0, on_closed, l);
     loop_fixture_run(l);
@@ -356,7 +358,7 @@ Test(wire_stream, members_go_through_the_filter, .timeout = 600)
     peer_rig_add(&rig.nodes[0], &rig.nodes[1]);
     peer_rig_add(&rig.nodes[1], &rig.nodes[0]);
     peer_rig_run(&rig, both_are_up);
-    cr_expect_geq(filter.greeted, 4, "each side of two connections");
+    cr_expect_geq(filter.greeted, 4, "both ends of two connections");
     peer_rig_close(&rig);
     cr_expect_eq(filter.open, 0);
 }

@@ -1,4 +1,5 @@
-/* Whom a certificate names, and for how long. The client is plain OpenSSL, over memory. */
+/* The identity in a client certificate, and its expiry. The client is plain OpenSSL on memory
+ * BIOs. */
 #include <criterion/criterion.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
@@ -13,8 +14,8 @@
 
 enum { HOUR_S = 3600, ROUNDS = 3 };
 
-/* Replaces the C library's clock for OpenSSL, so that a test can let certificates expire. It is 0,
- * for the real time, in the other suites of this program. */
+/* Overrides libc's time() for OpenSSL, so that a test can let certificates expire. In the other
+ * suites of this program it is 0, which selects the real time. */
 static time_t now_s;
 
 time_t fake_time(time_t *ret_s) __asm__("time");
@@ -30,9 +31,9 @@ time_t fake_time(time_t *ret_s)
 }
 
 static struct loop *loop;
-static EVP_PKEY *key; /* of all certificates */
+static EVP_PKEY *key; /* shared by all certificates */
 static X509 *ca;
-static char ca_file[] = "/tmp/holdfast-ca-XXXXXX"; /* with the key: the server uses it as its own */
+static char ca_file[] = "/tmp/holdfast-ca-XXXXXX"; /* also the server's certificate and key */
 static struct tls_settings settings;
 static struct tls *server;
 
@@ -92,7 +93,7 @@ static void end(void)
 
 TestSuite(tls_identity, .init = begin, .fini = end);
 
-/* Takes over the certificate. */
+/* Takes ownership of the certificate. */
 static SSL_CTX *client_new(X509 *cert)
 {
     SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
@@ -101,8 +102,7 @@ static SSL_CTX *client_new(X509 *cert)
     return ctx;
 }
 
-/* Returns the user, "" for none, or "refused". Resumes *session if there is one, and replaces it.
- */
+/* Returns the user, "" for none, or "refused". Resumes *session, if any, and replaces it. */
 static const char *connect_as(SSL_CTX *ctx, SSL_SESSION **session)
 {
     static char user[300];
@@ -112,28 +112,28 @@ static const char *connect_as(SSL_CTX *ctx, SSL_SESSION **session)
     SSL_set_bio(client, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
     SSL_set_connect_state(client);
     cr_assert(SSL_set_session(client, *session));
-    enum wire_handshake greeting = WIRE_HANDSHAKE_PENDING;
+    enum wire_handshake progress = WIRE_HANDSHAKE_PENDING;
     for (int i = 0; i < ROUNDS; i++) {
         uint8_t bytes[8192];
         struct buffer out = buffer_growable(BUFFER_UNCAPPED);
-        SSL_read(client, bytes, 1); /* drives the handshake, then takes the ticket */
+        SSL_read(client, bytes, 1); /* drives the handshake, then reads the ticket */
         int size = BIO_read(SSL_get_wbio(client), bytes, sizeof bytes);
-        if (size <= 0 || greeting != WIRE_HANDSHAKE_PENDING)
+        if (size <= 0 || progress != WIRE_HANDSHAKE_PENDING)
             continue;
         cr_assert(ops->take(state, slice_of(bytes, (size_t)size)));
-        greeting = ops->handshake(state);
+        progress = ops->handshake(state);
         cr_assert(ops->drain(state, &out));
         BIO_write(SSL_get_rbio(client), out.data, (int)out.size);
         buffer_done(&out);
     }
-    cr_assert_neq(greeting, WIRE_HANDSHAKE_PENDING);
-    bool is_done = greeting == WIRE_HANDSHAKE_DONE;
+    cr_assert_neq(progress, WIRE_HANDSHAKE_PENDING);
+    bool is_done = progress == WIRE_HANDSHAKE_DONE;
     ops->handshake_done(state, is_done);
     snprintf(user, sizeof user, "%s",
              !is_done           ? "refused"
              : ops->user(state) ? ops->user(state)
                                 : "");
-    SSL_set_shutdown(client, SSL_SENT_SHUTDOWN); /* or the session is discarded */
+    SSL_set_shutdown(client, SSL_SENT_SHUTDOWN); /* otherwise the session is discarded */
     SSL_SESSION_free(*session);
     *session = SSL_get1_session(client);
     SSL_free(client);
@@ -210,7 +210,7 @@ Test(tls_identity, an_allowed_host_must_match_a_whole_alternative_name)
     cr_expect_str_eq(user_with_host(slice_of_text("node.b.example")), "refused");
 }
 
-/* The client's chain expires in 100 s. Takes over ctx. */
+/* Takes ownership of ctx, whose certificate chain must expire in 100 s. */
 static void expect_resumption_until_expiry(SSL_CTX *ctx, int version)
 {
     SSL_SESSION *session = NULL;

@@ -1,5 +1,5 @@
-/* What the other side of a TLS connection can make the filter allocate or compute. That side is
- * plain OpenSSL, over memory. Everything that OpenSSL allocates inside the filter is counted. */
+/* Limits on the memory and CPU that a remote peer can make the TLS filter use. The peer is plain
+ * OpenSSL on memory BIOs. Every allocation that OpenSSL makes inside the filter is counted. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <openssl/pem.h>
@@ -11,7 +11,7 @@
 #include "rpc/wire/tls.h"
 #include "rpc/wire/tls_screen.h"
 
-/* The figures of docs/limits.md. */
+/* The values documented in docs/limits.md. */
 enum { OPEN_BYTES = 56 << 10, UNFINISHED_BYTES = 256 << 10, STEP_BYTES = 1 << 20 };
 
 /* ---- a counting allocator ---- */
@@ -68,19 +68,19 @@ static void install(void)
     is_installed = CRYPTO_set_mem_functions(counting_malloc, counting_realloc, counting_free) == 1;
 }
 
-/* It must precede OpenSSL's first allocation, which Criterion's libraries cause. In the other
- * suites of this program the allocator counts nothing. */
+/* The allocator must be installed before OpenSSL's first allocation, which Criterion's libraries
+ * trigger. It counts nothing in the other suites of this program. */
 __attribute__((used, section(".preinit_array"))) static void (*const install_early)(void) = install;
 
 /* ---- the two sides ---- */
 
-static EVP_PKEY *key; /* of all certificates */
+static EVP_PKEY *key; /* shared by all certificates */
 static X509 *ca;
 static char ca_file[] = "/tmp/holdfast-ca-XXXXXX";
 static struct tls *tls;
 static const struct wire_filter_ops *ops;
 static void *state;
-static SSL_CTX *ctx; /* of the other side's next connection */
+static SSL_CTX *ctx; /* for the other side's next connection */
 static SSL *other;
 static size_t base_bytes;
 
@@ -146,8 +146,8 @@ static void connect_as(enum wire_side side)
     is_counting = false;
 }
 
-/* Passes on what the other side has written, except for its last `withheld` bytes. */
-static void pass_on(size_t withheld)
+/* Forwards the other side's output to the filter, except for the last `withheld` bytes. */
+static void forward(size_t withheld)
 {
     char *bytes;
     size_t size = (size_t)BIO_get_mem_data(SSL_get_wbio(other), &bytes);
@@ -159,14 +159,14 @@ static enum wire_handshake step(size_t withheld)
 {
     struct buffer out = buffer_growable(BUFFER_UNCAPPED);
     SSL_do_handshake(other);
-    pass_on(withheld);
+    forward(withheld);
     is_counting = true;
-    enum wire_handshake greeting = ops->handshake(state);
+    enum wire_handshake progress = ops->handshake(state);
     is_counting = false;
     cr_assert(ops->drain(state, &out));
     BIO_write(SSL_get_rbio(other), out.data, (int)out.size);
     buffer_done(&out);
-    return greeting;
+    return progress;
 }
 
 /* Returns why the handshake failed, or "". */
@@ -182,7 +182,7 @@ static const char *handshake(enum wire_side side)
 static int64_t receive(size_t withheld)
 {
     uint8_t plain[16];
-    pass_on(withheld);
+    forward(withheld);
     is_counting = true;
     int64_t got = ops->read(state, plain, sizeof plain);
     is_counting = false;
@@ -214,7 +214,7 @@ static void begin(void)
     };
     cr_assert(tls_open(&tls, NULL, &settings, &error), "%s", error.message);
     ops = tls_filter(tls)->ops;
-    for (size_t i = 0; i < 2; i++) { /* fills OpenSSL's caches */
+    for (size_t i = 0; i < 2; i++) { /* warms OpenSSL's caches */
         reset(versions[i]);
         cr_assert_str_eq(handshake(WIRE_ACCEPTED), "");
     }
@@ -362,7 +362,7 @@ Test(tls_limits, compressed_keys_are_refused)
 
 /* ---- after the handshake ---- */
 
-Test(tls_limits, renegotiation_ends_the_connection)
+Test(tls_limits, renegotiation_closes_the_connection)
 {
     for (size_t i = 0; i < 2; i++) {
         reset(TLS1_2_VERSION);

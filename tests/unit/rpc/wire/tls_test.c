@@ -1,4 +1,4 @@
-/* TLS between two streams on one loop, with certificates that sign themselves. */
+/* TLS between two streams on one loop, with self-signed certificates. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <openssl/ssl.h>
@@ -16,8 +16,8 @@
 struct end {
     struct wire_stream stream;
     uint64_t received;
-    uint64_t sum;  /* of all bytes and where they were */
-    int32_t ended; /* > 0: not yet */
+    uint64_t sum;  /* position-weighted sum of the bytes */
+    int32_t ended; /* > 0: still open */
     struct loop_fixture_done sent;
 };
 
@@ -25,7 +25,7 @@ struct rig {
     struct loop *loop;
     char dir[64];
     struct tls_self self;
-    struct tls *tls[2]; /* of the dialling side, of the accepting one */
+    struct tls *tls[2]; /* dialling side, accepting side */
     struct end ends[2];
 };
 
@@ -46,8 +46,8 @@ static struct tls *tls_new(struct rig *r, const struct tls_settings *settings)
     return t;
 }
 
-/* What both sides are like if nothing else is said. */
-static struct tls_settings rig_make(struct rig *r)
+/* Initializes the rig and returns the default settings for both sides. */
+static struct tls_settings rig_init(struct rig *r)
 {
     *r = (struct rig){ .loop = loop_fixture_open(NULL), .dir = "/tmp/holdfast-tls-XXXXXX" };
     cr_assert(mkdtemp(r->dir));
@@ -80,7 +80,7 @@ static void rig_connect(struct rig *r, const struct tls_settings *dialling,
     }
 }
 
-/* A handshake is a job, and may take its time. */
+/* Waits until both streams have ended. Handshakes run as jobs, so this can take a while. */
 static void wait_for_ends(struct rig *r)
 {
     while (r->ends[0].ended > 0 || r->ends[1].ended > 0)
@@ -125,10 +125,10 @@ static void send_whole(struct rig *r, int from, const uint8_t *bytes, size_t siz
         loop_fixture_settle(r->loop);
 }
 
-Test(tls, megabytes_cross_both_ways, .timeout = 600)
+Test(tls, megabytes_cross_in_both_directions, .timeout = 600)
 {
     struct rig r;
-    struct tls_settings settings = rig_make(&r);
+    struct tls_settings settings = rig_init(&r);
     rig_connect(&r, &settings, &settings, "127.0.0.1");
     enum { SIZE = (1 << 20) + 17 };
     uint8_t *bytes = malloc(SIZE);
@@ -152,7 +152,7 @@ Test(tls, megabytes_cross_both_ways, .timeout = 600)
     free(bytes);
 }
 
-/* Both sides learn that it failed: neither operation stays open, nothing plain goes through. */
+/* Asserts that both sides see the handshake fail and that no data gets through. */
 static void expect_refused(struct rig *r, const char *why)
 {
     begin_send(r, 0, (const uint8_t *)"secret", 6);
@@ -165,34 +165,34 @@ static void expect_refused(struct rig *r, const char *why)
 Test(tls, a_host_that_the_certificate_does_not_name_is_refused, .timeout = 600)
 {
     struct rig r;
-    struct tls_settings settings = rig_make(&r);
+    struct tls_settings settings = rig_init(&r);
     rig_connect(&r, &settings, &settings, "other.example");
     expect_refused(&r, "host");
 }
 
-Test(tls, who_shows_no_certificate_is_refused, .timeout = 600)
+Test(tls, a_client_without_a_certificate_is_refused, .timeout = 600)
 {
     struct rig r;
-    struct tls_settings settings = rig_make(&r);
+    struct tls_settings settings = rig_init(&r);
     struct tls_settings nobody = { .name = "nobody", .trusts_all = true };
     rig_connect(&r, &nobody, &settings, "127.0.0.1");
     expect_refused(&r, "no certificate");
 }
 
-Test(tls, names_are_checked_where_a_list_is_given, .timeout = 600)
+Test(tls, names_are_checked_against_an_allowlist, .timeout = 600)
 {
     struct rig r;
-    struct tls_settings settings = rig_make(&r);
+    struct tls_settings settings = rig_init(&r);
     struct tls_settings strict = settings;
     strict.allowed_hostnames = "a.example,other.example";
     rig_connect(&r, &settings, &strict, "127.0.0.1");
     expect_refused(&r, "hostname");
-    settings = rig_make(&r);
+    settings = rig_init(&r);
     strict = settings;
     strict.allowed_cns = "root";
     rig_connect(&r, &settings, &strict, "127.0.0.1");
     expect_refused(&r, "common name");
-    settings = rig_make(&r);
+    settings = rig_init(&r);
     strict = settings;
     strict.allowed_hostnames = "a.example,node.example";
     rig_connect(&r, &settings, &strict, "127.0.0.1");
@@ -201,10 +201,10 @@ Test(tls, names_are_checked_where_a_list_is_given, .timeout = 600)
     rig_done(&r);
 }
 
-Test(tls, bytes_that_are_no_tls_end_the_stream, .timeout = 600)
+Test(tls, non_tls_bytes_end_the_stream, .timeout = 600)
 {
     struct rig r;
-    struct tls_settings settings = rig_make(&r);
+    struct tls_settings settings = rig_init(&r);
     rig_connect(&r, &settings, &settings, "127.0.0.1");
     loop_fixture_settle(r.loop);
     cr_assert_eq(write(r.ends[0].stream.fd, "no record", 9), 9);
@@ -215,10 +215,10 @@ Test(tls, bytes_that_are_no_tls_end_the_stream, .timeout = 600)
     rig_done(&r);
 }
 
-Test(tls, what_cannot_be_used_names_its_file)
+Test(tls, errors_name_the_unusable_file_or_cipher)
 {
     struct rig r;
-    struct tls_settings good = rig_make(&r);
+    struct tls_settings good = rig_init(&r);
     struct {
         const char *part;
         struct tls_settings settings;
@@ -244,10 +244,10 @@ Test(tls, what_cannot_be_used_names_its_file)
     rig_done(&r);
 }
 
-/* ---- a client by hand ---- */
+/* ---- a raw OpenSSL client ---- */
 
-/* Passes what the client has written on to the server's filter. */
-static bool pass_on(const struct wire_filter_ops *ops, void *state, BIO *from_client)
+/* Forwards the client's output to the server's filter. */
+static bool forward(const struct wire_filter_ops *ops, void *state, BIO *from_client)
 {
     uint8_t bytes[4096];
     int size = BIO_read(from_client, bytes, sizeof bytes);
@@ -257,22 +257,22 @@ static bool pass_on(const struct wire_filter_ops *ops, void *state, BIO *from_cl
 static void shake_hands(const struct wire_filter_ops *ops, void *state, SSL *client)
 {
     struct buffer out = buffer_growable(BUFFER_UNCAPPED);
-    enum wire_handshake greeting = WIRE_HANDSHAKE_PENDING;
-    while (SSL_do_handshake(client) != 1 || greeting == WIRE_HANDSHAKE_PENDING) {
-        cr_assert(pass_on(ops, state, SSL_get_wbio(client)));
-        greeting = ops->handshake(state);
-        cr_assert_neq(greeting, WIRE_HANDSHAKE_FAILED, "%s", ops->why(state));
+    enum wire_handshake progress = WIRE_HANDSHAKE_PENDING;
+    while (SSL_do_handshake(client) != 1 || progress == WIRE_HANDSHAKE_PENDING) {
+        cr_assert(forward(ops, state, SSL_get_wbio(client)));
+        progress = ops->handshake(state);
+        cr_assert_neq(progress, WIRE_HANDSHAKE_FAILED, "%s", ops->why(state));
         cr_assert(ops->drain(state, &out));
         BIO_write(SSL_get_rbio(client), out.data, (int)out.size);
         buffer_done(&out);
     }
 }
 
-/* Their time is bounded by whoever passes the bytes in. Replies must not pile up, either. */
+/* The caller bounds the CPU time spent on key updates. Their replies must not pile up either. */
 Test(tls, key_updates_of_a_client_that_does_not_read_take_no_memory, .timeout = 600)
 {
     struct rig r;
-    struct tls_settings settings = rig_make(&r);
+    struct tls_settings settings = rig_init(&r);
     settings.ca_file = NULL;
     struct tls *t = tls_new(&r, &settings);
     const struct wire_filter_ops *ops = tls_filter(t)->ops;
@@ -288,7 +288,7 @@ Test(tls, key_updates_of_a_client_that_does_not_read_take_no_memory, .timeout = 
         uint8_t plain[16];
         cr_assert_eq(SSL_key_update(client, SSL_KEY_UPDATE_REQUESTED), 1);
         cr_assert_eq(SSL_do_handshake(client), 1);
-        cr_assert(pass_on(ops, state, SSL_get_wbio(client)));
+        cr_assert(forward(ops, state, SSL_get_wbio(client)));
         got = ops->read(state, plain, sizeof plain);
     }
     struct buffer out = buffer_growable(BUFFER_UNCAPPED);
@@ -305,9 +305,9 @@ Test(tls, key_updates_of_a_client_that_does_not_read_take_no_memory, .timeout = 
 Test(tls, a_hello_with_a_huge_list_is_refused, .timeout = 600)
 {
     static uint8_t protocols[60000];
-    memset(protocols, 1, sizeof protocols); /* names of one byte */
+    memset(protocols, 1, sizeof protocols); /* one-byte protocol names */
     struct rig r;
-    struct tls_settings settings = rig_make(&r);
+    struct tls_settings settings = rig_init(&r);
     struct tls *t = tls_new(&r, &settings);
     const struct wire_filter_ops *ops = tls_filter(t)->ops;
     void *state = ops->open(tls_filter(t), WIRE_ACCEPTED, NULL);
@@ -317,7 +317,7 @@ Test(tls, a_hello_with_a_huge_list_is_refused, .timeout = 600)
     cr_assert_eq(SSL_set_alpn_protos(client, protocols, sizeof protocols), 0);
     cr_assert_eq(SSL_get_error(client, SSL_connect(client)), SSL_ERROR_WANT_READ);
     while (BIO_ctrl_pending(SSL_get_wbio(client)) > 0)
-        cr_assert(pass_on(ops, state, SSL_get_wbio(client)));
+        cr_assert(forward(ops, state, SSL_get_wbio(client)));
     cr_expect_eq(ops->handshake(state), WIRE_HANDSHAKE_FAILED);
     SSL_free(client);
     SSL_CTX_free(ctx);
@@ -344,13 +344,13 @@ static void *dial_until_stopped(void *owner)
     return NULL;
 }
 
-/* A promoted standby calls its group from a job. ThreadSanitizer reports the race reliably. */
+/* A promoted standby dials its group from a job. ThreadSanitizer reliably reports a race here. */
 Test(tls, a_job_may_dial_while_the_certificates_are_reloaded, .timeout = 600)
 {
     enum { RELOADS = 10 };
     struct rig r;
     pthread_t thread;
-    const struct tls_settings settings = rig_make(&r);
+    const struct tls_settings settings = rig_init(&r);
     struct tls *tls = tls_new(&r, &settings);
     struct dialler dialler = { .filter = tls_filter(tls) };
     cr_assert_eq(pthread_create(&thread, NULL, dial_until_stopped, &dialler), 0);

@@ -36,14 +36,14 @@ Test(s3_role, of_a_machine)
 {
     static const struct http_step steps[] = {
         { .expected = { "PUT /latest/api/token", "ttl-seconds:300" },
-          .answer = "200 OK",
+          .response = "200 OK",
           .body = "T" },
         { .expected = { "GET /latest/meta-data/iam/security-credentials/ HTTP",
                         "x-aws-ec2-metadata-token:T\r\n" },
-          .answer = "200 OK",
+          .response = "200 OK",
           .body = "backup\n" },
         { .expected = { "/security-credentials/backup HTTP", "x-aws-ec2-metadata-token:T\r\n" },
-          .answer = "200 OK",
+          .response = "200 OK",
           .body = JSON },
         { .expected = { 0 } },
     };
@@ -55,7 +55,7 @@ Test(s3_role, of_a_container)
 {
     static const struct http_step steps[] = {
         { .expected = { "GET /v1/credentials HTTP", "authorization:who I am\r\n" },
-          .answer = "200 OK",
+          .response = "200 OK",
           .body = JSON },
         { .expected = { 0 } },
     };
@@ -70,7 +70,7 @@ Test(s3_role, of_a_pod)
         { .expected = { "POST / HTTP", "Action=AssumeRoleWithWebIdentity&",
                         "&WebIdentityToken=a.b-c",
                         "&RoleArn=arn%3Aaws%3Aiam%3A%3A1%3Arole%2Fbackup&" },
-          .answer = "200 OK",
+          .response = "200 OK",
           .body = "<R><Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>a/secret+"
                   "</SecretAccessKey><SessionToken>token==</SessionToken></Credentials></R>" },
         { .expected = { 0 } },
@@ -88,8 +88,9 @@ Test(s3_role, of_a_pod)
 
 Test(s3_role, says_who_refuses)
 {
-    static const struct http_step steps[] = { { .expected = { "GET" }, .answer = "403 Forbidden" },
-                                              { .expected = { 0 } } };
+    static const struct http_step steps[] = {
+        { .expected = { "GET" }, .response = "403 Forbidden" }, { .expected = { 0 } }
+    };
     struct credentials found;
     struct error error = { 0 };
     begin("AWS_CONTAINER_CREDENTIALS_FULL_URI", "/x", steps);

@@ -45,7 +45,7 @@ Test(repository_s3, puts_in_one_signed_request)
     static const struct http_step steps[] = {
         { .expected = { "PUT /bucket/a/b/x%3D1 HTTP", "if-none-match:*\r\n",
                         "/home/s3/aws4_request,", "content-md5:mgNkuembtIDdJeHwKEyFVQ==\r\n" },
-          .answer = "200 OK" },
+          .response = "200 OK" },
         { .expected = { 0 } },
     };
     begin(steps);
@@ -56,12 +56,12 @@ Test(repository_s3, puts_in_one_signed_request)
 Test(repository_s3, slow_tries_again_while_the_server_is_busy)
 {
     static const struct http_step steps[] = {
-        { .expected = { "PUT" }, .answer = "503 Busy", .body = ERROR("SlowDown") },
+        { .expected = { "PUT" }, .response = "503 Busy", .body = ERROR("SlowDown") },
         { .expected = { "PUT" } },
         { .expected = { "PUT" },
-          .answer = "409 Conflict",
+          .response = "409 Conflict",
           .body = ERROR("ConditionalRequestConflict") },
-        { .expected = { "PUT" }, .answer = "200 OK" },
+        { .expected = { "PUT" }, .response = "200 OK" },
         { .expected = { 0 } },
     };
     begin(steps);
@@ -76,9 +76,11 @@ Test(repository_s3, knows_its_own_object_by_the_mark)
     for (int is_ours = 0; is_ours < 2; is_ours++) {
         const struct http_step steps[] = {
             { .expected = { "PUT", "x-amz-meta-mark:" } },
-            { .expected = { "PUT" }, .answer = "412 Failed", .body = ERROR("PreconditionFailed") },
+            { .expected = { "PUT" },
+              .response = "412 Failed",
+              .body = ERROR("PreconditionFailed") },
             { .expected = { "HEAD" },
-              .answer = is_ours ? "200 OK" : "200 OK\r\nx-amz-meta-mark: another",
+              .response = is_ours ? "200 OK" : "200 OK\r\nx-amz-meta-mark: another",
               .echo = is_ours ? "x-amz-meta-mark:" : NULL },
             { .expected = { 0 } },
         };
@@ -104,7 +106,7 @@ Test(repository_s3, slow_says_what_to_do)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct http_step steps[] = {
-            { .expected = { "PUT" }, .answer = rows[i].answer, .body = rows[i].body },
+            { .expected = { "PUT" }, .response = rows[i].answer, .body = rows[i].body },
             { .expected = { 0 } }
         };
         begin(steps);
@@ -127,13 +129,13 @@ Test(repository_s3, lists_page_after_page)
 {
     static const struct http_step steps[] = {
         { .expected = { "GET /bucket/?list-type=2&prefix=a%2Fb%2Fc&start-after=a%2Fb%2Fc1 HTTP" },
-          .answer = "200 OK",
+          .response = "200 OK",
           .body = "<L><IsTruncated>true</IsTruncated><Contents><Key>a/b/c2</Key><Size>5</Size></"
                   "Contents>"
                   "<Contents><Key>a/b/c&amp;</Key><Size>6</Size></Contents>"
                   "<NextContinuationToken>x/&quot;</NextContinuationToken></L>" },
         { .expected = { "?continuation-token=x%2F%22&list-type=2" },
-          .answer = "200 OK",
+          .response = "200 OK",
           .body = "<L><Contents><Size>7</Size><Key>a/b/c3</Key></Contents></L>" },
         { .expected = { 0 } },
     };
@@ -148,7 +150,7 @@ Test(repository_s3, lists_page_after_page)
 Test(repository_s3, refuses_a_server_that_sends_all_instead_of_a_part)
 {
     static const struct http_step steps[] = {
-        { .expected = { "range:bytes=5-14\r\n" }, .answer = "200 OK", .body = "0123" },
+        { .expected = { "range:bytes=5-14\r\n" }, .response = "200 OK", .body = "0123" },
         { .expected = { 0 } }
     };
     uint8_t bytes[10];
@@ -188,7 +190,7 @@ Test(repository_s3, locks_what_it_puts)
         { .expected = { "PUT", "x-amz-object-lock-mode:COMPLIANCE\r\n",
                         "x-amz-object-lock-retain-until-date:20",
                         ";x-amz-object-lock-mode;x-amz-object-lock-retain-until-date," },
-          .answer = "200 OK" },
+          .response = "200 OK" },
         { .expected = { 0 } },
     };
     uint32_t days = 0;
@@ -217,7 +219,7 @@ Test(repository_s3, asks_the_bucket_how_long_it_locks)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct http_step steps[] = { { .expected = { "GET /bucket/?object-lock= HTTP" },
-                                             .answer = rows[i].answer,
+                                             .response = rows[i].answer,
                                              .body = rows[i].body },
                                            { .expected = { 0 } } };
         uint32_t days = 1;
@@ -233,11 +235,11 @@ Test(repository_s3, a_locked_object_exists)
 {
     for (int exists = 0; exists < 2; exists++) {
         const struct http_step steps[] = {
-            { .expected = { "PUT" }, .answer = "403 No", .body = ERROR("AccessDenied") },
+            { .expected = { "PUT" }, .response = "403 No", .body = ERROR("AccessDenied") },
             { .expected = { "HEAD" },
-              .answer = exists
-                            ? "200 OK\r\nx-amz-object-lock-retain-until-date: 9026-01-01T00:00:00Z"
-                            : "404 No" },
+              .response =
+                  exists ? "200 OK\r\nx-amz-object-lock-retain-until-date: 9026-01-01T00:00:00Z"
+                         : "404 No" },
             { .expected = { 0 } }
         };
         begin(steps);
@@ -260,8 +262,8 @@ Test(repository_s3, says_that_an_object_is_locked)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct http_step steps[] = {
-            { .expected = { "DELETE" }, .answer = "403 No", .body = ERROR("AccessDenied") },
-            { .expected = { "HEAD" }, .answer = rows[i].answer },
+            { .expected = { "DELETE" }, .response = "403 No", .body = ERROR("AccessDenied") },
+            { .expected = { "HEAD" }, .response = rows[i].answer },
             { .expected = { 0 } }
         };
         begin(steps);
@@ -275,7 +277,7 @@ Test(repository_s3, the_headers_of_a_response_are_limited)
     static char head[70 << 10] = "200 OK";
     for (size_t at = strlen(head); at + 1024 < sizeof head;)
         at += (size_t)snprintf(head + at, sizeof head - at, "\r\nx: %01000d", 0);
-    static const struct http_step steps[] = { { .expected = { "PUT" }, .answer = head },
+    static const struct http_step steps[] = { { .expected = { "PUT" }, .response = head },
                                               { .expected = { 0 } } };
     begin(steps);
     cr_assert_eq(put(), REPOSITORY_E_IO, "%s", repository_error(repository));
