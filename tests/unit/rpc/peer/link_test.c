@@ -119,8 +119,7 @@ Test(peer_link, other_message_types_arrive, .init = pair_up, .fini = rig_done)
     peer_net_send_forward_reach(a->net, b->id, &(struct peer_forward_reach){ 6, 7, 8 });
     struct peer_rpc_request request = { 11, slice_of_text("who?") };
     cr_assert(peer_net_send_rpc_request(a->net, b->id, &request));
-    struct peer_rpc_response response = { 12, slice_of_text("no: "), 13,
-                                              slice_of_text("nobody") };
+    struct peer_rpc_response response = { 12, slice_of_text("no: "), 13, slice_of_text("nobody") };
     cr_assert(peer_net_send_rpc_response(a->net, b->id, &response));
     cr_assert(peer_net_send_lease_rpc(a->net, b->id, &(struct peer_lease_rpc){ 1, -2, true }));
     struct peer_lease_response lease = {
