@@ -1,17 +1,18 @@
-/* Crash images: what a power cut could leave of the real store, journal and identity, and what
- * recovery makes of it. tests/crash/disk.h describes what the disk may do, tests/crash/record.h
- * how the real writes are recorded, and tests/crash/explore.h which states are built.
+/* Crash-image tests: build the disk states that a power cut could leave of the real store, journal
+ * and identity, and run recovery on each. See disk.h for the disk model, record.h for how writes
+ * are recorded, and explore.h for which states are built.
  *
- * Not covered here: the loop's io_uring (the journal writes through file_io.h, one call after
- * the other), and a flush that overlaps a journal write (they share no file, and a crash between
- * two steps of one is a crash while the other one waits).
+ * Not covered: the loop's io_uring (the journal writes through file_io.h, one call at a time), and
+ * a flush that overlaps a journal write (they share no file, so a crash between two steps of one is
+ * a crash while the other is waiting).
  *
  * usage: crash_images [SEEDS [CUTS [SCENARIO]]]
- * SEEDS runs of each scenario, or of the named one, with CUTS cuts of each kind at each point.
+ * Runs every scenario, or only the named one, SEEDS times, with CUTS power cuts of each kind at
+ * each crash point.
  *
- * Each scenario runs in a process of its own, so a scenario that dies counts as one failure.
- * Scenarios that break the disk on purpose must find the fault: a test that cannot fail is no
- * test. */
+ * Each scenario runs in its own process, so an abort counts as one failure. The FAULT scenarios
+ * drop syncs on purpose and must detect the resulting loss, which proves that the checks can
+ * fail. */
 #include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,9 +27,9 @@ struct scenario {
     const char *name;
     struct store_script_options script;
     bool with_journal;
-    uint32_t deeper_of;
+    uint32_t nest_one_in;
     struct subject_faults faults;
-    bool finds; /* the fault must be found */
+    bool expects_violation; /* the injected fault must be detected */
 };
 
 enum { SMALL = 64 << 10, LARGE = 64 << 20 };
@@ -41,55 +42,55 @@ enum { SMALL = 64 << 10, LARGE = 64 << 20 };
                 .dirty_bytes_max = (dirty_bytes) }
 
 static const struct scenario scenarios[] = {
-    { .name = "one transaction a flush", SCRIPT(6, 40, 6000, LARGE) },
-    { .name = "many transactions a flush", SCRIPT(4, 60, 6000, SMALL) },
+    { .name = "one transaction per flush", SCRIPT(6, 40, 6000, LARGE) },
+    { .name = "many transactions per flush", SCRIPT(4, 60, 6000, SMALL) },
     { .name = "long values", SCRIPT(3, 12, 60000, SMALL) },
-    { .name = "crashes after crashes", SCRIPT(5, 12, 600, LARGE), .deeper_of = 3 },
+    { .name = "repeated crashes", SCRIPT(5, 12, 600, LARGE), .nest_one_in = 3 },
     { .name = "store and journal",
       SCRIPT(5, 8, 600, LARGE),
       .with_journal = true,
-      .deeper_of = 30 },
-    { .name = "a journal that goes round", SCRIPT(14, 2, 600, LARGE), .with_journal = true },
-    { .name = "FAULT: commits do not sync",
+      .nest_one_in = 30 },
+    { .name = "journal segment reuse", SCRIPT(14, 2, 600, LARGE), .with_journal = true },
+    { .name = "FAULT: commits are not synced",
       SCRIPT(4, 12, 600, LARGE),
       .faults.in_flush = RECORD_DROP_SYNC,
-      .finds = true },
+      .expects_violation = true },
     { .name = "FAULT: meta pages are not durable",
       SCRIPT(4, 12, 600, LARGE),
       .faults.in_flush = RECORD_DROP_DURABLE,
-      .finds = true },
-    { .name = "FAULT: a new file does not sync",
+      .expects_violation = true },
+    { .name = "FAULT: a new file is not synced",
       SCRIPT(1, 12, 600, LARGE),
       .faults.in_open = RECORD_DROP_SYNC,
-      .finds = true },
-    { .name = "FAULT: a new file's directory does not sync",
+      .expects_violation = true },
+    { .name = "FAULT: a new file's directory is not synced",
       SCRIPT(2, 12, 600, LARGE),
       .faults.in_open = RECORD_DROP_NAMES,
-      .finds = true },
-    { .name = "FAULT: what was recovered does not sync",
+      .expects_violation = true },
+    { .name = "FAULT: the recovered store is not synced",
       SCRIPT(4, 12, 600, LARGE),
-      .deeper_of = 1,
-      .faults.again_store = RECORD_DROP_SYNC,
-      .finds = true },
+      .nest_one_in = 1,
+      .faults.in_store_reopen = RECORD_DROP_SYNC,
+      .expects_violation = true },
     { .name = "FAULT: journal writes are not durable",
       SCRIPT(4, 4, 600, LARGE),
       .with_journal = true,
       .faults.in_journal = RECORD_DROP_DURABLE,
-      .finds = true },
-    { .name = "FAULT: the data directory's name does not sync",
+      .expects_violation = true },
+    { .name = "FAULT: the data directory's name is not synced",
       SCRIPT(2, 4, 600, LARGE),
       .with_journal = true,
       .faults.in_open = RECORD_DROP_NAMES,
-      .finds = true },
-    { .name = "FAULT: what the journal recovered does not sync",
+      .expects_violation = true },
+    { .name = "FAULT: the recovered journal is not synced",
       SCRIPT(4, 4, 600, LARGE),
       .with_journal = true,
-      .deeper_of = 2,
-      .faults.again_journal = RECORD_DROP_SYNC,
-      .finds = true },
+      .nest_one_in = 2,
+      .faults.in_journal_reopen = RECORD_DROP_SYNC,
+      .expects_violation = true },
 };
 
-static uint64_t findings_of(const struct scenario *scenario, uint64_t seed, uint32_t cuts)
+static uint64_t count_violations(const struct scenario *scenario, uint64_t seed, uint32_t cuts)
 {
     struct explorer *x = calloc(1, sizeof *x);
     ASSERT(x != NULL);
@@ -100,28 +101,28 @@ static uint64_t findings_of(const struct scenario *scenario, uint64_t seed, uint
                                .seed = seed };
     x->seed = seed;
     x->cuts_per_point = cuts;
-    x->deeper_of = scenario->deeper_of;
-    x->wants_finding = scenario->finds;
+    x->nest_one_in = scenario->nest_one_in;
+    x->expects_violation = scenario->expects_violation;
     if (scenario->with_journal)
         subject_node(x, &subject);
     else
         subject_store(x, &subject);
     explore_run(x);
-    uint64_t findings = x->findings;
-    printf("%s, seed %lu: %lu points, %lu images, %lu findings%s%s\n", scenario->name, seed,
-           x->points, x->images, findings, findings > 0 ? ", the last: " : "", x->why.message);
+    uint64_t violations = x->violations;
+    printf("%s, seed %lu: %lu points, %lu images, %lu violations%s%s\n", scenario->name, seed,
+           x->points, x->images, violations, violations > 0 ? ", last: " : "", x->why.message);
     store_script_free(subject.script);
     free(x);
-    return findings;
+    return violations;
 }
 
-/* 0: the outcome is as expected. */
+/* Returns 0 if the outcome is the expected one. */
 static int scenario_run(const struct scenario *scenario, uint64_t seeds, uint32_t cuts)
 {
-    uint64_t findings = 0;
+    uint64_t violations = 0;
     for (uint64_t seed = 1; seed <= seeds; seed++)
-        findings += findings_of(scenario, seed, cuts);
-    return (findings > 0) != scenario->finds;
+        violations += count_violations(scenario, seed, cuts);
+    return (violations > 0) != scenario->expects_violation;
 }
 
 static bool scenario_passes(const struct scenario *scenario, uint64_t seeds, uint32_t cuts)
@@ -136,12 +137,12 @@ static bool scenario_passes(const struct scenario *scenario, uint64_t seeds, uin
     }
     ASSERT(child > 0 && waitpid(child, &status, 0) == child);
     bool died = !WIFEXITED(status);
-    bool passes = died ? scenario->finds : WEXITSTATUS(status) == 0;
+    bool passes = died ? scenario->expects_violation : WEXITSTATUS(status) == 0;
     if (!passes)
         printf("FAIL %s%s\n", scenario->name,
-               died              ? ": it died"
-               : scenario->finds ? ": the fault was not found"
-                                 : "");
+               died                          ? ": terminated by a signal"
+               : scenario->expects_violation ? ": the fault was not detected"
+                                             : "");
     return passes;
 }
 
@@ -150,10 +151,10 @@ int main(int argc, char **argv)
     uint64_t seeds = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
     uint32_t cuts = argc > 2 ? (uint32_t)strtoul(argv[2], NULL, 10) : 1;
     const char *only = argc > 3 ? argv[3] : NULL;
-    /* Keep freed memory in the process: buffers of hundreds of kilobytes come and go thousands of
-     * times. */
+    /* Keep freed memory in the process: buffers of hundreds of kilobytes are allocated and freed
+     * thousands of times. */
     IGNORE(mallopt(M_MMAP_THRESHOLD, 64 << 20) + mallopt(M_TRIM_THRESHOLD, 256 << 20) != 2,
-           "a sanitizer has its own");
+           "sanitizers use their own allocator");
     unsigned passed = 0;
     unsigned failed = 0;
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++) {

@@ -20,7 +20,7 @@ struct bytes {
     uint64_t capacity;
 };
 
-/* What a sector held after a write that has not been synced yet. */
+/* The contents of a sector after an unsynced write. */
 struct version {
     uint64_t sector;
     uint64_t op;
@@ -40,7 +40,7 @@ struct names {
 struct node {
     bool is_dir;
     ino_t inode;
-    /* Of a file. */
+    /* Files only. */
     struct bytes durable;
     struct bytes cache;
     struct version *versions; /* oldest first */
@@ -48,7 +48,7 @@ struct node {
     size_t version_capacity;
     uint64_t *sizes; /* each length since the last sync */
     size_t size_count;
-    /* Of a directory. */
+    /* Directories only. */
     struct names names; /* durable */
     struct disk_op *changes;
     size_t change_count;
@@ -93,7 +93,7 @@ static void bytes_set(struct bytes *b, const struct bytes *from)
         bytes_put(b, 0, from->data, from->size);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct disk *disk_new(void)
 {
@@ -213,7 +213,7 @@ static void file_sync(struct node *n)
     n->size_count = 0;
 }
 
-/* Makes only these sectors durable, and the length, since without it they could not be found. */
+/* Makes only these sectors durable, along with the file length that is needed to reach them. */
 static void file_sync_range(struct node *n, uint64_t offset, uint64_t size)
 {
     uint64_t first = offset / DISK_SECTOR_BYTES;
@@ -296,7 +296,7 @@ void disk_apply(struct disk *d, const struct disk_op *op)
     case DISK_OP_SYNC_RANGE:
         file_sync_range(n, op->offset, op->size);
         return;
-    case DISK_OP_MAKE:
+    case DISK_OP_CREATE:
         n->is_dir = op->is_dir;
         change_add(&d->nodes[op->dir], op);
         return;
@@ -312,36 +312,36 @@ void disk_apply(struct disk *d, const struct disk_op *op)
     }
 }
 
-/* ---- what a cut leaves ---- */
+/* ---- crash images ---- */
 
-static uint64_t chance_of(const struct disk_cut *cut, uint64_t what)
+static uint64_t random_for(const struct disk_cut *cut, uint64_t what)
 {
     struct prng p = prng_seeded(cut->salt ^ (what * 0x9e3779b97f4a7c15u));
     return prng_next(&p);
 }
 
-/* Keeps a few, half or most: 1, 4 or 7 of 8. */
-static bool is_kept_by_chance(const struct disk_cut *cut, uint64_t what)
+/* Keeps 1/8, 4/8 or 7/8 of the items, depending on the cut. */
+static bool is_kept_at_random(const struct disk_cut *cut, uint64_t what)
 {
-    static const uint64_t of_8[] = { 1, 4, 7 };
-    return chance_of(cut, what) % 8 < of_8[chance_of(cut, UINT64_MAX) % 3];
+    static const uint64_t eighths[] = { 1, 4, 7 };
+    return random_for(cut, what) % 8 < eighths[random_for(cut, UINT64_MAX) % 3];
 }
 
 static bool version_is_kept(const struct node *n, size_t i, const struct disk_cut *cut)
 {
     const struct version *v = &n->versions[i];
-    uint64_t chosen_op = n->versions[chance_of(cut, n->version_count) % n->version_count].op;
+    uint64_t chosen_op = n->versions[random_for(cut, n->version_count) % n->version_count].op;
     switch (cut->loss) {
     case DISK_LOSS_NONE:
         return true;
     case DISK_LOSS_ALL:
         return false;
     case DISK_LOSS_SECTORS:
-        return is_kept_by_chance(cut, i);
+        return is_kept_at_random(cut, i);
     case DISK_LOSS_PAGES:
-        return is_kept_by_chance(cut, v->sector / (PAGE_BYTES / DISK_SECTOR_BYTES));
+        return is_kept_at_random(cut, v->sector / (PAGE_BYTES / DISK_SECTOR_BYTES));
     case DISK_LOSS_WRITES:
-        return is_kept_by_chance(cut, v->op);
+        return is_kept_at_random(cut, v->op);
     case DISK_LOSS_ONE_WRITE:
         return v->op != chosen_op;
     case DISK_LOSS_ALL_BUT_ONE:
@@ -352,8 +352,8 @@ static bool version_is_kept(const struct node *n, size_t i, const struct disk_cu
     return false;
 }
 
-/* Changes are kept from the first one on: how many of `count`. */
-static size_t part_kept(const struct disk_cut *cut, size_t count, uint64_t what)
+/* Returns how many of `count` ordered changes survive the cut. */
+static size_t prefix_kept(const struct disk_cut *cut, size_t count, uint64_t what)
 {
     switch (cut->loss) {
     case DISK_LOSS_NONE:
@@ -368,13 +368,13 @@ static size_t part_kept(const struct disk_cut *cut, size_t count, uint64_t what)
     case DISK_LOSS_KINDS:
         break;
     }
-    return chance_of(cut, ~what) % (count + 1);
+    return random_for(cut, ~what) % (count + 1);
 }
 
 static void file_cut(const struct node *n, const struct disk_cut *cut, struct bytes *to)
 {
     bytes_set(to, &n->durable);
-    size_t sizes = part_kept(cut, n->size_count, 1);
+    size_t sizes = prefix_kept(cut, n->size_count, 1);
     uint64_t size = sizes == 0 ? n->durable.size : n->sizes[sizes - 1];
     bytes_resize(to, size);
     for (size_t i = 0; i < n->version_count; i++) {
@@ -391,10 +391,10 @@ static void file_write_out(struct node *n, const struct disk_cut *cut, int dir_f
 {
     static struct bytes image; /* reused for the next file */
     if (strcmp(name, "lock.mdb") == 0 && cut->loss != DISK_LOSS_NONE) {
-        if (chance_of(cut, 2) % 3 == 0)
+        if (random_for(cut, 2) % 3 == 0)
             return;
         bytes_resize(&image, 0);
-        bytes_resize(&image, chance_of(cut, 2) % 3 == 1 ? 0 : 2 * PAGE_BYTES);
+        bytes_resize(&image, random_for(cut, 2) % 3 == 1 ? 0 : 2 * PAGE_BYTES);
         memset(image.data, (int)(cut->salt & 0xff), image.size);
     } else {
         file_cut(n, cut, &image);
@@ -413,7 +413,7 @@ static void dir_write_out(struct disk *d, uint32_t dir, const struct disk_cut *c
 {
     struct node *n = &d->nodes[dir];
     struct names names = n->names;
-    size_t count = part_kept(cut, n->change_count, dir);
+    size_t count = prefix_kept(cut, n->change_count, dir);
     for (size_t i = 0; i < count; i++)
         name_change(&names, &n->changes[i]);
     struct stat st;
@@ -442,7 +442,7 @@ void disk_write_out(struct disk *d, const struct disk_cut *cut, const char *path
     close(fd);
 }
 
-/* ---- from files ---- */
+/* ---- loading ---- */
 
 static void dir_load(struct disk *d, uint32_t dir, int dir_fd);
 

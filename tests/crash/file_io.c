@@ -28,7 +28,7 @@ static uint64_t now_us(struct io *io)
 static uint64_t random_none(struct io *io)
 {
     (void)io;
-    return 4; /* any number will do, but it must be the same in each run */
+    return 4; /* arbitrary, but the same in every run */
 }
 
 static bool timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
@@ -56,9 +56,9 @@ static int file_write(struct io *io, int fd, struct slice bytes, uint64_t offset
                       enum io_write_flags flags, io_done_fn *fn, void *owner,
                       struct io_ref *ret_ref)
 {
-    struct iovec piece = { (void *)(uintptr_t)bytes.data, bytes.size };
+    struct iovec iov = { (void *)(uintptr_t)bytes.data, bytes.size };
     bool durable = (flags & IO_WRITE_DURABLE) != 0;
-    ssize_t n = pwritev2(fd, &piece, 1, (off_t)offset, durable ? RWF_DSYNC : 0);
+    ssize_t n = pwritev2(fd, &iov, 1, (off_t)offset, durable ? RWF_DSYNC : 0);
     int32_t result = n < 0 ? -errno : (int32_t)n;
     wait_add(of(io), &(struct file_io_waiting){ .fn = fn, .owner = owner, .result = result });
     if (ret_ref != NULL)
@@ -247,7 +247,7 @@ void file_io_run(struct file_io *f)
     }
 }
 
-void file_io_pass(struct file_io *f, uint64_t ms)
+void file_io_advance(struct file_io *f, uint64_t ms)
 {
     f->now_ms += ms;
     timer_heap_run(&f->timers, f->now_ms);

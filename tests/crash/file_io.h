@@ -1,7 +1,7 @@
-/* file_io.h: a struct io over plain files, through libc, so that record.h sees every call.
+/* file_io.h: a struct io that accesses plain files through libc, so that record.h sees every call.
  *
- * Completions and jobs wait for file_io_run. Time passes only in file_io_pass. Network calls return
- * -ENOSYS.
+ * Completions and jobs are queued until file_io_run. Time advances only in file_io_advance. Network
+ * calls return -ENOSYS.
  * Owner: the caller, in place. Thread: one.
  * Bounds: FILE_IO_WAITING_MAX completions and jobs, then -EAGAIN or an assert. */
 #ifndef TESTS_CRASH_FILE_IO_H
@@ -25,8 +25,8 @@ struct file_io {
     struct timer_heap timers;
     struct file_io_waiting waiting[FILE_IO_WAITING_MAX];
     size_t waiting_count;
-    /* The names in listed_fd, valid until something changes there: the journal tries a thousand
-     * names. */
+    /* Cached listing of listed_fd, valid until that directory changes. The journal probes a
+     * thousand file names. */
     int listed_fd; /* -1: no directory is listed */
     char names[FILE_IO_NAMES_MAX][FILE_IO_NAME_BYTES_MAX];
     size_t name_count;
@@ -35,10 +35,10 @@ struct file_io {
 void file_io_init(struct file_io *f);
 void file_io_done(struct file_io *f);
 
-/* Runs completions and jobs until none waits. */
+/* Runs completions and jobs until the queue is empty. */
 void file_io_run(struct file_io *f);
 
-/* Lets time pass, and runs the timers that are due. */
-void file_io_pass(struct file_io *f, uint64_t ms);
+/* Advances the clock and runs the timers that are due. */
+void file_io_advance(struct file_io *f, uint64_t ms);
 
 #endif

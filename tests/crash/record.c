@@ -63,7 +63,7 @@ void record_mark(uint64_t mark)
         op_add(DISK_OP_MARK, DISK_ROOT)->mark = mark;
 }
 
-/* ---- which file ---- */
+/* ---- file lookup ---- */
 
 static bool node_of_fd(int fd, uint32_t *ret_node)
 {
@@ -71,8 +71,8 @@ static bool node_of_fd(int fd, uint32_t *ret_node)
     return trace != NULL && fstat(fd, &st) == 0 && disk_node_of(disk, st.st_ino, ret_node);
 }
 
-/* Splits a path, absolute or below dir_fd, into its directory and its last part. False: the
- * directory is not recorded. */
+/* Splits a path, absolute or relative to dir_fd, into its directory and its last component. Returns
+ * false if the directory is not being recorded. */
 static bool dir_of_path(int dir_fd, const char *path, uint32_t *ret_dir, const char **ret_name)
 {
     char dir[PATH_MAX];
@@ -87,8 +87,8 @@ static bool dir_of_path(int dir_fd, const char *path, uint32_t *ret_dir, const c
            disk_node_of(disk, st.st_ino, ret_dir);
 }
 
-static void name_note(enum disk_op_type type, uint32_t node, uint32_t dir, const char *name,
-                      const char *to)
+static void name_record(enum disk_op_type type, uint32_t node, uint32_t dir, const char *name,
+                        const char *to)
 {
     struct disk_op *op = op_add(type, node);
     op->dir = dir;
@@ -96,7 +96,7 @@ static void name_note(enum disk_op_type type, uint32_t node, uint32_t dir, const
     ASSERT(snprintf(op->to, sizeof op->to, "%s", to) < (int)sizeof op->to);
 }
 
-static void made_note(int dir_fd, const char *path, const struct stat *st)
+static void create_record(int dir_fd, const char *path, const struct stat *st)
 {
     uint32_t dir;
     uint32_t node;
@@ -104,7 +104,7 @@ static void made_note(int dir_fd, const char *path, const struct stat *st)
     if (!dir_of_path(dir_fd, path, &dir, &name) || disk_node_of(disk, st->st_ino, &node))
         return;
     disk_bind(disk, node_next, st->st_ino);
-    name_note(DISK_OP_MAKE, node_next++, dir, name, "");
+    name_record(DISK_OP_CREATE, node_next++, dir, name, "");
     trace->ops[trace->count - 1].is_dir = S_ISDIR(st->st_mode);
 }
 
@@ -120,7 +120,7 @@ static int open_at(int dir_fd, const char *path, int flags, mode_t mode)
     int fd = fail_with(syscall(SYS_openat, dir_fd, path, flags, mode));
     struct stat st;
     if (fd >= 0 && (flags & O_CREAT) != 0 && trace != NULL && fstat(fd, &st) == 0)
-        made_note(dir_fd, path, &st);
+        create_record(dir_fd, path, &st);
     return fd;
 }
 
@@ -152,7 +152,7 @@ int mkdirat(int dir_fd, const char *path, mode_t mode)
     int rc = fail_with(syscall(SYS_mkdirat, dir_fd, path, mode));
     struct stat st;
     if (rc == 0 && trace != NULL && fstatat(dir_fd, path, &st, 0) == 0)
-        made_note(dir_fd, path, &st);
+        create_record(dir_fd, path, &st);
     return rc;
 }
 
@@ -161,7 +161,7 @@ int mkdir(const char *path, mode_t mode)
     return mkdirat(AT_FDCWD, path, mode);
 }
 
-/* Only within one directory: no other renames happen here. */
+/* Supports only renames within one directory, which are the only kind that occurs here. */
 int renameat(int from_fd, const char *from, int to_fd, const char *to)
 {
     struct stat st = { 0 };
@@ -175,7 +175,7 @@ int renameat(int from_fd, const char *from, int to_fd, const char *to)
     if (rc == 0 && known && disk_node_of(disk, st.st_ino, &node) &&
         dir_of_path(from_fd, from, &dir, &name) && dir_of_path(to_fd, to, &to_dir, &to_name)) {
         ASSERT(dir == to_dir);
-        name_note(DISK_OP_RENAME, node, dir, name, to_name);
+        name_record(DISK_OP_RENAME, node, dir, name, to_name);
     }
     return rc;
 }
@@ -195,8 +195,8 @@ int unlinkat(int dir_fd, const char *path, int flags)
     const char *name;
     if (rc == 0 && known && disk_node_of(disk, st.st_ino, &node) &&
         dir_of_path(dir_fd, path, &dir, &name)) {
-        name_note(DISK_OP_REMOVE, node, dir, name, "");
-        disk_bind(disk, node, 0); /* the inode number may be used again */
+        name_record(DISK_OP_REMOVE, node, dir, name, "");
+        disk_bind(disk, node, 0); /* the inode number may be reused */
     }
     return rc;
 }
@@ -211,9 +211,9 @@ int rmdir(const char *path)
     return unlinkat(AT_FDCWD, path, AT_REMOVEDIR);
 }
 
-/* ---- bytes ---- */
+/* ---- data ---- */
 
-static void written_note(int fd, const uint8_t *bytes, ssize_t size, off_t offset)
+static void write_record(int fd, const uint8_t *bytes, ssize_t size, off_t offset)
 {
     uint32_t node;
     if (size <= 0 || !node_of_fd(fd, &node))
@@ -232,7 +232,7 @@ static void written_note(int fd, const uint8_t *bytes, ssize_t size, off_t offse
     op->size = (uint64_t)size;
 }
 
-static void pieces_note(int fd, const struct iovec *pieces, int count, ssize_t size, off_t offset)
+static void writev_record(int fd, const struct iovec *iov, int count, ssize_t size, off_t offset)
 {
     uint32_t node;
     if (size <= 0 || !node_of_fd(fd, &node))
@@ -242,18 +242,18 @@ static void pieces_note(int fd, const struct iovec *pieces, int count, ssize_t s
     size_t used = 0;
     for (int i = 0; i < count && used < (size_t)size; i++) {
         size_t left = (size_t)size - used;
-        size_t take = pieces[i].iov_len < left ? pieces[i].iov_len : left;
-        memcpy(bytes + used, pieces[i].iov_base, take);
+        size_t take = iov[i].iov_len < left ? iov[i].iov_len : left;
+        memcpy(bytes + used, iov[i].iov_base, take);
         used += take;
     }
-    written_note(fd, bytes, size, offset);
+    write_record(fd, bytes, size, offset);
     free(bytes);
 }
 
 ssize_t pwrite(int fd, const void *bytes, size_t size, off_t offset)
 {
     ssize_t n = syscall(SYS_pwrite64, fd, bytes, size, offset);
-    written_note(fd, bytes, n, offset);
+    write_record(fd, bytes, n, offset);
     return n;
 }
 
@@ -261,30 +261,30 @@ ssize_t write(int fd, const void *bytes, size_t size)
 {
     off_t offset = trace != NULL ? lseek(fd, 0, SEEK_CUR) : 0;
     ssize_t n = syscall(SYS_write, fd, bytes, size);
-    written_note(fd, bytes, n, offset);
+    write_record(fd, bytes, n, offset);
     return n;
 }
 
-ssize_t writev(int fd, const struct iovec *pieces, int count)
+ssize_t writev(int fd, const struct iovec *iov, int count)
 {
     off_t offset = trace != NULL ? lseek(fd, 0, SEEK_CUR) : 0;
-    ssize_t n = syscall(SYS_writev, fd, pieces, count);
-    pieces_note(fd, pieces, count, n, offset);
+    ssize_t n = syscall(SYS_writev, fd, iov, count);
+    writev_record(fd, iov, count, n, offset);
     return n;
 }
 
-ssize_t pwritev(int fd, const struct iovec *pieces, int count, off_t offset)
+ssize_t pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
-    ssize_t n = syscall(SYS_pwritev, fd, pieces, count, offset, 0);
-    pieces_note(fd, pieces, count, n, offset);
+    ssize_t n = syscall(SYS_pwritev, fd, iov, count, offset, 0);
+    writev_record(fd, iov, count, n, offset);
     return n;
 }
 
-/* RWF_DSYNC makes the write durable, whatever flags the descriptor has. */
-ssize_t pwritev2(int fd, const struct iovec *pieces, int count, off_t offset, int flags)
+/* RWF_DSYNC makes the write durable regardless of the descriptor's flags. */
+ssize_t pwritev2(int fd, const struct iovec *iov, int count, off_t offset, int flags)
 {
-    ssize_t n = syscall(SYS_pwritev2, fd, pieces, count, offset, 0, flags);
-    pieces_note(fd, pieces, count, n, offset);
+    ssize_t n = syscall(SYS_pwritev2, fd, iov, count, offset, 0, flags);
+    writev_record(fd, iov, count, n, offset);
     uint32_t node;
     if (n <= 0 || (flags & RWF_DSYNC) == 0 || (dropped & RECORD_DROP_DURABLE) != 0 ||
         !node_of_fd(fd, &node))
@@ -306,7 +306,7 @@ int ftruncate(int fd, off_t size)
 
 /* ---- syncs ---- */
 
-static void synced_note(int fd)
+static void sync_record(int fd)
 {
     uint32_t node;
     struct stat st;
@@ -321,7 +321,7 @@ int fdatasync(int fd)
 {
     int rc = fail_with(syscall(SYS_fdatasync, fd));
     if (rc == 0)
-        synced_note(fd);
+        sync_record(fd);
     return rc;
 }
 
@@ -329,11 +329,11 @@ int fsync(int fd)
 {
     int rc = fail_with(syscall(SYS_fsync, fd));
     if (rc == 0)
-        synced_note(fd);
+        sync_record(fd);
     return rc;
 }
 
-/* Writes through a map would not be recorded. */
+/* Writes through a memory map would not be recorded. */
 int msync(void *address, size_t size, int flags)
 {
     ASSERT(trace == NULL);

@@ -1,15 +1,15 @@
-/* record.h: records what this process does to the files below one directory, including what LMDB
- * does.
+/* record.h: records this process's operations on the files under one directory, including LMDB's.
  *
- * The executable defines open, pwrite, fdatasync and the like itself. It exports them (-rdynamic),
- * so the libraries use them instead of libc's, too. Each makes its system call and, while a
- * recording runs, notes what it did. Files are known by inode; descriptors are not tracked.
+ * The executable defines its own open, pwrite, fdatasync and so on, and exports them (-rdynamic) so
+ * that libraries also use them instead of libc's. Each wrapper makes the system call and, during a
+ * recording, appends it to the trace. Files are identified by inode; descriptors are not tracked.
  *
- * How LMDB 0.9.24 writes in its default mode: dirty pages by pwrite, and runs of them by lseek and
- * writev; then fdatasync; then 120 bytes of a meta page by pwrite to a second descriptor that has
- * O_DSYNC. A new file begins with two meta pages that are not synced before the first commit.
+ * In its default mode, LMDB 0.9.24 writes single dirty pages with pwrite and runs of them with
+ * lseek and writev, calls fdatasync, and then writes 120 bytes of a meta page with pwrite to a
+ * second descriptor opened with O_DSYNC. A new file starts with two meta pages that are not synced
+ * until the first commit.
  *
- * Thread: one records at a time; other threads must not touch the files meanwhile. */
+ * Thread: one recording at a time; other threads must not touch the files during it. */
 #ifndef TESTS_CRASH_RECORD_H
 #define TESTS_CRASH_RECORD_H
 
@@ -23,18 +23,18 @@ struct record_trace {
 
 void record_trace_done(struct record_trace *trace);
 
-/* Records changes of the files that `disk` stands for. `disk` learns of new files, but its contents
- * do not change: replay the trace on a copy for that. */
+/* Starts recording changes to the files bound to `disk`. New files are bound to `disk`, but its
+ * contents do not change; to update them, replay the trace on a copy. */
 void record_begin(struct disk *disk, struct record_trace *trace);
 void record_end(void);
 void record_mark(uint64_t mark);
 
-/* Faults that a test has to find: the recording leaves out something that the program did. */
+/* Fault injection: operations to omit from the recording, so that the checks must detect a loss. */
 enum record_drop {
-    RECORD_DROP_SYNC = 1,    /* syncs of files */
-    RECORD_DROP_DURABLE = 2, /* the durability of durable writes */
-    RECORD_DROP_NAMES = 4,   /* syncs of directories */
+    RECORD_DROP_SYNC = 1,    /* file syncs */
+    RECORD_DROP_DURABLE = 2, /* the sync implied by a durable write */
+    RECORD_DROP_NAMES = 4,   /* directory syncs */
 };
-void record_drop(enum record_drop what); /* 0: leaves out nothing any more */
+void record_drop(enum record_drop what); /* 0: omit nothing */
 
 #endif

@@ -13,20 +13,19 @@
 
 enum { ARENA_BYTES_MAX = 1 << 26, READ_MAX = STORE_SCRIPT_ENTRIES_MAX };
 
-/* ---- making ---- */
+/* ---- generation ---- */
 
-static void entries_make(struct store_script *s, struct store_step *step)
+static void entries_generate(struct store_script *s, struct store_step *step)
 {
-    struct prng *chance = &s->model.prng;
+    struct prng *prng = &s->model.prng;
     struct raft_pos pos = step->state.applied;
-    pos.term += pos.term == 0 || prng_below(chance, 4) == 0;
-    step->entry_count = prng_below(chance, 12);
+    pos.term += pos.term == 0 || prng_below(prng, 4) == 0;
+    step->entry_count = prng_below(prng, 12);
     for (size_t i = 0; i < step->entry_count; i++) {
-        uint32_t bytes_max = prng_below(chance, 10) == 0 ? 12000 : 300;
+        uint32_t bytes_max = prng_below(prng, 10) == 0 ? 12000 : 300;
         pos.index++;
         ASSERT(s->entry_count < STORE_SCRIPT_ENTRIES_MAX);
-        s->entries[s->entry_count++] =
-            store_rig_entry(pos, (uint32_t)prng_below(chance, bytes_max));
+        s->entries[s->entry_count++] = store_rig_entry(pos, (uint32_t)prng_below(prng, bytes_max));
     }
     if (step->entry_count > 0)
         step->state.applied = pos;
@@ -37,34 +36,34 @@ static uint64_t term_of(const struct store_script *s, uint64_t index)
     return index == 0 ? 0 : s->entries[index - 1].pos.term;
 }
 
-static void step_make(struct store_script *s, uint32_t i, uint32_t changes_max)
+static void step_generate(struct store_script *s, uint32_t i, uint32_t changes_max)
 {
     static const char *const memberships[] = { "one member", "two members", "three of them" };
-    struct prng *chance = &s->model.prng;
+    struct prng *prng = &s->model.prng;
     struct store_step *step = &s->steps[i];
     struct store_state *state = &step->state;
     *state = s->steps[i - 1].state;
-    uint64_t changes = prng_below(chance, changes_max + 1);
+    uint64_t changes = prng_below(prng, changes_max + 1);
     step->memtable = changes > 0 ? memtable_new(hash_seed_fixed(1)) : NULL;
     for (uint64_t change = 0; change < changes; change++)
         store_model_change(&s->model, step->memtable);
-    entries_make(s, step);
+    entries_generate(s, step);
     for (uint64_t index = state->applied.index + 1 - step->entry_count;
          step->memtable != NULL && index <= state->applied.index; index++)
         rows_model_change(&s->model.rows, step->memtable, (int64_t)index);
     state->revision = s->model.revision;
-    if (prng_below(chance, 3) == 0)
+    if (prng_below(prng, 3) == 0)
         state->compact_revision +=
-            (int64_t)prng_below(chance, (uint64_t)(state->revision - state->compact_revision) + 1);
+            (int64_t)prng_below(prng, (uint64_t)(state->revision - state->compact_revision) + 1);
     state->compacted_revision = state->compact_revision;
-    uint64_t kept = prng_below(chance, 20);
+    uint64_t kept = prng_below(prng, 20);
     step->log_keep_index = state->applied.index > kept ? state->applied.index - kept : 0;
     if (step->log_keep_index > state->log_start.index + 1) {
         state->log_start.index = step->log_keep_index - 1;
         state->log_start.term = term_of(s, state->log_start.index);
     }
     state->state_hash = state->applied.index * 31 + (uint64_t)state->revision;
-    state->membership = slice_of_text(memberships[prng_below(chance, 3)]);
+    state->membership = slice_of_text(memberships[prng_below(prng, 3)]);
 }
 
 struct store_script *store_script_new(const struct store_script_options *options)
@@ -84,13 +83,13 @@ struct store_script *store_script_new(const struct store_script_options *options
     s->steps[0].state = (struct store_state){ .revision = 1, .feature_level = 1 };
     s->flush_count = options->flush_count;
     for (uint32_t i = 1; i <= s->flush_count; i++)
-        step_make(s, i, options->changes_max);
+        step_generate(s, i, options->changes_max);
     for (size_t i = 0; i < s->model.record_count; i++) {
         size_t later = i + 1;
         while (later < s->model.record_count &&
                !slice_equal(s->model.records[i].key, s->model.records[later].key))
             later++;
-        s->later[i] = later < s->model.record_count ? later : SIZE_MAX;
+        s->next_of_key[i] = later < s->model.record_count ? later : SIZE_MAX;
     }
     return s;
 }
@@ -117,7 +116,7 @@ bool store_script_open(struct store_script *s, const char *path, struct store **
     struct store_options options = s->options;
     options.path = below;
     enum store_err err = store_open(ret_store, &options, &state, &error);
-    return err == STORE_OK || error_set(why, "it does not open: %.200s", error.message);
+    return err == STORE_OK || error_set(why, "could not open the store: %.200s", error.message);
 }
 
 static void on_flushed(struct store_flush *flush)
@@ -125,8 +124,8 @@ static void on_flushed(struct store_flush *flush)
     *(bool *)flush->owner = true;
 }
 
-/* Where the log entries of the step's flush begin. Every other flush leaves out the entries that it
- * would trim at once. */
+/* Returns the position after which the flush's log entries start. Every other flush omits the
+ * entries that it would trim immediately. */
 static struct raft_pos log_begin_of(const struct store_script *s, uint32_t i)
 {
     const struct store_step *step = &s->steps[i];
@@ -161,18 +160,20 @@ bool store_script_flush(struct store_script *s, struct store *store, uint32_t i,
 bool store_script_find(const struct store_script *s, const struct store *store, uint32_t low,
                        uint32_t high, uint32_t *ret_i, struct error *error)
 {
-    const struct store_state *is = store_published(store);
+    const struct store_state *actual = store_published(store);
     for (uint32_t i = high;; i--) {
         const struct store_state *at = &s->steps[i].state;
         int64_t compacted_min =
             i == low ? at->compact_revision : s->steps[i - 1].state.compact_revision;
-        if (is->applied.index == at->applied.index && is->applied.term == at->applied.term &&
-            is->revision == at->revision && is->compact_revision == at->compact_revision &&
-            is->compacted_revision >= compacted_min &&
-            is->compacted_revision <= at->compact_revision && is->state_hash == at->state_hash &&
-            is->feature_level == at->feature_level && is->log_start.index == at->log_start.index &&
-            is->log_start.term == at->log_start.term &&
-            slice_equal(is->membership, at->membership)) {
+        if (actual->applied.index == at->applied.index &&
+            actual->applied.term == at->applied.term && actual->revision == at->revision &&
+            actual->compact_revision == at->compact_revision &&
+            actual->compacted_revision >= compacted_min &&
+            actual->compacted_revision <= at->compact_revision &&
+            actual->state_hash == at->state_hash && actual->feature_level == at->feature_level &&
+            actual->log_start.index == at->log_start.index &&
+            actual->log_start.term == at->log_start.term &&
+            slice_equal(actual->membership, at->membership)) {
             *ret_i = i;
             return true;
         }
@@ -181,13 +182,13 @@ bool store_script_find(const struct store_script *s, const struct store *store, 
     }
     return error_set(
         error,
-        "it stands at index %lu, revision %ld, compacted to %ld of %ld, log from %lu: at "
-        "none of steps %u to %u",
-        is->applied.index, is->revision, is->compacted_revision, is->compact_revision,
-        is->log_start.index, low, high);
+        "store state (index %lu, revision %ld, compacted to %ld of %ld, log start %lu) "
+        "matches none of steps %u to %u",
+        actual->applied.index, actual->revision, actual->compacted_revision,
+        actual->compact_revision, actual->log_start.index, low, high);
 }
 
-/* ---- what it holds ---- */
+/* ---- content checks ---- */
 
 static bool record_equal(const struct kv_record *a, const struct kv_record *b)
 {
@@ -196,19 +197,19 @@ static bool record_equal(const struct kv_record *a, const struct kv_record *b)
            a->create_revision == b->create_revision && a->version == b->version;
 }
 
-/* Whether a compaction up to `revision` may have removed record i. */
-static bool may_be_gone(const struct store_script *s, size_t i, int64_t revision)
+/* Returns true if a compaction up to `revision` may have removed record i. */
+static bool may_be_compacted(const struct store_script *s, size_t i, int64_t revision)
 {
     const struct kv_record *records = s->model.records;
     if (records[i].mod.main > revision)
         return false;
     if (records[i].tombstone && records[i].mod.main < revision)
         return true;
-    return s->later[i] != SIZE_MAX && records[s->later[i]].mod.main <= revision;
+    return s->next_of_key[i] != SIZE_MAX && records[s->next_of_key[i]].mod.main <= revision;
 }
 
-/* Notes in held[] which of the model's records the rev tree holds. False: it holds anything
- * else. */
+/* Marks in held[] the model's records that are in the rev tree. Returns false if the tree has an
+ * unknown record or lacks a required one. */
 static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_t step, bool *held,
                       struct error *error)
 {
@@ -218,35 +219,36 @@ static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
     struct kv_revision at = { 0 };
     struct kv_record record;
     bool found = true;
-    bool is_good = true;
+    bool ok = true;
     size_t i = 0;
-    while (is_good) {
+    while (ok) {
         arena_reset(&arena);
         enum store_err err = rev_tree_next(txn, dbi, at, &arena, &record, &found);
         if (err != STORE_OK)
-            is_good = error_set(error, "the rev tree after %ld: %s", at.main, store_strerror(err));
-        if (!is_good || !found || record.mod.main > state->revision)
+            ok = error_set(error, "could not read the rev tree after %ld: %s", at.main,
+                           store_strerror(err));
+        if (!ok || !found || record.mod.main > state->revision)
             break;
         while (i < s->model.record_count && !record_equal(&record, &s->model.records[i]))
             i++;
         if (i == s->model.record_count || !slice_equal(record.value, s->model.records[i].value))
-            is_good = error_set(error, "the rev tree holds what never was, at revision %ld, sub %u",
-                                record.mod.main, record.mod.sub);
+            ok = error_set(error, "the rev tree has an unknown record at revision %ld, sub %u",
+                           record.mod.main, record.mod.sub);
         else
             held[i] = true;
         at = (struct kv_revision){ .main = record.mod.main, .sub = record.mod.sub + 1 };
     }
     arena_done(&arena);
-    for (i = 0; i < s->model.record_count && is_good; i++)
+    for (i = 0; i < s->model.record_count && ok; i++)
         if (!held[i] && s->model.records[i].mod.main <= state->revision &&
-            !may_be_gone(s, i, state->compact_revision))
-            is_good = error_set(error, "the rev tree has lost revision %ld, sub %u",
-                                s->model.records[i].mod.main, s->model.records[i].mod.sub);
-    return is_good;
+            !may_be_compacted(s, i, state->compact_revision))
+            ok = error_set(error, "the rev tree has lost revision %ld, sub %u",
+                           s->model.records[i].mod.main, s->model.records[i].mod.sub);
+    return ok;
 }
 
-/* The key tree names the records in held[]. Beside these it may name only what a compaction that
- * was interrupted has already removed from the rev tree. */
+/* Checks that the key tree references exactly the records in held[], plus any that an interrupted
+ * compaction has already removed from the rev tree. */
 static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_t step,
                       bool is_compacted, const bool *held, struct error *error)
 {
@@ -256,54 +258,53 @@ static bool keys_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
     struct key_tree_cursor *cursor;
     struct kv_record record;
     bool found;
-    bool is_good = true;
+    bool ok = true;
     enum store_err err =
         key_tree_cursor_open(txn, dbi, s->steps[step].state.revision, true, &cursor);
     if (err != STORE_OK)
-        return error_set(error, "the key tree: %s", store_strerror(err));
+        return error_set(error, "could not read the key tree: %s", store_strerror(err));
     err = key_tree_cursor_seek(cursor, slice_of(NULL, 0), &record, &found);
-    while (err == STORE_OK && found && is_good) {
+    while (err == STORE_OK && found && ok) {
         size_t i = 0;
         while (i < s->model.record_count && !record_equal(&record, &s->model.records[i]))
             i++;
         bool is_known = i < s->model.record_count;
         bool is_held = is_known && held[i];
-        is_good = is_held || (is_known && !is_compacted && may_be_gone(s, i, compact_revision)) ||
-                  error_set(error, "the key tree names revision %ld, which is not there",
-                            record.mod.main);
+        ok = is_held || (is_known && !is_compacted && may_be_compacted(s, i, compact_revision)) ||
+             error_set(error, "the key tree references missing revision %ld", record.mod.main);
         count += is_held;
-        if (is_good)
+        if (ok)
             err = key_tree_cursor_next(cursor, &record, &found);
     }
     key_tree_cursor_close(cursor);
     for (size_t i = 0; i < s->model.record_count; i++)
         held_count += held[i];
     if (err != STORE_OK)
-        return error_set(error, "the key tree: %s", store_strerror(err));
-    return is_good && (count == held_count ||
-                       error_set(error, "the key tree has %zu rows, not %zu", count, held_count));
+        return error_set(error, "could not read the key tree: %s", store_strerror(err));
+    return ok && (count == held_count ||
+                  error_set(error, "the key tree has %zu rows, expected %zu", count, held_count));
 }
 
 static bool trees_hold(struct store_script *s, struct store *store, uint32_t step,
                        struct error *error)
 {
     struct store_handles handles = store_handles(store);
-    const struct store_state *is = store_published(store);
-    bool is_compacted = is->compacted_revision == is->compact_revision;
+    const struct store_state *actual = store_published(store);
+    bool is_compacted = actual->compacted_revision == actual->compact_revision;
     bool *held = calloc(s->model.record_count + 1, sizeof *held);
     MDB_txn *txn;
     ASSERT(held != NULL);
     ASSERT(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn) == 0);
-    bool is_good = revs_hold(s, txn, handles.rev, step, held, error) &&
-                   keys_hold(s, txn, handles.key, step, is_compacted, held, error) &&
-                   (rows_model_holds(&s->model.rows, txn, handles.table,
-                                     (int64_t)s->steps[step].state.applied.index) ||
-                    error_set(error, "the rows beside the keys are others"));
+    bool ok = revs_hold(s, txn, handles.rev, step, held, error) &&
+              keys_hold(s, txn, handles.key, step, is_compacted, held, error) &&
+              (rows_model_holds(&s->model.rows, txn, handles.table,
+                                (int64_t)s->steps[step].state.applied.index) ||
+               error_set(error, "the table rows differ from the model"));
     mdb_txn_abort(txn);
     free(held);
     struct error which;
-    return is_good &&
-           (counts_are_right(store, &which) || error_set(error, "the counts: %s", which.message));
+    return ok && (counts_are_right(store, &which) ||
+                  error_set(error, "wrong key counts: %s", which.message));
 }
 
 static bool log_holds(struct store_script *s, struct store *store, uint32_t step,
@@ -318,21 +319,21 @@ static bool log_holds(struct store_script *s, struct store *store, uint32_t step
         enum store_err err = store_log_read(store, index, 8000, entries, READ_MAX, &count, &block);
         if (err != STORE_OK)
             return error_set(error, "log entry %lu: %s", index, store_strerror(err));
-        bool is_good = count > 0;
-        for (size_t i = 0; i < count && is_good; i++) {
+        bool ok = count > 0;
+        for (size_t i = 0; i < count && ok; i++) {
             const struct raft_entry *want = &s->entries[index - 1];
-            is_good = entries[i].pos.index == index && entries[i].pos.term == want->pos.term &&
-                      slice_equal(entries[i].bytes, want->bytes);
-            index += is_good;
+            ok = entries[i].pos.index == index && entries[i].pos.term == want->pos.term &&
+                 slice_equal(entries[i].bytes, want->bytes);
+            index += ok;
         }
         block_unref(block);
-        if (!is_good)
-            return error_set(error, "log entry %lu is another one", index);
+        if (!ok)
+            return error_set(error, "log entry %lu differs from the script", index);
     }
     return true;
 }
 
-/* What a reader of the newest revision sees is right. */
+/* Checks what a read at the latest revision returns. */
 static bool view_holds(struct store_script *s, struct store *store, uint32_t step,
                        struct error *error)
 {
@@ -340,31 +341,31 @@ static bool view_holds(struct store_script *s, struct store *store, uint32_t ste
     struct kv *kv;
     struct kv_view *view;
     struct arena arena;
-    bool is_good = true;
+    bool ok = true;
     if (kv_open(&kv, store, 2) != KV_OK)
-        return error_set(error, "no view can be opened");
+        return error_set(error, "could not open a view");
     ASSERT(kv_view_open(kv, &view) == KV_OK);
     arena_init(&arena, ARENA_BYTES_MAX);
-    for (size_t i = 0; i < s->model.record_count && is_good; i++) {
+    for (size_t i = 0; i < s->model.record_count && ok; i++) {
         const struct kv_record *want = &s->model.records[i];
         struct kv_record got;
         bool found;
-        size_t later = s->later[i];
+        size_t later = s->next_of_key[i];
         if (want->mod.main > revision ||
             (later != SIZE_MAX && s->model.records[later].mod.main <= revision))
             continue;
         arena_reset(&arena);
         enum kv_err err = kv_view_get(view, want->key, revision, true, &arena, &got, &found);
-        is_good = err == KV_OK && found == !want->tombstone &&
-                  (!found || (record_equal(&got, want) && slice_equal(got.value, want->value)));
-        if (!is_good)
-            is_good = error_set(error, "a read of the key of revision %ld: %s", want->mod.main,
-                                err == KV_OK ? "another answer" : kv_strerror(err));
+        ok = err == KV_OK && found == !want->tombstone &&
+             (!found || (record_equal(&got, want) && slice_equal(got.value, want->value)));
+        if (!ok)
+            ok = error_set(error, "could not read the key written at revision %ld: %s",
+                           want->mod.main, err == KV_OK ? "wrong result" : kv_strerror(err));
     }
     arena_done(&arena);
     kv_view_close(view);
     kv_close(kv);
-    return is_good;
+    return ok;
 }
 
 bool store_script_holds(struct store_script *s, struct store *store, uint32_t i,
@@ -376,8 +377,9 @@ bool store_script_holds(struct store_script *s, struct store *store, uint32_t i,
 
 /* ---- recovery ---- */
 
-/* The store takes the next flush, whatever a crash has left. */
-static bool goes_on(struct store_script *s, struct store *store, uint32_t i, struct error *error)
+/* Checks that the store accepts the next flush, whatever state the crash left. */
+static bool next_flush_succeeds(struct store_script *s, struct store *store, uint32_t i,
+                                struct error *error)
 {
     uint32_t next = i < s->flush_count ? i + 1 : i;
     if (next > i)
@@ -394,14 +396,14 @@ bool store_script_recovers(struct store_script *s, const char *path, uint32_t lo
     uint32_t i;
     if (!store_script_open(s, path, &store, error))
         return false;
-    bool is_good = store_script_find(s, store, low, high, &i, error) &&
-                   store_script_holds(s, store, i, error) && goes_on(s, store, i, error);
+    bool ok = store_script_find(s, store, low, high, &i, error) &&
+              store_script_holds(s, store, i, error) && next_flush_succeeds(s, store, i, error);
     store_close(store);
-    if (!is_good || i == s->flush_count)
-        return is_good;
+    if (!ok || i == s->flush_count)
+        return ok;
     if (!store_script_open(s, path, &store, error))
         return false;
-    is_good = store_script_find(s, store, i + 1, i + 1, &i, error);
+    ok = store_script_find(s, store, i + 1, i + 1, &i, error);
     store_close(store);
-    return is_good;
+    return ok;
 }

@@ -1,7 +1,8 @@
-/* store_script.h: a sequence of flushes made from a seed, and what a store must hold after each.
+/* store_script.h: a sequence of flushes generated from a seed, and the expected contents of the
+ * store after each.
  *
- * Owner: the caller; made on the heap. Thread: one.
- * Errors: a check describes in a text what is wrong; making a script asserts. */
+ * Owner: the caller; heap-allocated. Thread: one.
+ * Errors: a failed check sets an error message; a failure to generate a script asserts. */
 #ifndef TESTS_CRASH_STORE_SCRIPT_H
 #define TESTS_CRASH_STORE_SCRIPT_H
 
@@ -22,9 +23,10 @@ struct store_step {
 };
 
 struct store_script {
-    struct store_model model; /* all records that there ever were: the model is never compacted */
-    size_t later[STORE_MODEL_RECORDS_MAX]; /* the next record of the same key; SIZE_MAX: none */
-    struct raft_entry entries[STORE_SCRIPT_ENTRIES_MAX]; /* from index 1 on */
+    struct store_model model; /* every record ever written: the model is never compacted */
+    size_t
+        next_of_key[STORE_MODEL_RECORDS_MAX]; /* the next record of the same key; SIZE_MAX: none */
+    struct raft_entry entries[STORE_SCRIPT_ENTRIES_MAX]; /* starting at index 1 */
     size_t entry_count;
     struct store_step steps[STORE_SCRIPT_FLUSHES_MAX + 1];
     uint32_t flush_count;
@@ -36,30 +38,30 @@ struct store_script_options {
     uint64_t seed;
     uint32_t flush_count;
     uint32_t changes_max;     /* per flush */
-    uint32_t value_bytes_max; /* for one in eight values; the others are short */
+    uint32_t value_bytes_max; /* applies to one value in eight; the others are short */
     uint64_t dirty_bytes_max; /* per transaction */
 };
 
 struct store_script *store_script_new(const struct store_script_options *options);
 void store_script_free(struct store_script *s);
 
-/* store_script_open opens the store below `path`; store_script_flush runs flush i (1-based). False:
- * it failed, and `error` has the reason. */
+/* store_script_open opens the store under `path`; store_script_flush runs flush i (1-based). On
+ * failure both return false and set `error`. */
 bool store_script_open(struct store_script *s, const char *path, struct store **ret_store,
                        struct error *error);
 bool store_script_flush(struct store_script *s, struct store *store, uint32_t i,
                         struct error *error);
 
-/* Finds the step in [low, high] that this store is at; false: it is at none of them. */
+/* Finds the step in [low, high] that matches the store's state. Returns false if none does. */
 bool store_script_find(const struct store_script *s, const struct store *store, uint32_t low,
                        uint32_t high, uint32_t *ret_i, struct error *error);
 
-/* True: the store holds exactly what step i says. */
+/* Returns true if the store holds exactly the expected contents of step i. */
 bool store_script_holds(struct store_script *s, struct store *store, uint32_t i,
                         struct error *error);
 
-/* Recovers the store below `path`. The store must be at a step in [low, high] and hold it. Then it
- * must take the next flush and hold that one too, also after it is opened once more. */
+/* Recovers the store under `path` and checks that it matches a step in [low, high]. Then runs the
+ * next flush and checks the result, both before and after reopening the store. */
 bool store_script_recovers(struct store_script *s, const char *path, uint32_t low, uint32_t high,
                            struct error *error);
 

@@ -9,26 +9,26 @@ static bool store_work(struct explorer *x, const char *path, const struct promis
     struct promise promise = *before;
     struct store *store;
     uint32_t i;
-    record_drop(whole ? subject->faults.in_open : subject->faults.again_store);
-    bool is_good = store_script_open(script, path, &store, &x->why);
+    record_drop(whole ? subject->faults.in_open : subject->faults.in_store_reopen);
+    bool ok = store_script_open(script, path, &store, &x->why);
     record_drop(0);
-    if (!is_good)
+    if (!ok)
         return false;
-    is_good = store_script_find(script, store, promise.step_low, promise.step_high, &i, &x->why);
+    ok = store_script_find(script, store, promise.step_low, promise.step_high, &i, &x->why);
     uint32_t last = whole ? script->flush_count : i + 1;
     record_drop(subject->faults.in_flush);
-    while (is_good) {
+    while (ok) {
         promise.step_low = promise.step_high = i;
         explore_promise(x, &promise);
         if (i == script->flush_count || i == last)
             break;
         promise.step_high = ++i;
         explore_promise(x, &promise);
-        is_good = store_script_flush(script, store, i, &x->why);
+        ok = store_script_flush(script, store, i, &x->why);
     }
     record_drop(0);
     store_close(store);
-    return is_good;
+    return ok;
 }
 
 static bool store_check(struct explorer *x, const char *path, const struct promise *promise)

@@ -1,23 +1,23 @@
-/* subjects.h: the subjects of explore.h: the store alone, and a data directory as a node makes it,
- * with an identity, a store, and the journal in front of the store.
+/* subjects.h: the two subjects for explore.h: the store alone, and a node's complete data directory
+ * with its identity, journal and store.
  *
- * Both work through a store_script. The second one writes the script's entries to a journal first,
- * in batches of its own that run ahead of the flushes, and now and then with another term or vote.
- * As in a node, an entry counts once its batch has completed, and a segment is released once the
- * store has its entries. */
+ * Both run a store_script. The second first writes the script's entries to the journal, in batches
+ * that run ahead of the flushes and occasionally change the term or vote. As in a node, an entry is
+ * durable once its batch has completed, and a segment is released once the store has its
+ * entries. */
 #ifndef TESTS_CRASH_SUBJECTS_H
 #define TESTS_CRASH_SUBJECTS_H
 
 #include "tests/crash/explore.h"
 #include "tests/crash/store_script.h"
 
-/* Which syncs the recording leaves out, and when. */
+/* Which syncs the recording omits, and when. */
 struct subject_faults {
-    enum record_drop in_open; /* by the store, when it is opened for the first time */
+    enum record_drop in_open; /* when the store is first opened */
     enum record_drop in_flush;
-    enum record_drop in_journal;  /* in writes to the journal */
-    enum record_drop again_store; /* when it is opened after a crash, on the deeper level */
-    enum record_drop again_journal;
+    enum record_drop in_journal;      /* in journal writes */
+    enum record_drop in_store_reopen; /* when the store is reopened in a nested run */
+    enum record_drop in_journal_reopen;
 };
 
 struct subject {

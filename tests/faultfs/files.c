@@ -13,7 +13,7 @@
 
 enum { PAGE_BYTES = 4096, BUCKETS = 1024 };
 
-/* What a page held before the first write that no sync has covered. */
+/* The contents of a page before its first unsynced write. */
 struct page {
     struct page *next;
     uint64_t number;
@@ -27,10 +27,10 @@ struct file {
     ino_t inode;
     int fd;
     unsigned users;
-    pthread_mutex_t lock; /* of what follows */
+    pthread_mutex_t lock; /* protects the fields below */
     struct page *pages[BUCKETS];
     size_t page_count;
-    off_t size_before; /* durable; below 0: as it is */
+    off_t size_before; /* the durable size; negative: the current size */
     uint64_t cuts;
     char path[PATH_MAX];
 };
@@ -38,7 +38,7 @@ struct file {
 static pthread_mutex_t files_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct file *files;
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static struct file *file_find(const struct stat *wanted)
 {
@@ -48,13 +48,13 @@ static struct file *file_find(const struct stat *wanted)
     return file;
 }
 
-static struct file *file_new(const struct stat *is, int fd, const char *path)
+static struct file *file_new(const struct stat *st, int fd, const char *path)
 {
     struct file *file = calloc(1, sizeof *file);
     if (!file)
         return NULL;
-    file->device = is->st_dev;
-    file->inode = is->st_ino;
+    file->device = st->st_dev;
+    file->inode = st->st_ino;
     file->fd = fd;
     file->size_before = -1;
     pthread_mutex_init(&file->lock, NULL);
@@ -69,13 +69,13 @@ struct file *files_open(int backing_fd, const char *path)
     int fd = openat(backing_fd, path, O_RDWR | O_CLOEXEC);
     if (fd < 0)
         return NULL;
-    struct stat is;
+    struct stat st;
     pthread_mutex_lock(&files_lock);
-    struct file *file = fstat(fd, &is) == 0 ? file_find(&is) : NULL;
+    struct file *file = fstat(fd, &st) == 0 ? file_find(&st) : NULL;
     if (file)
         close(fd);
     else
-        file = file_new(&is, fd, path);
+        file = file_new(&st, fd, path);
     if (file)
         file->users++;
     pthread_mutex_unlock(&files_lock);
@@ -92,12 +92,12 @@ static void page_drop(struct file *file, struct page **link)
 
 static bool is_removed(const struct file *file)
 {
-    struct stat is;
-    return fstat(file->fd, &is) != 0 || is.st_nlink == 0;
+    struct stat st;
+    return fstat(file->fd, &st) != 0 || st.st_nlink == 0;
 }
 
-/* With the files' lock. */
-static void file_end(struct file *file)
+/* Frees the file if it is unused and has nothing to roll back. The caller holds files_lock. */
+static void file_free_if_unused(struct file *file)
 {
     bool is_durable = file->page_count == 0 && file->size_before < 0;
     if (file->users > 0 || (!is_durable && !is_removed(file)))
@@ -117,7 +117,7 @@ void files_close(struct file *file)
 {
     pthread_mutex_lock(&files_lock);
     file->users--;
-    file_end(file);
+    file_free_if_unused(file);
     pthread_mutex_unlock(&files_lock);
 }
 
@@ -168,7 +168,7 @@ static struct page **page_find(struct file *file, uint64_t number)
     return link;
 }
 
-static bool page_keep(struct file *file, uint64_t number)
+static bool page_save(struct file *file, uint64_t number)
 {
     struct page **link = page_find(file, number);
     if (*link) {
@@ -188,19 +188,19 @@ static bool page_keep(struct file *file, uint64_t number)
     return true;
 }
 
-/* Before [offset, offset + size) changes, and with it perhaps the size of the file. */
+/* Saves the pages in [offset, offset + size) and the file size before they change. */
 static int before_change(struct file *file, off_t offset, size_t size)
 {
     if (file->size_before < 0)
         file->size_before = file_size(file);
     uint64_t end = ((uint64_t)offset + size + PAGE_BYTES - 1) / PAGE_BYTES;
     for (uint64_t i = (uint64_t)offset / PAGE_BYTES; i < end; i++)
-        if (!page_keep(file, i))
+        if (!page_save(file, i))
             return -ENOMEM;
     return 0;
 }
 
-static void pages_end(struct file *file, bool are_lost)
+static void pages_sync(struct file *file, bool are_lost)
 {
     for (size_t i = 0; i < BUCKETS; i++) {
         struct page **link = &file->pages[i];
@@ -219,8 +219,8 @@ static void pages_end(struct file *file, bool are_lost)
 
 int64_t file_size(const struct file *file)
 {
-    struct stat is;
-    return fstat(file->fd, &is) == 0 ? is.st_size : -errno;
+    struct stat st;
+    return fstat(file->fd, &st) == 0 ? st.st_size : -errno;
 }
 
 int file_stat(const struct file *file, struct stat *to)
@@ -268,7 +268,7 @@ int file_truncate(struct file *file, off_t size)
 void file_sync(struct file *file)
 {
     pthread_mutex_lock(&file->lock);
-    pages_end(file, false);
+    pages_sync(file, false);
     file->size_before = -1;
     pthread_mutex_unlock(&file->lock);
 }
@@ -276,11 +276,11 @@ void file_sync(struct file *file)
 void file_sync_failed(struct file *file)
 {
     pthread_mutex_lock(&file->lock);
-    pages_end(file, true);
+    pages_sync(file, true);
     pthread_mutex_unlock(&file->lock);
 }
 
-/* ---- power ---- */
+/* ---- power cuts ---- */
 
 static int file_cut_power(struct file *file)
 {
@@ -321,7 +321,7 @@ int files_cut_power(const char *pattern)
             continue;
         int failed = file_cut_power(file);
         err = failed != 0 ? failed : err;
-        file_end(file);
+        file_free_if_unused(file);
     }
     pthread_mutex_unlock(&files_lock);
     return err;

@@ -1,13 +1,12 @@
-/* files.h: open files, and what a power cut would take of them.
+/* files.h: open files, and the data that a power cut would lose.
  *
- * A write goes to the backing file at once. What stood there before is kept until a sync covers it,
- * so that a power cut can put it back, page by page. Names count as durable at once (which names a
- * power cut may leave is tried out in tests/crash).
+ * A write goes straight to the backing file. The previous contents of each page are saved until a
+ * sync covers it, so that a power cut can restore them. Directory entries are treated as
+ * immediately durable; tests/crash covers their loss.
  *
- * A struct file is an inode: all that have it open share it.
- * Lifetime: files_open .. files_close, and on while it has pages that no sync has covered.
- * Thread:   any. Errors: -errno.
- */
+ * A struct file represents an inode and is shared by all its open handles.
+ * Lifetime: files_open .. files_close, or longer while it has unsynced pages.
+ * Thread:   any. Errors: -errno. */
 #ifndef TESTS_FAULTFS_FILES_H
 #define TESTS_FAULTFS_FILES_H
 
@@ -20,11 +19,11 @@
 
 struct file;
 
-/* `path` is below the backing directory. NULL: errno says why. */
+/* Opens `path`, relative to the backing directory. On failure returns NULL and sets errno. */
 struct file *files_open(int backing_fd, const char *path);
 void files_close(struct file *file);
 
-/* Where it is now; valid until the next call for this file in this thread. */
+/* Returns the file's current path, valid until this thread's next call. */
 const char *file_path(const struct file *file);
 
 ssize_t file_read(struct file *file, void *to, size_t size, off_t offset);
@@ -33,22 +32,23 @@ int file_truncate(struct file *file, off_t size);
 int64_t file_size(const struct file *file);
 int file_stat(const struct file *file, struct stat *to);
 
-/* What was written is durable from here on. */
+/* Makes all previous writes durable. */
 void file_sync(struct file *file);
-/* The sync of it has failed: what it should have covered stays readable, and is never durable
- * unless it is written again, as on Linux. */
+/* Records a failed sync. As on Linux, the unsynced data stays readable, but never becomes durable
+ * unless it is written again. */
 void file_sync_failed(struct file *file);
 
-/* A file or a directory has another name. */
+/* Records the rename of a file or directory. */
 void files_rename(const char *from, const char *to);
 
-/* Forgets what was not synced, of the files that match (fnmatch). Their processes are dying or
- * dead. */
+/* Discards the unsynced data of the files that match `pattern` (fnmatch). The processes that use
+ * them must be dead or exiting. */
 int files_cut_power(const char *pattern);
-/* How often that was. A write that began before the last time never lands. */
+/* Returns the number of power cuts so far. A write that started before the latest cut never
+ * lands. */
 uint64_t file_cuts(struct file *file);
 
-/* The path of the nth open file that matches. False: there are no more. */
+/* Gets the path of the nth open file that matches. Returns false if there are no more. */
 bool files_find(const char *pattern, size_t nth, char ret_path[PATH_MAX]);
 
 #endif

@@ -1,21 +1,20 @@
-/* faultfs DIRECTORY MOUNTPOINT: a file system that passes a directory through and can, told through
- * its file ".faults", hold up calls, let them fail and forget what was not synced. It runs in the
- * foreground, says "mounted" when it is, and ends when it is unmounted or at SIGTERM.
+/* faultfs DIRECTORY MOUNTPOINT: a passthrough FUSE filesystem for fault injection. Commands written
+ * to its file ".faults" make it block calls, fail them, or discard unsynced data. It runs in the
+ * foreground, prints "mounted" when it is ready, and exits on unmount or SIGTERM.
  *
  *   echo 'hold write n1*.seg' >MOUNTPOINT/.faults
  *   echo 'fail read n1/store/data.mdb EIO 3s' >MOUNTPOINT/.faults
  *   echo 'fail grow n1* ENOSPC' >MOUNTPOINT/.faults       (a full disk)
- *   echo 'cut n1*' >MOUNTPOINT/.faults                    (its power, when its process is dead)
+ *   echo 'cut n1*' >MOUNTPOINT/.faults                    (a power cut; kill the process first)
  *
- * rules.h and passthrough.h have all commands. O_DIRECT, io_uring, maps and flock work as on other
- * file systems: a write that is held goes on being under way when its process was killed.
- */
+ * rules.h and passthrough.h list the commands. O_DIRECT, io_uring, mmap and flock work as on other
+ * filesystems. In particular, a held write stays in flight after its process is killed. */
 #include "tests/faultfs/passthrough.h"
 
 #include <fcntl.h>
 #include <stdio.h>
 
-enum { THREADS = 256 }; /* each held call keeps one */
+enum { THREADS = 256 }; /* each held call occupies a thread */
 
 static int serve(struct fuse *fuse)
 {

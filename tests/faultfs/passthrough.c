@@ -30,19 +30,19 @@ static int result_of(int rc)
     return rc < 0 ? -errno : 0;
 }
 
-/* FUSE's "/a/b" is "a/b" below the backing directory. */
-static const char *below(const char *path)
+/* Converts FUSE's "/a/b" to "a/b", relative to the backing directory. */
+static const char *relative(const char *path)
 {
     return path[1] == '\0' ? "." : path + 1;
 }
 
-/* Calls on an open file come without a path: it may have no name any more. */
+/* Calls on an open file have no path, since the file may have been unlinked. */
 static bool is_control(const char *path)
 {
     return path && strcmp(path, "/" CONTROL_NAME) == 0;
 }
 
-/* NULL: the control file, or no open file at all. */
+/* Returns NULL for the control file, or if the call has no open file. */
 static struct file *file_of(const struct fuse_file_info *fi)
 {
     return fi ? (struct file *)(uintptr_t)fi->fh : NULL;
@@ -50,8 +50,8 @@ static struct file *file_of(const struct fuse_file_info *fi)
 
 /* ---- the control file ---- */
 
-/* The kernel asks again for what it has in its cache: mapped pages fault, and meet the rule. It may
- * write some of them first, so nothing is locked here. */
+/* Invalidates the kernel's cache, so that mapped pages fault and hit the rule. The kernel may write
+ * some pages back first, so no lock may be held here. */
 static void caches_drop(const char *pattern)
 {
     char path[PATH_MAX + 1] = "/";
@@ -114,10 +114,10 @@ static int on_open(const char *path, struct fuse_file_info *fi)
         fi->direct_io = 1;
         return 0;
     }
-    int err = rules_meet(CALL_OPEN, below(path));
+    int err = rules_apply(CALL_OPEN, relative(path));
     if (err != 0)
         return err;
-    struct file *file = files_open(backing, below(path));
+    struct file *file = files_open(backing, relative(path));
     if (!file)
         return -errno;
     fi->fh = (uintptr_t)file;
@@ -126,14 +126,14 @@ static int on_open(const char *path, struct fuse_file_info *fi)
 
 static int on_create(const char *path, mode_t mode, struct fuse_file_info *fi)
 {
-    int err = rules_meet(CALL_MAKE, below(path));
+    int err = rules_apply(CALL_MAKE, relative(path));
     if (err != 0)
         return err;
-    int fd = openat(backing, below(path), O_CREAT | O_EXCL | O_RDWR | O_CLOEXEC, mode);
+    int fd = openat(backing, relative(path), O_CREAT | O_EXCL | O_RDWR | O_CLOEXEC, mode);
     if (fd < 0)
         return -errno;
     close(fd);
-    struct file *file = files_open(backing, below(path));
+    struct file *file = files_open(backing, relative(path));
     if (!file)
         return -errno;
     fi->fh = (uintptr_t)file;
@@ -154,12 +154,11 @@ static int on_read(const char *path, char *to, size_t size, off_t offset, struct
     struct file *file = file_of(fi);
     if (!file)
         return control_read(to, size, offset);
-    int err = rules_meet(CALL_READ, file_path(file));
+    int err = rules_apply(CALL_READ, file_path(file));
     return err != 0 ? err : (int)file_read(file, to, size, offset);
 }
 
-/* One that is held or slow may be that of a process which is gone when it lands; but it does not
- * outlive the power. */
+/* A held or slow write may land after its process has exited, but not after a power cut. */
 static int on_write(const char *path, const char *from, size_t size, off_t offset,
                     struct fuse_file_info *fi)
 {
@@ -170,9 +169,9 @@ static int on_write(const char *path, const char *from, size_t size, off_t offse
     uint64_t cuts = file_cuts(file);
     int err = 0;
     if (offset + (off_t)size > file_size(file))
-        err = rules_meet(CALL_GROW, file_path(file));
+        err = rules_apply(CALL_GROW, file_path(file));
     if (err == 0)
-        err = rules_meet(CALL_WRITE, file_path(file));
+        err = rules_apply(CALL_WRITE, file_path(file));
     if (err == 0 && file_cuts(file) != cuts)
         err = -EIO;
     bool is_durable = (fi->flags & O_DSYNC) != 0;
@@ -183,21 +182,21 @@ static int on_truncate(const char *path, off_t size, struct fuse_file_info *fi)
 {
     if (is_control(path) || (fi && !file_of(fi)))
         return 0;
-    struct file *file = fi ? file_of(fi) : files_open(backing, below(path));
+    struct file *file = fi ? file_of(fi) : files_open(backing, relative(path));
     if (!file)
         return -errno;
-    int err = size > file_size(file) ? rules_meet(CALL_GROW, file_path(file)) : 0;
+    int err = size > file_size(file) ? rules_apply(CALL_GROW, file_path(file)) : 0;
     err = err != 0 ? err : file_truncate(file, size);
     if (file != file_of(fi))
         files_close(file);
     return err;
 }
 
-static int on_fsync(const char *path, int is_data_alone, struct fuse_file_info *fi)
+static int on_fsync(const char *path, int datasync, struct fuse_file_info *fi)
 {
-    (void)path, (void)is_data_alone;
+    (void)path, (void)datasync;
     struct file *file = file_of(fi);
-    int err = file ? rules_meet(CALL_SYNC, file_path(file)) : 0;
+    int err = file ? rules_apply(CALL_SYNC, file_path(file)) : 0;
     if (file && err != 0)
         file_sync_failed(file);
     else if (file)
@@ -213,43 +212,43 @@ static int on_getattr(const char *path, struct stat *to, struct fuse_file_info *
         *to = (struct stat){ .st_mode = S_IFREG | 0600, .st_nlink = 1 };
         return 0;
     }
-    return result_of(fstatat(backing, below(path), to, AT_SYMLINK_NOFOLLOW));
+    return result_of(fstatat(backing, relative(path), to, AT_SYMLINK_NOFOLLOW));
 }
 
 /* ---- names ---- */
 
 static int on_rename(const char *from, const char *to, unsigned flags)
 {
-    int err = rules_meet(CALL_RENAME, below(from));
+    int err = rules_apply(CALL_RENAME, relative(from));
     if (err == 0)
-        err = result_of(renameat2(backing, below(from), backing, below(to), flags));
+        err = result_of(renameat2(backing, relative(from), backing, relative(to), flags));
     if (err == 0)
-        files_rename(below(from), below(to));
+        files_rename(relative(from), relative(to));
     return err;
 }
 
 static int on_unlink(const char *path)
 {
-    int err = rules_meet(CALL_REMOVE, below(path));
-    return err != 0 ? err : result_of(unlinkat(backing, below(path), 0));
+    int err = rules_apply(CALL_REMOVE, relative(path));
+    return err != 0 ? err : result_of(unlinkat(backing, relative(path), 0));
 }
 
 static int on_rmdir(const char *path)
 {
-    int err = rules_meet(CALL_REMOVE, below(path));
-    return err != 0 ? err : result_of(unlinkat(backing, below(path), AT_REMOVEDIR));
+    int err = rules_apply(CALL_REMOVE, relative(path));
+    return err != 0 ? err : result_of(unlinkat(backing, relative(path), AT_REMOVEDIR));
 }
 
 static int on_mkdir(const char *path, mode_t mode)
 {
-    int err = rules_meet(CALL_MAKE, below(path));
-    return err != 0 ? err : result_of(mkdirat(backing, below(path), mode));
+    int err = rules_apply(CALL_MAKE, relative(path));
+    return err != 0 ? err : result_of(mkdirat(backing, relative(path), mode));
 }
 
-/* The path, for rules about its sync, is what an open directory is here. */
+/* The handle of an open directory is its path, which sync rules are matched against. */
 static int on_opendir(const char *path, struct fuse_file_info *fi)
 {
-    char *copy = strdup(below(path));
+    char *copy = strdup(relative(path));
     fi->fh = (uintptr_t)copy;
     return copy ? 0 : -ENOMEM;
 }
@@ -276,10 +275,10 @@ static int on_readdir(const char *path, void *buffer, fuse_fill_dir_t fill, off_
     return 0;
 }
 
-static int on_fsyncdir(const char *path, int is_data_alone, struct fuse_file_info *fi)
+static int on_fsyncdir(const char *path, int datasync, struct fuse_file_info *fi)
 {
-    (void)path, (void)is_data_alone;
-    return rules_meet(CALL_SYNC, (const char *)(uintptr_t)fi->fh);
+    (void)path, (void)datasync;
+    return rules_apply(CALL_SYNC, (const char *)(uintptr_t)fi->fh);
 }
 
 static int on_statfs(const char *path, struct statvfs *to)
@@ -288,10 +287,10 @@ static int on_statfs(const char *path, struct statvfs *to)
     return result_of(fstatvfs(backing, to));
 }
 
-/* Sizes and names are asked for each time: a power cut changes them. */
+/* Disables the caching of attributes and names, because a power cut changes them. */
 static void *on_init(struct fuse_conn_info *connection, struct fuse_config *config)
 {
-    connection->max_background = 1024; /* many may be held */
+    connection->max_background = 1024; /* many calls may be held */
     config->attr_timeout = config->entry_timeout = config->negative_timeout = 0;
     config->hard_remove = config->nullpath_ok = 1;
     config->use_ino = 1;

@@ -1,10 +1,9 @@
-/* passthrough.h: the calls of a file system, passed on to a directory, and the control file.
+/* passthrough.h: FUSE operations that forward to a backing directory, and the control file.
  *
- * The file CONTROL_NAME in the mount's root is no file of the directory: a write to it is commands,
- * one a line; a read says which rules there are. rules.h has the commands about calls; beside them
- *   cut PATTERN    the power: forgets what was not synced of the files that match, and the
- *                    writes to them that are under way
- */
+ * CONTROL_NAME is a virtual file in the root of the mount. Writing to it runs commands, one per
+ * line, and reading it lists the current rules. In addition to the commands in rules.h, it accepts:
+ *   cut PATTERN    simulate a power cut: discard the unsynced data of the matching files,
+ *                  and the writes to them that are in flight */
 #ifndef TESTS_FAULTFS_PASSTHROUGH_H
 #define TESTS_FAULTFS_PASSTHROUGH_H
 
@@ -15,7 +14,7 @@
 
 extern const struct fuse_operations passthrough_operations;
 
-/* Before the loop. `backing_fd`: the directory. */
+/* Sets the backing directory. Call this before starting the FUSE loop. */
 void passthrough_setup(struct fuse *fuse, int backing_fd);
 
 #endif

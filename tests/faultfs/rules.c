@@ -16,11 +16,11 @@ enum { PATTERN_BYTES = 256, ERRNO_MAX = 133 };
 struct rule {
     enum call call;
     char pattern[PATTERN_BYTES];
-    int error; /* 0: the call is held, or slow */
+    int error; /* 0: the call is held or delayed */
     int slow_ms;
-    uint64_t passing;  /* calls that it lets pass first */
-    uint64_t left;     /* and then takes */
-    uint64_t until_ms; /* and not after this time */
+    uint64_t passing;  /* calls to let through first */
+    uint64_t left;     /* calls to affect after that */
+    uint64_t until_ms; /* when the rule expires */
     uint64_t met;
 };
 
@@ -28,7 +28,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
 static struct rule rules[RULES_MAX];
 static size_t rule_count;
-static uint64_t releases; /* a held call waits for the next one */
+static uint64_t releases; /* a held call waits for this to change */
 
 static const char *const call_words[] = {
 #define CALL_WORD(name, word) #word,
@@ -56,7 +56,7 @@ static struct rule *rule_find(enum call call, const char *path)
     return NULL;
 }
 
-int rules_meet(enum call call, const char *path)
+int rules_apply(enum call call, const char *path)
 {
     pthread_mutex_lock(&lock);
     int error = 0, slow_ms = 0;
@@ -104,7 +104,7 @@ static bool call_of(const char *word, enum call *ret_call)
     return false;
 }
 
-/* "3" calls, or all that come in "3s". */
+/* Parses a limit: a number of calls ("3") or a duration ("3s"). */
 static bool limit_set(struct rule *rule, const char *word)
 {
     char *end;
@@ -159,13 +159,13 @@ static int await(void)
     return -err;
 }
 
-/* Held calls go on; rules that hold more end with them. */
-static int release(bool all_rules_end)
+/* Resumes held calls, and removes the `hold` rules or all rules. */
+static int release(bool remove_all)
 {
     releases++;
     size_t kept = 0;
     for (size_t i = 0; i < rule_count; i++)
-        if (!all_rules_end && (rules[i].error != 0 || rules[i].slow_ms > 0))
+        if (!remove_all && (rules[i].error != 0 || rules[i].slow_ms > 0))
             rules[kept++] = rules[i];
     rule_count = kept;
     pthread_cond_broadcast(&changed);

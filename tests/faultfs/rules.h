@@ -1,18 +1,18 @@
-/* rules.h: which calls of the file system are held up, and which fail.
+/* rules.h: rules that block, delay or fail filesystem calls.
  *
- * Commands, one a line, as words (main.c has the whole list):
- *   hold CALL PATTERN [COUNT]          the next COUNT (1) such calls wait until `release`
- *   fail CALL PATTERN ERROR [COUNT]    the next COUNT such calls fail; without: until `clear`
- *   fail CALL PATTERN ERROR SECONDSs   as many as come within that time
- *   fail CALL PATTERN ERROR 1 after N  the first N such calls pass
- *   slow CALL PATTERN MS [COUNT]       each such call takes so much longer; COUNT as for `fail`
- *   await                              returns when a call has met the newest rule
- *   release                            what is held goes on, and `hold` rules end
- *   clear                              the same, and all rules end
- * PATTERN is fnmatch's, on the path below the mount; "*" also matches "/". ERROR is a name, "EIO".
+ * Commands, one per line (passthrough.h adds `cut`):
+ *   hold CALL PATTERN [COUNT]          block the next COUNT (default 1) calls until `release`
+ *   fail CALL PATTERN ERROR [COUNT]    fail the next COUNT calls (default: all until `clear`)
+ *   fail CALL PATTERN ERROR SECONDSs   fail all calls for that long
+ *   fail CALL PATTERN ERROR 1 after N  let N calls succeed first
+ *   slow CALL PATTERN MS [COUNT]       delay each call by MS; COUNT as for `fail`
+ *   await                              wait until a call has matched the newest rule
+ *   release                            resume held calls and remove the `hold` rules
+ *   clear                              resume held calls and remove all rules
+ * PATTERN is an fnmatch pattern for the path relative to the mount; "*" also matches "/". ERROR is
+ * an errno name such as "EIO".
  *
- * Thread: any. Bounds: RULES_MAX rules; `await` gives up after AWAIT_S. Errors: -errno.
- */
+ * Thread: any. Bounds: RULES_MAX rules; `await` times out after AWAIT_S. Errors: -errno. */
 #ifndef TESTS_FAULTFS_RULES_H
 #define TESTS_FAULTFS_RULES_H
 
@@ -20,7 +20,7 @@
 
 enum { RULES_MAX = 64, AWAIT_S = 120 };
 
-/* A write that makes the file longer meets `grow` first, then `write`. */
+/* A write that extends the file is matched as `grow` first, then as `write`. */
 #define CALLS(X)      \
     X(OPEN, open)     \
     X(MAKE, make)     \
@@ -35,14 +35,14 @@ enum { RULES_MAX = 64, AWAIT_S = 120 };
 enum call { CALLS(CALL_ENUM_ENTRY) CALL_COUNT };
 #undef CALL_ENUM_ENTRY
 
-/* Each call asks before it does anything. Returns 0 or the -errno that it is to end with; a call
- * that is held returns when it is released. */
-int rules_meet(enum call call, const char *path);
+/* Applies the rules to a call that is about to run. Returns 0, or the -errno with which the call
+ * must fail. If the call is held, blocks until it is released. */
+int rules_apply(enum call call, const char *path);
 
-/* One of the commands above; `words` ends with NULL. */
+/* Runs one of the commands above. `words` is NULL-terminated. */
 int rules_command(char *const *words);
 
-/* The rules and how many calls met each, as text; returns its size. */
+/* Prints the rules and their match counts, and returns the length of the text. */
 size_t rules_print(char *to, size_t size);
 
 #endif

@@ -1,5 +1,4 @@
-/* Fuzzes what a backup reads from elsewhere beside its files (sealed.c): the answers of S3, and the
- * profiles of complete states. */
+/* Fuzzes S3 responses and base backup profiles. sealed.c covers the backup files themselves. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -26,7 +25,7 @@ static void s3_seeds(fuzz_seed_fn *add, void *owner)
                       "</Size></Contents><IsTruncated>true</IsTruncated><Prefix/></L>"));
 }
 
-/* What is read can be compared, and written again. */
+/* Checks that any profile that decodes can be compared and re-encoded. */
 static void profile_run(struct slice input)
 {
     static struct profile profile, other;

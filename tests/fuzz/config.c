@@ -1,4 +1,4 @@
-/* Fuzzes configuration entries: as the core reads them, and as the state machine does. */
+/* Fuzzes configuration entries, as parsed by both the Raft core and the state machine. */
 #include "proto/config.h"
 #include "base/assert.h"
 #include "proto/entry.h"
@@ -8,9 +8,9 @@
 
 enum { ARENA_BYTES = 1 << 20 };
 
-/* One machine for the life of the process: a configuration that it accepts is its membership in the
- * next run. */
-static struct machine_rig *machine_of_all(void)
+/* Returns a state machine shared by all runs, so a configuration that it accepts becomes its
+ * membership for the next run. */
+static struct machine_rig *shared_machine(void)
 {
     static struct machine_rig rig;
     static bool is_open;
@@ -41,11 +41,11 @@ static enum machine_err apply(struct machine_rig *rig, struct slice payload)
     return err;
 }
 
-/* If the core may put a configuration in force and the machine accepts it, both see the same
+/* Checks that when both the core and the state machine accept a configuration, they see the same
  * members. */
 static void config_run(struct slice input)
 {
-    struct machine_rig *rig = machine_of_all();
+    struct machine_rig *rig = shared_machine();
     struct raft_config config = { 0 };
     bool is_config = config_of_payload(input, &config);
     enum machine_err err = apply(rig, input);

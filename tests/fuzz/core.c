@@ -2,7 +2,7 @@
 
 #include "base/assert.h"
 
-/* ---- what it starts as ---- */
+/* ---- initial state ---- */
 
 static const struct raft_config start_configs[CORE_START_CONFIGS] = {
     [CORE_START_VOTERS] = { 3, { { 1, RAFT_VOTER }, { 2, RAFT_VOTER }, { 3, RAFT_VOTER } } },
@@ -81,15 +81,15 @@ static void config_remove(struct raft_config *config, uint64_t id)
     memmove(m, m + 1, (size_t)(end - m - 1) * sizeof *m);
 }
 
-/* Makes all voters outgoing voters, too. */
-static void config_join(struct raft_config *config)
+/* Enters a joint configuration by making every voter an outgoing voter as well. */
+static void config_enter_joint(struct raft_config *config)
 {
     for (uint32_t i = 0; i < config->member_count; i++)
         if (config->members[i].roles & RAFT_VOTER)
             config->members[i].roles |= RAFT_VOTER_OUTGOING;
 }
 
-static void config_break(struct raft_config *config, uint8_t how)
+static void config_corrupt(struct raft_config *config, uint8_t how)
 {
     struct raft_member *first = &config->members[0];
     switch (how % 6) {
@@ -131,26 +131,26 @@ struct raft_config core_config(const struct core *c, uint8_t pick)
         config_remove(&config, id);
         return config;
     case 4:
-        config_join(&config);
+        config_enter_joint(&config);
         config_put(&config, id, RAFT_VOTER);
         return config;
     case 5:
-        config_join(&config);
+        config_enter_joint(&config);
         config_put(&config, id, RAFT_VOTER_OUTGOING);
         return config;
     case 6:
         return start_configs[(pick >> 3) % CORE_START_CONFIGS];
     default:
-        config_break(&config, pick >> 3);
+        config_corrupt(&config, pick >> 3);
         return config;
     }
 }
 
 /* ---- steps ---- */
 
-/* If a member was removed and added again, entries may be fetched for it again. The answer to the
- * earlier fetch is of no use then. */
-static void fetch_note(struct core *c, const struct raft_fetch *fetch)
+/* Records an outstanding fetch. A member that was removed and re-added may get a second one, which
+ * supersedes the first. */
+static void fetch_record(struct core *c, const struct raft_fetch *fetch)
 {
     for (uint32_t i = 0; i < c->fetch_count; i++) {
         if (c->fetches[i].member == fetch->member) {
@@ -162,19 +162,19 @@ static void fetch_note(struct core *c, const struct raft_fetch *fetch)
     c->fetches[c->fetch_count++] = *fetch;
 }
 
-/* Steps the core and notes the effects that later events answer. */
+/* Steps the core and records the effects that later events must complete. */
 static enum raft_err core_step(struct core *c, struct raft_event event)
 {
     enum raft_err err = rig_step(&c->rig, event);
     const struct raft_ready *ready = &c->rig.ready;
     for (uint32_t i = 0; i < ready->fetch_count; i++)
-        fetch_note(c, &ready->fetches[i]);
+        fetch_record(c, &ready->fetches[i]);
     if (ready->status_changed)
         c->noop_is_due = ready->status.role == RAFT_LEADER;
     return err;
 }
 
-/* config: the content of a RAFT_ENTRY_CONFIG; for other types NULL. */
+/* `config` is the content of a RAFT_ENTRY_CONFIG, and NULL for other types. */
 static void propose_entry(struct core *c, enum raft_entry_type type, uint32_t size_bytes,
                           const struct raft_config *config)
 {
@@ -206,12 +206,12 @@ static void propose(struct core *c, enum raft_entry_type type, uint32_t size_byt
 static void propose_config(struct core *c, uint8_t pick)
 {
     struct raft_config config = core_config(c, pick);
-    if (!c->noop_is_due) /* the NOOP has to come first in a term */
+    if (!c->noop_is_due) /* the NOOP must be a term's first entry */
         propose_entry(c, RAFT_ENTRY_CONFIG, 10, &config);
 }
 
-/* Answers a fetch with the entries as they were, or says that the log store no longer has them,
- * which is always possible. */
+/* Completes a fetch with the original entries, or reports that the log store no longer has them,
+ * which is always legal. */
 static void fetched(struct core *c, uint8_t argument)
 {
     enum { ENTRIES_MAX = 3 };
@@ -260,7 +260,7 @@ static void snapshot_sent(struct core *c, uint8_t argument)
     ASSERT(core_step(c, event) == RAFT_OK);
 }
 
-/* Installs a snapshot whose term is the log's at that position, or any other. */
+/* Installs a snapshot whose term may or may not match the log's at that index. */
 static void snapshot_installed(struct core *c, uint8_t argument)
 {
     struct raft_pos pos = { .index = c->applied + argument % 16 };
@@ -323,7 +323,7 @@ static void event_of(struct core *c, uint8_t kind, uint8_t argument)
         flushed(c, argument);
         return;
     case CORE_PROPOSE:
-        if (!c->noop_is_due) /* the NOOP has to come first in a term */
+        if (!c->noop_is_due) /* the NOOP must be a term's first entry */
             propose(c, RAFT_ENTRY_COMMAND, 1 + argument);
         return;
     case CORE_FETCHED:
@@ -339,7 +339,7 @@ static void event_of(struct core *c, uint8_t kind, uint8_t argument)
         propose_config(c, argument);
         return;
     default:
-        IGNORE(core_step(c, plain_event(c, kind, argument)) != RAFT_OK, "it may be refused");
+        IGNORE(core_step(c, plain_event(c, kind, argument)) != RAFT_OK, "may be rejected");
         return;
     }
 }

@@ -1,24 +1,23 @@
-/* core.h: a consensus core behind the fuzzed messages: member 1 of up to five. Its caller keeps the
- * contract of raft.h, whatever the peers say. Invariants are checked after each step. */
+/* core.h: a Raft core that receives the fuzzed messages, as member 1 of up to five. The harness
+ * keeps the contract of raft.h whatever the peers send, and checks invariants after each step. */
 #ifndef TESTS_FUZZ_CORE_H
 #define TESTS_FUZZ_CORE_H
 
 #include "tests/support/raft_rig.h"
 
-/* The state in which a core starts: one of the configurations, combined with the bits below
- * them. */
+/* The core's initial state: one of the configurations, combined with the flags that follow them. */
 enum core_start {
     CORE_START_VOTERS = 0,       /* {1,2,3} */
     CORE_START_JOINT = 1,        /* {1,2,3}, changing to {1,2,4} */
     CORE_START_LEARNERS = 2,     /* {1,2}; 3 and 4 are learners */
     CORE_START_LEARNS = 3,       /* {2,3}; 1 is a learner */
-    CORE_START_REMOVED = 4,      /* {2,3}; 1 is no member */
+    CORE_START_REMOVED = 4,      /* {2,3}; 1 is not a member */
     CORE_START_ALONE = 5,        /* {1} */
-    CORE_START_KNOWS_NOBODY = 6, /* no members: it is joining */
+    CORE_START_KNOWS_NOBODY = 6, /* no members: the node is joining */
     CORE_START_CONFIGS = 7,
 
-    CORE_START_REPAIR = 8, /* it awaits repair */
-    CORE_START_CUT = 16,   /* the log begins at 3, and 3 is in the log store */
+    CORE_START_REPAIR = 8, /* the node is awaiting repair */
+    CORE_START_CUT = 16,   /* the log starts at 3, which is in the log store */
     CORE_START_NO_PRE_VOTE = 32,
 };
 
@@ -26,12 +25,12 @@ struct core {
     struct rig rig;
     uint64_t applied;
     uint64_t flushed;
-    struct raft_fetch fetches[RAFT_MEMBERS_MAX]; /* not answered yet, one per member */
+    struct raft_fetch fetches[RAFT_MEMBERS_MAX]; /* outstanding; at most one per member */
     uint32_t fetch_count;
     bool noop_is_due;
 };
 
-/* start: any byte; see enum core_start. */
+/* `start` may be any byte; see enum core_start. */
 void core_open(struct core *c, uint8_t start);
 void core_close(struct core *c);
 
@@ -53,13 +52,14 @@ enum core_event_kind {
     CORE_EVENTS,
 };
 
-/* An event on this node: time, the disk, clients, links. Any kind and any argument will do. */
+/* Delivers a local event: time, disk, client or link. Any kind and argument is valid. */
 void core_event(struct core *c, uint8_t kind, uint8_t argument);
 
-/* False: the message is impossible. */
+/* Returns false if the core rejects the message as impossible. */
 bool core_message(struct core *c, const struct raft_msg *msg);
 
-/* A configuration close to the one in force, far from it, or invalid, depending on `pick`. */
+/* Returns a configuration that is close to the current one, far from it, or invalid, depending on
+ * `pick`. */
 struct raft_config core_config(const struct core *c, uint8_t pick);
 
 #endif

@@ -1,4 +1,4 @@
-/* Fuzzes a database or snapshot of etcd, as an operator gives it to `snapshot restore`. */
+/* Fuzzes an etcd database or snapshot file, as passed to `snapshot restore`. */
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "storage/snapshot/bolt_write.h"
@@ -9,7 +9,7 @@
 
 enum { RESEALED = 1, ROWS = 6 };
 
-/* ---- a file in memory ---- */
+/* ---- in-memory file ---- */
 
 static uint8_t file_bytes[FUZZ_INPUT_BYTES_MAX];
 static size_t file_size;
@@ -56,7 +56,7 @@ static void rows_import(struct etcd_file *file)
     struct slice chunk;
     bool last = false;
     while (!last)
-        ASSERT(snapshot_import_next(import, &chunk, &last) == BOLT_OK); /* it was read before */
+        ASSERT(snapshot_import_next(import, &chunk, &last) == BOLT_OK); /* validated at open */
     snapshot_import_close(import);
 }
 

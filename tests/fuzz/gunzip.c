@@ -1,4 +1,4 @@
-/* Fuzzes compressed requests: the result never passes the limit, and is what was compressed. */
+/* Fuzzes compressed requests. The output must never exceed the limit, and must round-trip. */
 #include <stdlib.h>
 #include <zlib.h>
 
@@ -18,7 +18,8 @@ static struct slice gzip(struct slice plain)
     return slice_of(bytes, z.total_out);
 }
 
-/* An input has the limit (2), then bytes: they are taken as they are, and compressed first. */
+/* An input is the limit (2 bytes) followed by data. The data is decompressed twice: once as is, and
+ * once after being compressed. */
 static void run(struct slice input)
 {
     struct fuzz_reader r = { input };

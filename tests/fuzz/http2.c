@@ -1,5 +1,5 @@
-/* Fuzzes the bytes of a client connection, in pieces, with time passing: HTTP/2 with gRPC, or
- * HTTP/1.1 with the JSON gateway, and the requests in either. */
+/* Fuzzes the byte stream of a client connection, delivered in chunks while time advances. Covers
+ * gRPC over HTTP/2, the JSON gateway over HTTP/1.1, and the requests that they carry. */
 #include <nghttp2/nghttp2.h>
 #include <stdlib.h>
 
@@ -11,13 +11,13 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/fake_net.h"
 
-enum { PIECE_BYTES_MAX = 900, MESSAGE_PREFIX_BYTES = 5, TURNS = 8 };
+enum { CHUNK_BYTES_MAX = 900, MESSAGE_PREFIX_BYTES = 5, TURNS = 8 };
 
 static struct fake_net net;
 static struct grpc_server *server;
 static bool closed;
 
-static void answer(struct grpc_call *call, enum etcd_error error)
+static void respond(struct grpc_call *call, enum etcd_error error)
 {
     grpc_call_finish(call, etcd_error_status(error),
                      error == ETCD_OK ? NULL : etcd_error_text(error));
@@ -28,7 +28,7 @@ static void on_put(void *owner, struct grpc_call *call, struct slice message)
     (void)owner;
     const Etcdserverpb__PutRequest *put = (const Etcdserverpb__PutRequest *)pb_arena_unpack(
         grpc_call_arena(call), &etcdserverpb__put_request__descriptor, message);
-    answer(call, put ? check_put(put) : ETCD_E_BAD_MESSAGE);
+    respond(call, put ? check_put(put) : ETCD_E_BAD_MESSAGE);
 }
 
 static void on_range(void *owner, struct grpc_call *call, struct slice message)
@@ -39,7 +39,7 @@ static void on_range(void *owner, struct grpc_call *call, struct slice message)
     uint8_t *room = grpc_call_send(call, message.size);
     if (room && message.size > 0)
         memcpy(room, message.data, message.size);
-    answer(call, range ? check_range(range) : ETCD_E_BAD_MESSAGE);
+    respond(call, range ? check_range(range) : ETCD_E_BAD_MESSAGE);
 }
 
 static void on_held_gone(void *owner, struct grpc_call *call)
@@ -77,7 +77,7 @@ static const struct api_method json_methods[] = {
       &etcdserverpb__txn_response__descriptor, .traits = API_CLIENT_STREAMS | API_SERVER_STREAMS },
 };
 
-static void server_make(void)
+static void server_create(void)
 {
     fake_net_init(&net);
     struct grpc_options options = {
@@ -122,19 +122,18 @@ static void on_closed(void *owner)
     *(bool *)owner = true;
 }
 
-/* An input begins with the size of the pieces and the time that passes after each one; then comes
- * the stream. */
+/* An input is the chunk size and the delay after each chunk, followed by the stream. */
 static void run(struct slice input)
 {
     struct fuzz_reader r = { input };
-    size_t piece_bytes = 1 + fuzz_u8(&r) * (size_t)PIECE_BYTES_MAX / UINT8_MAX;
-    uint64_t pass_ms = 10ull * fuzz_u8(&r);
+    size_t chunk_bytes = 1 + fuzz_u8(&r) * (size_t)CHUNK_BYTES_MAX / UINT8_MAX;
+    uint64_t delay_ms = 10ull * fuzz_u8(&r);
     closed = false;
-    server_make();
+    server_create();
     int fd = fake_net_connect(&net);
-    while (r.left.size > 0 && fake_net_bytes(&net, fd, fuzz_take(&r, piece_bytes))) {
+    while (r.left.size > 0 && fake_net_bytes(&net, fd, fuzz_take(&r, chunk_bytes))) {
         turns();
-        fake_net_advance(&net, pass_ms);
+        fake_net_advance(&net, delay_ms);
     }
     if (net.streams[fd].open)
         fake_net_end(&net, fd);
@@ -147,7 +146,7 @@ static void run(struct slice input)
     fake_net_done(&net);
 }
 
-/* ---- seeds: a session as a client's library makes it ---- */
+/* ---- seeds: a session recorded from a client library ---- */
 
 static struct fuzz_writer writer;
 
@@ -195,11 +194,12 @@ static void seeds(fuzz_seed_fn *add, void *owner)
 {
     static const uint8_t put[] = { 0, 0, 0, 0, 6, 0x0a, 1, 'k', 0x12, 1, 'v' };
     static const char zipped[] = "\1\0\0\0\x14\x1f\x8b\x08\0\0\0\0\0\0\3\3\0\0\0\0\0\0\0\0\0";
-    static const char one[] = "..GET /v3/range?a=b HTTP/1.1\r\nHost: localhost\r\n\r\n"
-                              "POST /v3/put HTTP/1.1\r\nContent-Length: 25\r\n\r\n"
-                              "{\"key\":\"aw==\",\"lease\":1}"
-                              "POST /v3beta/range HTTP/1.1\r\nExpect: 100-continue\r\n"
-                              "Content-Length: 14\r\nAuthorization: t\r\n\r\n{\"key\":\"aw==\"}";
+    static const char pipelined[] =
+        "..GET /v3/range?a=b HTTP/1.1\r\nHost: localhost\r\n\r\n"
+        "POST /v3/put HTTP/1.1\r\nContent-Length: 25\r\n\r\n"
+        "{\"key\":\"aw==\",\"lease\":1}"
+        "POST /v3beta/range HTTP/1.1\r\nExpect: 100-continue\r\n"
+        "Content-Length: 14\r\nAuthorization: t\r\n\r\n{\"key\":\"aw==\"}";
     static const char stream[] = "..POST /v3/watch HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
                                  "7\r\n{\"compa\r\n9\r\nre\":[]} {\r\n1\r\n}\r\n0\r\n\r\n";
     static const char websocket[] =
@@ -225,7 +225,7 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     record_call(ng, "/etcdserverpb.KV/Put", slice_of(zipped, sizeof zipped - 1));
     nghttp2_session_del(ng);
     add(owner, "session", slice_of(writer.bytes, writer.size));
-    add(owner, "http1", slice_of(one, sizeof one - 1));
+    add(owner, "http1", slice_of(pipelined, sizeof pipelined - 1));
     add(owner, "http1-stream", slice_of(stream, sizeof stream - 1));
     add(owner, "websocket", slice_of(websocket, sizeof websocket - 1));
 }

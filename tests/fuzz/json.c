@@ -1,4 +1,4 @@
-/* Fuzzes the gateway's JSON: a text that can be read gives a message, which can be written
+/* Fuzzes the gateway's JSON codec. Any text that parses must yield a message that can be serialized
  * again. */
 #include <stdlib.h>
 
@@ -11,7 +11,7 @@
 #include "server/services/methods.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { PIECE_BYTES = 2 * JSON_STEP_BYTES };
+enum { CHUNK_BYTES = 2 * JSON_STEP_BYTES };
 
 static const ProtobufCMessageDescriptor *const types[] = {
     &etcdserverpb__txn_request__descriptor,
@@ -19,7 +19,7 @@ static const ProtobufCMessageDescriptor *const types[] = {
     &etcdserverpb__member__descriptor,
 };
 
-/* The upper half of the numbers are the requests of all methods that the gateway has. */
+/* Numbers from 128 up select the request type of any gateway method. */
 static const ProtobufCMessageDescriptor *type_of(uint8_t number)
 {
     size_t count;
@@ -29,24 +29,24 @@ static const ProtobufCMessageDescriptor *type_of(uint8_t number)
     return types[number % (sizeof types / sizeof types[0])];
 }
 
-static void write_all(const ProtobufCMessageDescriptor *type, struct slice wire, bool must_be_good)
+static void write_all(const ProtobufCMessageDescriptor *type, struct slice wire, bool must_be_valid)
 {
     struct json_write *w = malloc(sizeof *w);
-    uint8_t *text = malloc(PIECE_BYTES); /* heap memory, so that the sanitizer checks its end */
+    uint8_t *text = malloc(CHUNK_BYTES); /* on the heap, so that the sanitizer detects overruns */
     ASSERT(w && text);
     json_write_begin(w, type, wire);
     while (!json_write_is_done(w)) {
-        struct buffer piece = buffer_fixed(text, PIECE_BYTES);
-        json_write(w, &piece);
-        ASSERT(!piece.has_overflowed);
+        struct buffer chunk = buffer_fixed(text, CHUNK_BYTES);
+        json_write(w, &chunk);
+        ASSERT(!chunk.has_overflowed);
     }
-    ASSERT(!w->is_bad || !must_be_good);
+    ASSERT(!w->is_bad || !must_be_valid);
     free(text);
     free(w);
 }
 
-/* An input says which message, then has the text. The same text also serves as the bytes of a
- * message. */
+/* The first byte selects the message type, and the rest is JSON text. The same bytes are also
+ * treated as an encoded message. */
 static void run(struct slice input)
 {
     struct fuzz_reader r = { input };
@@ -65,7 +65,7 @@ static void run(struct slice input)
         ASSERT(pb_arena_pack(&arena, message, &packed));
         write_all(type, packed, true);
     } else {
-        /* A buffer of this size is always enough. */
+        /* JSON_WIRE_BYTES_MAX must always be enough. */
         ASSERT(strcmp(error, "etcdserver: request is too large") != 0);
     }
     arena_done(&arena);

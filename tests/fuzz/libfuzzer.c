@@ -1,4 +1,4 @@
-/* Runs one target under libFuzzer; the environment variable FUZZ_TARGET names it. */
+/* Runs the target named by the environment variable FUZZ_TARGET under libFuzzer. */
 #include <stdlib.h>
 
 #include "base/assert.h"

@@ -1,13 +1,11 @@
-/* Runs the fuzz targets: each on its corpus and on seeded mutations of it.
+/* Runs each fuzz target on its corpus and on seeded mutations of it.
  *
- * usage: fuzz CORPUS                       as make test does: a fixed number of runs, one seed
- *        fuzz CORPUS TARGET MINUTES SEED   one target until the time is over
+ * usage: fuzz CORPUS                       all targets, with fixed run counts and seed (make test)
+ *        fuzz CORPUS TARGET MINUTES SEED   one target, for the given time
  *        fuzz CORPUS TARGET --input FILE   one input
- *        fuzz CORPUS --make                writes the seeds into the corpus
- * A target runs in a process of its own; when that dies the input is kept in
- * build/fuzz-TARGET.input. A crash that was found stays in the corpus, under a name that says what
- * it was.
- */
+ *        fuzz CORPUS --make                write the seeds to the corpus
+ * Each target runs in its own process. If that crashes, the input is saved as
+ * build/fuzz-TARGET.input. Add such inputs to the corpus, named after the bug they exposed. */
 #include <dirent.h>
 #include <limits.h>
 #include <stdio.h>
@@ -27,8 +25,8 @@
 
 enum { CORPUS_MAX = 256, RUN_S_MAX = 20 };
 
-/* The input that is running. It is shared with the parent process, which reports it when the child
- * dies. */
+/* The current input, in memory shared with the parent process, which saves it if the child
+ * crashes. */
 struct current {
     size_t size;
     uint8_t bytes[FUZZ_INPUT_BYTES_MAX];
@@ -57,7 +55,7 @@ static int name_order(const struct dirent **a, const struct dirent **b)
     return strcmp((*a)->d_name, (*b)->d_name);
 }
 
-/* Loads the files in an order that does not depend on the file system. */
+/* Loads the files in name order, so that runs do not depend on the filesystem. */
 static void corpus_load(struct corpus *c, const char *dir, const char *target)
 {
     char path[PATH_MAX];
@@ -81,17 +79,17 @@ static void corpus_done(struct corpus *c)
         free((void *)(uintptr_t)c->inputs[i].data);
 }
 
-struct making {
+struct seed_writer {
     const char *dir;
     const struct fuzz_target *target;
 };
 
 static void seed_write(void *owner, const char *name, struct slice bytes)
 {
-    const struct making *m = owner;
+    const struct seed_writer *m = owner;
     char path[PATH_MAX];
     ASSERT(snprintf(path, sizeof path, "%s/%s", m->dir, m->target->name) < (int)sizeof path);
-    IGNORE(mkdir(path, 0777) != 0, "it may be there");
+    IGNORE(mkdir(path, 0777) != 0, "it may already exist");
     ASSERT(snprintf(path, sizeof path, "%s/%s/seed-%s", m->dir, m->target->name, name) <
            (int)sizeof path);
     FILE *file = fopen(path, "we");
@@ -99,10 +97,10 @@ static void seed_write(void *owner, const char *name, struct slice bytes)
     ASSERT(fclose(file) == 0);
 }
 
-static int corpus_make(const char *dir)
+static int corpus_generate(const char *dir)
 {
     for (size_t i = 0; i < fuzz_target_count; i++) {
-        struct making m = { dir, fuzz_targets[i] };
+        struct seed_writer m = { dir, fuzz_targets[i] };
         m.target->seeds(seed_write, &m);
     }
     return 0;
@@ -117,7 +115,7 @@ static int64_t now_s(void)
     return now.tv_sec;
 }
 
-/* CPU time of this process: what a target costs make test. */
+/* Returns the CPU time of this process, which is what the target adds to make test. */
 static long cpu_ms(void)
 {
     struct rusage usage;
@@ -128,7 +126,7 @@ static long cpu_ms(void)
 
 static void input_run(const struct fuzz_target *target, struct current *current)
 {
-    alarm(RUN_S_MAX); /* a target that hangs fails, too */
+    alarm(RUN_S_MAX); /* a hang is also a failure */
     target->run(slice_of(current->bytes, current->size));
 }
 
@@ -139,7 +137,7 @@ static void input_set(struct current *current, struct slice bytes)
         memcpy(current->bytes, bytes.data, bytes.size);
 }
 
-/* Runs what libFuzzer has found (tests/fuzz/run has the format). */
+/* Runs the inputs saved from libFuzzer runs (see tests/fuzz/run for the format). */
 static void kept_run(const struct fuzz_target *target, const char *dir, struct current *current)
 {
     char path[PATH_MAX];
@@ -163,38 +161,38 @@ static void kept_run(const struct fuzz_target *target, const char *dir, struct c
 static void target_run(const struct fuzz_target *target, const struct corpus *corpus,
                        struct current *current, uint64_t seed, int64_t until_s)
 {
-    struct prng chance = prng_seeded(seed);
+    struct prng prng = prng_seeded(seed);
     uint64_t runs = 0;
     for (size_t i = 0; i < corpus->count; i++) {
         input_set(current, corpus->inputs[i]);
         input_run(target, current);
     }
     while (until_s == 0 ? runs < target->runs : now_s() < until_s) {
-        input_set(current, corpus->inputs[prng_below(&chance, corpus->count)]);
-        struct slice other = corpus->inputs[prng_below(&chance, corpus->count)];
+        input_set(current, corpus->inputs[prng_below(&prng, corpus->count)]);
+        struct slice other = corpus->inputs[prng_below(&prng, corpus->count)];
         size_t size = 0;
         if (target->mutate && runs % 2 == 0)
-            size = target->mutate(&chance, current->bytes, current->size, sizeof current->bytes);
+            size = target->mutate(&prng, current->bytes, current->size, sizeof current->bytes);
         if (size > 0)
             current->size = size;
         else
-            mutate(&chance, current->bytes, &current->size, sizeof current->bytes, other);
+            mutate(&prng, current->bytes, &current->size, sizeof current->bytes, other);
         input_run(target, current);
         runs++;
     }
     printf("%s: %zu inputs, %lu mutations, %ld ms\n", target->name, corpus->count, runs, cpu_ms());
 }
 
-static void input_keep(const struct fuzz_target *target, const struct current *current)
+static void input_save(const struct fuzz_target *target, const struct current *current)
 {
     char path[64];
     ASSERT(snprintf(path, sizeof path, "build/fuzz-%s.input", target->name) < (int)sizeof path);
     FILE *file = fopen(path, "we");
     if (file != NULL) {
-        IGNORE(fwrite(current->bytes, 1, current->size, file) == 0, "an empty one is one too");
+        IGNORE(fwrite(current->bytes, 1, current->size, file) == 0, "the input may be empty");
         fclose(file);
     }
-    printf("FAIL %s: the input is in %s\n", target->name, path);
+    printf("FAIL %s: input saved to %s\n", target->name, path);
 }
 
 static bool target_passes(const struct fuzz_target *target, const char *dir, uint64_t seed,
@@ -219,7 +217,7 @@ static bool target_passes(const struct fuzz_target *target, const char *dir, uin
     ASSERT(waitpid(child, &status, 0) == child);
     bool passes = WIFEXITED(status) && WEXITSTATUS(status) == 0;
     if (!passes)
-        input_keep(target, current);
+        input_save(target, current);
     munmap(current, sizeof *current);
     return passes;
 }
@@ -247,7 +245,7 @@ int main(int argc, char **argv)
     if (argc == 2)
         return all_run(argv[1]);
     if (argc == 3 && strcmp(argv[2], "--make") == 0)
-        return corpus_make(argv[1]);
+        return corpus_generate(argv[1]);
     const struct fuzz_target *target = argc == 5 ? fuzz_target_find(argv[2]) : NULL;
     if (!target) {
         fprintf(stderr, "usage: fuzz CORPUS [TARGET (MINUTES SEED | --input FILE) | --make]; "

@@ -1,12 +1,12 @@
-/* mutate.h: changes an input a little, by a seed. Thread: any; the only state is the prng. */
+/* mutate.h: small seeded mutations of an input. Thread: any; the only state is the prng. */
 #ifndef TESTS_FUZZ_MUTATE_H
 #define TESTS_FUZZ_MUTATE_H
 
 #include "base/prng.h"
 #include "base/slice.h"
 
-/* Makes a few changes to `bytes`, which has *size bytes and space for `room`. Parts may be inserted
- * from `other`. */
-void mutate(struct prng *chance, uint8_t *bytes, size_t *size, size_t room, struct slice other);
+/* Applies a few mutations to `bytes`, which holds *size bytes and can grow to `capacity`. May
+ * splice in fragments of `other`. */
+void mutate(struct prng *prng, uint8_t *bytes, size_t *size, size_t capacity, struct slice other);
 
 #endif

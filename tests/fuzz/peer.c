@@ -1,6 +1,6 @@
-/* Fuzzes the whole byte stream of a connection from another member: frames, messages, and the core,
- * formation and checks behind them. Whatever comes in, a bad frame ends its connection and is
- * counted. */
+/* Fuzzes the entire byte stream of a peer connection: frames, messages, and the Raft core,
+ * formation and validation code that consume them. A bad frame must always be counted and must
+ * close its connection. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -20,13 +20,13 @@
 
 enum { OWN = 1, CLUSTER = 7, FRAME_BYTES_MAX = 1 << 18, CHECK_BYTES = 1 << 20 };
 
-/* The types of pieces that an input consists of. Each piece begins with a byte for its type. */
-enum piece {
-    PIECE_RAW,       /* length (2), bytes to pass on unchanged */
-    PIECE_FRAME,     /* lengths of head (2) and attachment (2), then both: sealed here */
-    PIECE_EVENT,     /* kind, argument: an event on this node */
-    PIECE_RECONNECT, /* as member 2 or 3; 0: our own Hello is missing */
-    PIECES,
+/* An input is a sequence of operations, each starting with a type byte. */
+enum op {
+    OP_RAW,       /* length (2), then bytes to send unchanged */
+    OP_FRAME,     /* head and attachment lengths (2 each), then both; sealed here */
+    OP_EVENT,     /* kind, argument: a local event */
+    OP_RECONNECT, /* as member 2 or 3; 0: without sending a Hello */
+    OPS,
 };
 
 static struct fake_net net;
@@ -35,7 +35,7 @@ static struct core core;
 static struct formation formation;
 static bool closed;
 
-/* ---- the owner of the links ---- */
+/* ---- link callbacks ---- */
 
 static const char *on_hello(void *owner, const struct peer_hello *hello,
                             enum peer_unwelcome *ret_why)
@@ -43,7 +43,7 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
     (void)owner;
     if (hello->peer_url_count > 0)
         IGNORE(peer_net_add(peers, hello->member_id, hello->peer_urls, hello->peer_url_count) != 0,
-               "either is an answer");
+               "either result is valid");
     bool is_final = false;
     struct formation_effects effects;
     const char *refusal = formation_on_hello(&formation, hello->member_id, hello->incarnation,
@@ -94,7 +94,7 @@ static void on_forward(void *owner, uint64_t member, const struct peer_forward *
     if (pb_arena_decode(&arena, &holdfastpb__command__descriptor, forward->command,
                         PB_LOG_DEPTH_MAX, &command) == PB_OK)
         IGNORE(check_command((Holdfastpb__Command *)command, &arena) != ETCD_OK,
-               "either is an answer");
+               "either result is valid");
     arena_done(&arena);
 }
 
@@ -122,22 +122,22 @@ static void on_forward_reach(void *owner, uint64_t member, const struct peer_for
 }
 
 static void on_join(void *owner, const struct peer_join_query *query,
-                    struct peer_join_response *ret_answer)
+                    struct peer_join_response *ret_response)
 {
     (void)owner;
-    ret_answer->cluster_id = query->peer_url_count;
-    ret_answer->member_id = strlen(query->name);
+    ret_response->cluster_id = query->peer_url_count;
+    ret_response->member_id = strlen(query->name);
 }
 
-static void on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_request *ask)
+static void on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_request *request)
 {
-    (void)owner, (void)member, (void)ask;
+    (void)owner, (void)member, (void)request;
 }
 
-static void on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_response *answer)
+static void on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_response *response)
 {
     (void)owner, (void)member;
-    ASSERT(answer->error.data[answer->error.size] == '\0');
+    ASSERT(response->error.data[response->error.size] == '\0');
 }
 
 static void on_snapshot_chunk(void *owner, uint64_t member, const struct peer_snapshot_chunk *chunk)
@@ -153,15 +153,15 @@ static void on_snapshot_chunk(void *owner, uint64_t member, const struct peer_sn
     IGNORE(!snapshot_chain_holds(&header, meta, rows, snapshot_chain_start(header.id)), "any");
 }
 
-static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *ask)
+static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *request)
 {
-    (void)owner, (void)member, (void)ask;
+    (void)owner, (void)member, (void)request;
 }
 
 static void on_lease_response(void *owner, uint64_t member,
-                              const struct peer_lease_response *answer)
+                              const struct peer_lease_response *response)
 {
-    (void)owner, (void)member, (void)answer;
+    (void)owner, (void)member, (void)response;
 }
 
 static void on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapshot_ack *ack)
@@ -170,7 +170,7 @@ static void on_snapshot_ack(void *owner, uint64_t member, const struct peer_snap
     ASSERT(ack->status >= PEER_SNAPSHOT_OK && ack->status <= PEER_SNAPSHOT_INSTALLED);
 }
 
-/* Every other query stays without an answer, so that the next one comes too early. */
+/* Leaves every other query without a response, so that the next one arrives too early. */
 static void on_log_query(void *owner, uint64_t reader, const struct peer_log_query *query)
 {
     (void)owner;
@@ -179,7 +179,7 @@ static void on_log_query(void *owner, uint64_t reader, const struct peer_log_que
                          &(struct peer_log_response){ .refusal = "", .is_level = true });
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static struct peer_hello hello_of(uint64_t from, uint64_t to)
 {
@@ -196,7 +196,7 @@ static struct peer_hello hello_of(uint64_t from, uint64_t to)
     return hello;
 }
 
-static void membership_make(struct membership *m)
+static void membership_build(struct membership *m)
 {
     membership_init(m);
     for (uint64_t id = 1; id <= 3; id++) {
@@ -207,11 +207,11 @@ static void membership_make(struct membership *m)
     }
 }
 
-static void formation_make(void)
+static void formation_create(void)
 {
     static const uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES] = { 0x21 };
     struct membership initial;
-    membership_make(&initial);
+    membership_build(&initial);
     struct formation_options options = { .own_id = OWN,
                                          .incarnation = incarnation,
                                          .initial = &initial };
@@ -220,11 +220,11 @@ static void formation_make(void)
     membership_done(&initial);
 }
 
-static void node_make(uint8_t start)
+static void node_create(uint8_t start)
 {
     fake_net_init(&net);
     core_open(&core, start);
-    formation_make();
+    formation_create();
     struct peer_options options = {
         .io = &net.io,
         .self = hello_of(OWN, 0),
@@ -277,7 +277,7 @@ static void turn(void)
     fake_net_turn(&net);
 }
 
-static void node_end(void)
+static void node_destroy(void)
 {
     closed = false;
     peer_net_close(peers, on_closed, &closed);
@@ -301,22 +301,23 @@ static void feed(int fd, struct slice bytes)
     turn();
 }
 
-/* A process that joins reads this message outside of the links (rpc/peer/join.c). */
-static void join_answer_read(struct slice head)
+/* Decodes a join response, which a joining process reads outside the peer links
+ * (rpc/peer/join.c). */
+static void join_response_read(struct slice head)
 {
     struct arena arena;
-    struct peer_join_response answer;
+    struct peer_join_response response;
     arena_init(&arena, CHECK_BYTES);
     const Holdfastpb__PeerMessage *m = peer_decode(head, &arena);
     if (m && m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER &&
-        peer_decode_join_response(m->join_answer, &answer))
-        ASSERT(strlen(answer.refusal) < sizeof answer.refusal);
+        peer_decode_join_response(m->join_answer, &response))
+        ASSERT(strlen(response.refusal) < sizeof response.refusal);
     arena_done(&arena);
 }
 
 static void feed_frame(int fd, struct slice head, struct slice attachment)
 {
-    join_answer_read(head);
+    join_response_read(head);
     size_t size = PEER_FRAME_HEADER_BYTES + head.size + attachment.size;
     uint8_t *frame = malloc(size);
     ASSERT(frame);
@@ -348,7 +349,7 @@ static int reconnect(int fd, uint8_t member)
     return fd;
 }
 
-static bool is_gone(int fd)
+static bool is_closed(int fd)
 {
     return fd < 0 || !net.streams[fd].open || net.streams[fd].shut;
 }
@@ -356,42 +357,42 @@ static bool is_gone(int fd)
 static void run(struct slice input)
 {
     struct fuzz_reader r = { input };
-    node_make(fuzz_u8(&r));
+    node_create(fuzz_u8(&r));
     int fd = reconnect(-1, 2);
     while (r.left.size > 0) {
-        uint8_t piece = fuzz_u8(&r) % PIECES;
-        if (piece == PIECE_RECONNECT) {
+        uint8_t op = fuzz_u8(&r) % OPS;
+        if (op == OP_RECONNECT) {
             fd = reconnect(fd, fuzz_u8(&r));
             continue;
         }
-        if (piece == PIECE_EVENT) {
+        if (op == OP_EVENT) {
             uint8_t kind = fuzz_u8(&r);
             core_event(&core, kind, fuzz_u8(&r));
             continue;
         }
-        if (is_gone(fd))
+        if (is_closed(fd))
             fd = reconnect(fd, 2);
         size_t size = fuzz_u16(&r);
-        size_t attachment_size = piece == PIECE_FRAME ? fuzz_u16(&r) : 0;
+        size_t attachment_size = op == OP_FRAME ? fuzz_u16(&r) : 0;
         struct slice bytes = fuzz_take(&r, size);
-        if (piece == PIECE_FRAME)
+        if (op == OP_FRAME)
             feed_frame(fd, bytes, fuzz_take(&r, attachment_size));
         else
             feed(fd, bytes);
     }
-    node_end();
+    node_destroy();
 }
 
 /* ---- seeds: one of each message ---- */
 
 static struct fuzz_writer writer;
 
-/* Takes apart a frame that the encoders have sealed. */
+/* Appends an encoded frame to the seed as an OP_FRAME. */
 static void put_frame(struct peer_out *out)
 {
     struct peer_frame frame;
     ASSERT(out && peer_frame_decode(out->bytes, FRAME_BYTES_MAX, &frame) == PEER_FRAME_OK);
-    fuzz_put_u8(&writer, PIECE_FRAME);
+    fuzz_put_u8(&writer, OP_FRAME);
     fuzz_put_u16(&writer, frame.head_bytes);
     fuzz_put_u16(&writer, frame.attachment_bytes);
     fuzz_put(&writer, slice_of(out->bytes + PEER_FRAME_HEADER_BYTES,
@@ -401,7 +402,7 @@ static void put_frame(struct peer_out *out)
 
 static void put_event(uint8_t kind, uint8_t argument)
 {
-    fuzz_put_u8(&writer, PIECE_EVENT);
+    fuzz_put_u8(&writer, OP_EVENT);
     fuzz_put_u8(&writer, kind);
     fuzz_put_u8(&writer, argument);
 }
@@ -419,14 +420,14 @@ static void seed_end(fuzz_seed_fn *add, void *owner, const char *name)
     writer.size = 0;
 }
 
-/* An entry with a membership of the voters 1, 2 and 3. */
+/* Returns a configuration entry with voters 1, 2 and 3. */
 static struct raft_entry config_entry(struct raft_pos pos)
 {
     struct membership membership;
     struct arena arena;
     struct slice bytes;
     arena_init(&arena, CHECK_BYTES);
-    membership_make(&membership);
+    membership_build(&membership);
     ASSERT(membership_encode(&membership, &arena, &bytes));
     membership_done(&membership);
     struct entry_header header = { .type = RAFT_ENTRY_CONFIG,
@@ -441,7 +442,7 @@ static struct raft_entry config_entry(struct raft_pos pos)
                                 slice_of(block->data, block->capacity_bytes), block };
 }
 
-/* Each type of message, as a follower in term 3 gets it and as a leader does. */
+/* Every message type, as received in term 3 by a follower and by a leader. */
 static void seeds_raft(fuzz_seed_fn *add, void *owner)
 {
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 5 }, 3, 20);
@@ -476,7 +477,7 @@ static void seeds_raft(fuzz_seed_fn *add, void *owner)
     block_unref(entries.block);
 }
 
-/* A leader of term 3 sends a configuration; then the leader before it leads again. */
+/* The leader of term 3 sends a configuration, and then the previous leader is re-elected. */
 static void seed_configs(fuzz_seed_fn *add, void *owner)
 {
     struct raft_entry entry = config_entry((struct raft_pos){ 3, 5 });
@@ -492,8 +493,8 @@ static void seed_configs(fuzz_seed_fn *add, void *owner)
     block_unref(entry.block);
 }
 
-/* A member that awaits repair hears the end of its leader's log; and a leader hears from such a
- * member. */
+/* A member awaiting repair learns the end of the leader's log, followed by the responses that a
+ * leader receives from such a member. */
 static void seed_repair(fuzz_seed_fn *add, void *owner)
 {
     const struct raft_msg messages[] = {
@@ -534,7 +535,7 @@ static void seed_snapshot(fuzz_seed_fn *add, void *owner)
     seed_end(add, owner, "snapshot");
 }
 
-static void seed_questions(fuzz_seed_fn *add, void *owner)
+static void seed_rpcs(fuzz_seed_fn *add, void *owner)
 {
     struct slice bytes = slice_of_text("a");
     struct peer_join_query query = {
@@ -549,7 +550,7 @@ static void seed_questions(fuzz_seed_fn *add, void *owner)
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
     put_frame(peer_encode_forward_reach(&(struct peer_forward_reach){ 1, 1, 1 }));
     put_frame(peer_encode_join_response(&(struct peer_join_response){ CLUSTER, 4, "no" }));
-    fuzz_put_u8(&writer, PIECE_RECONNECT);
+    fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);
     put_frame(peer_encode_join_query(&query));
     seed_end(add, owner, "questions");
@@ -558,7 +559,7 @@ static void seed_questions(fuzz_seed_fn *add, void *owner)
 static void seed_reader(fuzz_seed_fn *add, void *owner)
 {
     fuzz_put_u8(&writer, CORE_START_VOTERS);
-    fuzz_put_u8(&writer, PIECE_RECONNECT);
+    fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);
     for (uint64_t index = 4; index <= 6; index++)
         put_frame(peer_encode_log_query(
@@ -572,12 +573,12 @@ static void seeds(fuzz_seed_fn *add, void *owner)
 {
     static const uint8_t formation_bytes[] = { 0x08, 0x01 };
     static const uint8_t command[] = { 0x0a, 0x06, 0x0a, 0x01, 'k', 0x12, 0x01, 'v' };
-    formation_make();
+    formation_create();
     seeds_raft(add, owner);
     seed_configs(add, owner);
     seed_repair(add, owner);
     seed_snapshot(add, owner);
-    seed_questions(add, owner);
+    seed_rpcs(add, owner);
     seed_reader(add, owner);
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_ping());
@@ -592,14 +593,14 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     seed_end(add, owner, "others");
     struct peer_hello hello = hello_of(3, OWN);
     fuzz_put_u8(&writer, CORE_START_VOTERS);
-    fuzz_put_u8(&writer, PIECE_RECONNECT);
+    fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);
     put_frame(peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
     put_frame(peer_encode_hello(&hello, "go away", PEER_UNWELCOME_REMOVED));
     seed_end(add, owner, "hellos");
     struct peer_out *out = peer_encode_ping();
     fuzz_put_u8(&writer, CORE_START_VOTERS);
-    fuzz_put_u8(&writer, PIECE_RAW);
+    fuzz_put_u8(&writer, OP_RAW);
     fuzz_put_u16(&writer, out->size);
     fuzz_put(&writer, slice_of(out->bytes, out->size));
     free(out);

@@ -1,5 +1,5 @@
-/* Fuzzes the core alone, with well-typed messages whose fields are close to the core's own values.
- * Impossible messages must be refused, and accepted ones must keep the invariants. */
+/* Fuzzes the Raft core alone, with well-typed messages whose fields are close to the core's own
+ * values. Impossible messages must be rejected, and accepted ones must preserve the invariants. */
 #include "base/assert.h"
 #include "raft/raft_internal.h"
 #include "tests/fuzz/core.h"
@@ -7,7 +7,7 @@
 
 enum { STEPS_MAX = 400, TERMS_BYTES_MAX = 8 };
 
-/* A number close to one that matters, or far from all of them. */
+/* Returns a number that is either close to a significant value or far from all of them. */
 static uint64_t near(struct fuzz_reader *r, const struct core *c, uint64_t around)
 {
     uint8_t pick = fuzz_u8(r);
@@ -55,10 +55,10 @@ struct contents {
     struct raft_config_at configs[TERMS_BYTES_MAX + 1];
 };
 
-/* Some entries are configurations, and the message's list of them may not fit: flags of 0 and 1
- * leave everything correct. */
-static void configs_make(struct fuzz_reader *r, const struct core *c, struct raft_msg *msg,
-                         struct contents *contents)
+/* Turns some entries into configurations. For flags 2 to 4, the message's list of configurations
+ * does not match its entries. */
+static void configs_build(struct fuzz_reader *r, const struct core *c, struct raft_msg *msg,
+                          struct contents *contents)
 {
     uint8_t which = fuzz_u8(r);
     uint8_t flags = which ? fuzz_u8(r) : 0;
@@ -80,9 +80,9 @@ static void configs_make(struct fuzz_reader *r, const struct core *c, struct raf
     msg->append.config_count = count;
 }
 
-/* Entries as the codec leaves them: consecutive, from prev on. Their terms are up to the sender. */
-static void entries_make(struct fuzz_reader *r, const struct core *c, struct raft_msg *msg,
-                         struct contents *contents)
+/* Builds consecutive entries after prev, as the codec would deliver them, with arbitrary terms. */
+static void entries_build(struct fuzz_reader *r, const struct core *c, struct raft_msg *msg,
+                          struct contents *contents)
 {
     char terms[TERMS_BYTES_MAX + 1] = "";
     uint32_t count = fuzz_u8(r) % (TERMS_BYTES_MAX + 1);
@@ -90,21 +90,21 @@ static void entries_make(struct fuzz_reader *r, const struct core *c, struct raf
     for (uint32_t i = 0; i < count; i++)
         terms[i] = (char)('0' + (term + fuzz_u8(r) % 4) % 70);
     if (msg->append.prev.index > RAFT_INDEX_MAX)
-        msg->append.prev.index = RAFT_INDEX_MAX; /* indexes must not wrap; the codec ensures that */
+        msg->append.prev.index = RAFT_INDEX_MAX; /* the codec ensures that indexes do not wrap */
     rig_entries(contents->entries, msg->append.prev.index + 1, terms, 1 + fuzz_u8(r));
     msg->append.entries = contents->entries;
     msg->append.entry_count = count;
-    configs_make(r, c, msg, contents);
+    configs_build(r, c, msg, contents);
 }
 
-/* 0, this member's own repair_id, or another one. */
+/* Returns 0, this member's repair_id, or a different one. */
 static uint64_t repair_id_near(const struct core *c, uint8_t flags)
 {
     return flags & 1 ? raft_repair_id(c->rig.raft) : flags >> 1;
 }
 
-static void body_make(struct fuzz_reader *r, const struct core *c, struct raft_msg *msg,
-                      struct contents *contents)
+static void body_build(struct fuzz_reader *r, const struct core *c, struct raft_msg *msg,
+                       struct contents *contents)
 {
     uint8_t flags = fuzz_u8(r);
     switch (msg->type) {
@@ -120,7 +120,7 @@ static void body_make(struct fuzz_reader *r, const struct core *c, struct raft_m
     case RAFT_MSG_APPEND:
         msg->append.prev = pos_near(r, c);
         msg->append.commit = index_near(r, c);
-        entries_make(r, c, msg, contents);
+        entries_build(r, c, msg, contents);
         return;
     case RAFT_MSG_APPEND_RESULT:
         msg->append_result = (struct raft_msg_append_result){ .rejected = flags & 1,
@@ -167,8 +167,8 @@ static void message(struct fuzz_reader *r, struct core *c)
                             .from = fuzz_u8(r) % 7,
                             .to = 1,
                             .term = term_near(r, c) };
-    body_make(r, c, &msg, &contents);
-    IGNORE(!core_message(c, &msg), "either is an answer");
+    body_build(r, c, &msg, &contents);
+    IGNORE(!core_message(c, &msg), "either result is valid");
     for (uint32_t i = 0; msg.type == RAFT_MSG_APPEND && i < msg.append.entry_count; i++)
         block_unref(contents.entries[i].block);
 }
@@ -188,18 +188,18 @@ static void run(struct slice input)
     core_close(&core);
 }
 
-/* An input begins with the state in which the core starts. Then come events (an even byte: twice
- * the kind; then the argument) and messages (an odd byte; then type, from, term, flags, ...). */
+/* An input starts with the core's initial state, followed by events (an even byte, twice the kind,
+ * then the argument) and messages (an odd byte, then type, from, term, flags, ...). */
 static const uint8_t seed_leader[] = {
-    0,                                                     /* of {1,2,3} */
-    0,  0, 0,  100,                                        /* time to ask for votes */
+    0,                                                     /* voters {1,2,3} */
+    0,  0, 0,  100,                                        /* election timeout */
     1,  1, 2,  8,   3,  2, 0, 1, 1, 2,  0,  2, 2, 0,       /* pre-vote and vote, durable */
     1,  3, 2,  0,   0,  0, 0, 0, 1, 0,  4,  0,             /* appended, applied */
     8,  9, 2,  0,   1,  3, 3, 0, 0, 0,  0,  0, 1, 0, 4, 0, /* a proposal: appended, applied */
-    16, 7, 0,  6,   1,  5, 2, 0, 0, 13,                    /* a read, and its round */
-    6,  3, 12, 0,   12, 1, 1, 6, 3, 0,  44,                /* a flush, links, a member's read */
-    26, 4, 2,  0,   1,  3, 2, 0, 0, 0,  0,  0, 1, 0, 4, 0, /* a joint configuration */
-    26, 0, 2,  0,   1,  3, 2, 0, 0, 0,  0,  0, 1, 0, 4, 0, /* and out of it again */
+    16, 7, 0,  6,   1,  5, 2, 0, 0, 13,                    /* a read and its heartbeat round */
+    6,  3, 12, 0,   12, 1, 1, 6, 3, 0,  44,                /* a flush, links, a follower's read */
+    26, 4, 2,  0,   1,  3, 2, 0, 0, 0,  0,  0, 1, 0, 4, 0, /* enter a joint configuration */
+    26, 0, 2,  0,   1,  3, 2, 0, 0, 0,  0,  0, 1, 0, 4, 0, /* leave it */
     1,  3, 3,  0,   5,  0, 1, 0, 1, 0,                     /* a member awaits repair */
     22, 3, 10, 0,   20, 2, 1, 0, 2, 8,  4,  0, 0,          /* snapshot sent, fetch, transfer */
 };
@@ -207,14 +207,14 @@ static const uint8_t seed_follower[] = { 0, 1, 2, 2, 8, 0, 0, 1, 2, 3, 0, 0, 0, 
                                          1, 4, 2, 0, 0, 3, 1, 1, 4, 0, 6, 2, 1, 2,  2,  0, 0,
                                          2, 1, 1, 2, 0, 9, 0, 1, 8, 2, 0, 0, 2, 0,  24, 23 };
 static const uint8_t seed_configs[] = {
-    2,                                                      /* {1,2}, and 3 and 4 learn */
+    2,                                                      /* voters {1,2}, learners {3,4} */
     1, 2, 2, 0, 0, 2, 1, 3, 2, 0, 0, 9, 3, 0, 9,  17, 2, 0, /* 3 and 2 as voters */
     1, 2, 2, 8, 0, 2, 1, 2, 1, 0, 9, 1, 0, 0, 2,  0,        /* the newer one is dropped */
     1, 2, 2, 0, 0, 2, 1, 2, 1, 0, 9, 1, 2, 0,               /* misplaced */
     1, 2, 2, 0, 0, 2, 1, 2, 1, 0, 9, 1, 0, 7, 24, 18,       /* invalid; a snapshot */
 };
 static const uint8_t seed_repair[] = {
-    8,                                                          /* it awaits repair */
+    8,                                                          /* awaiting repair */
     1, 4, 2, 0, 1, 0, 1, 4, 0, 2, 0, 1, 2, 2, 0, 0, 2, 0, 0, 0, /* heartbeat, a probe */
     2, 0, 1, 4, 2, 0, 1, 0, 1, 4, 0,                            /* durable; heartbeat */
 };

@@ -21,7 +21,7 @@ enum {
     BATCH_AT_PAYLOAD_BYTES = 104,
 };
 
-/* Finds the size of the payload. False: the header cannot be read, but it may still be sealed. */
+/* Gets the payload size. Returns false if the header cannot be parsed; it can still be sealed. */
 static bool payload_find(const uint8_t *bytes, size_t header_bytes, uint64_t *ret_bytes)
 {
     return bytes[ENTRY_AT_FORMAT] == ENTRY_FORMAT && header_bytes >= ENTRY_HEADER_BYTES_MIN &&

@@ -1,4 +1,4 @@
-/* Fuzzes the rows of records in the store's trees, in both formats. */
+/* Fuzzes the record rows of the store's key and rev trees. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -10,7 +10,7 @@
 #include "tests/support/tree_env.h"
 
 enum {
-    FORMAT_WRITTEN = 2, /* for single records; runs have 3 */
+    FORMAT_WRITTEN = 2, /* for single records; runs use format 3 */
     CHECK_BYTES = 4,
     SUM_BYTES = 8,
     MORE_BYTES = 100,
@@ -27,8 +27,8 @@ static void check_seal(struct slice row_key, uint8_t *row, size_t size)
     put_le32(row + size - CHECK_BYTES, (uint32_t)sum);
 }
 
-/* There is only one encoding: a row that is accepted, in a format that is still written, gives the
- * same bytes when it is encoded again. */
+/* Checks that the encoding is canonical: an accepted row in a current format must re-encode to the
+ * same bytes. */
 static void key_row_run(int64_t revision, uint8_t *row, size_t size, bool seals)
 {
     struct key_tree_row_key key;
@@ -49,7 +49,7 @@ static void key_row_run(int64_t revision, uint8_t *row, size_t size, bool seals)
 
 /* ---- the rev tree ---- */
 
-/* For a record in a single row: corrects its sum, if its lengths and the rest make sense. */
+/* Recomputes the checksum of a single-row record, provided that the row otherwise decodes. */
 static void sum_seal(int64_t revision, uint8_t *row, size_t size)
 {
     struct kv_record record = { .mod = { .main = revision } };
@@ -74,13 +74,13 @@ static void rev_chunk_put(struct tree_env *env, MDB_dbi dbi, int64_t revision, u
     ASSERT(mdb_put(env->txn, dbi, &k, &v, 0) == 0);
 }
 
-/* The row is chunk 0, with one more row behind it, which is read if the lengths ask for it. */
+/* Stores the row as chunk 0, followed by a second chunk that is read if the lengths require it. */
 static void rev_row_run(int64_t revision, uint8_t *row, size_t size, bool seals)
 {
     static const uint8_t more[MORE_BYTES];
     static struct tree_env env;
     static MDB_dbi dbi;
-    static bool is_open; /* one environment for the life of the process */
+    static bool is_open; /* one environment for all runs */
     if (!is_open) {
         tree_env_init(&env);
         ASSERT(rev_tree_open(env.txn, &dbi) == STORE_OK);
@@ -103,14 +103,14 @@ static void rev_row_run(int64_t revision, uint8_t *row, size_t size, bool seals)
     if (err == STORE_OK)
         ASSERT(kv_record_sum(&got) == got.sum && got.value.size == got.value_bytes);
     arena_done(&arena);
-    mdb_txn_abort(env.txn); /* one for all runs would fill up with the pages of deleted rows */
+    mdb_txn_abort(env.txn); /* a long transaction would fill up with the pages of deleted rows */
     ASSERT(mdb_txn_begin(env.env, NULL, 0, &env.txn) == 0);
 }
 
 /* ---- both ---- */
 
-/* An input says whether sums are corrected, then has the row's revision (2 bytes) and the row. Each
- * tree gets a copy of exactly the row's size, so that a sanitizer detects reads past its end. */
+/* An input is a flag that selects resealing, the revision (2 bytes) and the row. Each tree gets an
+ * exactly sized copy of the row, so that a sanitizer detects reads past its end. */
 static void row_run(struct slice input)
 {
     struct fuzz_reader r = { input };
@@ -168,8 +168,8 @@ static void row_seeds(fuzz_seed_fn *add, void *owner)
     uint8_t row[KEY_TREE_RUN_ROW_BYTES_MAX];
     size_t size = key_tree_run_encode(slice_of(key.bytes, key.size), run, 3, row);
     seed_add(add, owner, "run", slice_of(row, size - CHECK_BYTES), check);
-    /* A record in two rows. Of the second one only the size is right, so it is read and then
-     * refused. */
+    /* A record in two rows. The second has the right size but wrong contents, so it is read and
+     * then rejected. */
     record = (struct kv_record){ .mod = { .main = 300 }, .create_revision = 300 };
     enum { KEY_BYTES = 80, NUMBERS_BYTES = 15 };
     record.value_bytes = REV_TREE_CHUNK_BYTES + MORE_BYTES - NUMBERS_BYTES - KEY_BYTES;

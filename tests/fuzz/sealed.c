@@ -1,4 +1,4 @@
-/* Fuzzes a file of a backup, and the header of an encrypted one. */
+/* Fuzzes backup files, including the header of an encrypted one. */
 #include <openssl/evp.h>
 #include <stdlib.h>
 
@@ -18,7 +18,7 @@ static bool read_from(void *owner, uint64_t offset, uint8_t *to, size_t size)
     return true;
 }
 
-/* Makes the checksums of head, frames and index right, as far as there are such. */
+/* Recomputes the checksums of the head, frames and index, as far as they can be located. */
 static void reseal(uint8_t *file, size_t size)
 {
     static uint8_t summed[2 * FUZZ_INPUT_BYTES_MAX];

@@ -1,5 +1,5 @@
-/* Fuzzes other things that operators, clients and members send: memberships, formation records,
- * flags and configuration files, requests. */
+/* Fuzzes the remaining input from operators, clients and members: memberships, formation records,
+ * flags, configuration files and requests. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -46,8 +46,8 @@ static void membership_three(struct membership *m)
 
 /* ---- memberships ---- */
 
-/* First byte even: an encoded membership; if it is accepted, it is encoded and must be accepted
- * again. Odd: --initial-cluster. */
+/* If the first byte is even, the rest is an encoded membership; if odd, an --initial-cluster value.
+ * Whatever is accepted must survive encoding and decoding. */
 static void membership_run(struct slice input)
 {
     struct fuzz_reader r = { input };
@@ -67,7 +67,7 @@ static void membership_run(struct slice input)
         ASSERT(membership_encode(&m, &arena, &bytes));
         ASSERT(membership_decode(&again, bytes) == MEMBERSHIP_OK);
         ASSERT(again.member_count == m.member_count);
-        IGNORE(membership_cluster_id(&m) == 0, "of any members");
+        IGNORE(membership_cluster_id(&m) == 0, "any result is valid");
         arena_done(&arena);
     }
     free(text);
@@ -97,7 +97,8 @@ const struct fuzz_target fuzz_membership = { "membership", 30000, membership_run
 
 static const uint8_t own_incarnation[MEMBERSHIP_INCARNATION_BYTES] = { 1 };
 
-/* First byte even: the record in the data directory. Odd: a record that a member announces. */
+/* If the first byte is even, the rest is the record saved in the data directory; if odd, a record
+ * announced by another member. */
 static void formation_run(struct slice input)
 {
     static struct formation f;
@@ -115,7 +116,7 @@ static void formation_run(struct slice input)
     if (formation_open(&f, &options, &effects) == FORMATION_OK && is_announced) {
         IGNORE(formation_on_hello(&f, m.members[1].id, own_incarnation, formation_hello_hash(&f),
                                   &final, &effects) != NULL,
-               "either is an answer");
+               "either result is valid");
         if (effects.save)
             formation_on_saved(&f, &effects);
         IGNORE(!formation_on_announce(&f, m.members[1].id, r.left, &effects), "likewise");
@@ -155,7 +156,7 @@ const struct fuzz_target fuzz_formation = { "formation", 20000, formation_run, f
 
 /* ---- flags and files ---- */
 
-/* One argument per line. --config-file is left out, since it would read any file. */
+/* Parses one argument per line. Skips --config-file, which would read an arbitrary file. */
 static void flags_run(struct options *o, char *text, struct error *error)
 {
     char *arguments[ARGUMENTS_MAX + 2] = { "holdfastd" };
@@ -167,7 +168,7 @@ static void flags_run(struct options *o, char *text, struct error *error)
         if (strstr(line, "config-file") == NULL)
             arguments[count++] = line;
     }
-    IGNORE(!options_parse(o, count, arguments, environment, error), "either is an answer");
+    IGNORE(!options_parse(o, count, arguments, environment, error), "either result is valid");
 }
 
 static void file_run(struct options *o, struct slice bytes, struct error *error)
@@ -179,11 +180,11 @@ static void file_run(struct options *o, struct slice bytes, struct error *error)
     ASSERT(snprintf(argument, sizeof argument, "--config-file=/proc/self/fd/%d", fd) > 0);
     char *arguments[] = { "holdfastd", argument, NULL };
     char *environment[] = { NULL };
-    IGNORE(!options_parse(o, 2, arguments, environment, error), "either is an answer");
+    IGNORE(!options_parse(o, 2, arguments, environment, error), "either result is valid");
     close(fd);
 }
 
-/* First byte even: a configuration file. Odd: a command line. */
+/* If the first byte is even, the rest is a configuration file; if odd, a command line. */
 static void options_run(struct slice input)
 {
     static struct options o;
@@ -259,7 +260,7 @@ static void repack_check(const ProtobufCMessage *message)
     arena_done(&arena);
 }
 
-/* The first byte says which request; then come its bytes. */
+/* The first byte selects the request type, and the rest is the encoded request. */
 static void request_run(struct slice input)
 {
     struct fuzz_reader r = { input };

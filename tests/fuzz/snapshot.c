@@ -1,4 +1,4 @@
-/* Fuzzes the chunks of a snapshot: by themselves, and in a sink. */
+/* Fuzzes snapshot chunks, both individually and through a sink. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -40,7 +40,7 @@ struct chunk {
     uint8_t bytes[CHUNK_BYTES_MAX];
 };
 
-/* ---- a stream, as it should be ---- */
+/* ---- a valid stream ---- */
 
 static size_t row_put(uint8_t *to, const struct kv_record *record)
 {
@@ -52,8 +52,8 @@ static size_t row_put(uint8_t *to, const struct kv_record *record)
     return SNAPSHOT_ROW_HEADER_BYTES + record->key.size + record->value.size;
 }
 
-/* Makes five rows; ends[i] is the number of bytes up to the end of row i. */
-static size_t rows_make(uint8_t *to, size_t ends[5])
+/* Encodes five rows, and sets ends[i] to the end offset of row i. */
+static size_t rows_build(uint8_t *to, size_t ends[5])
 {
     static const uint8_t value[120] = { 'v' };
     size_t size = 0;
@@ -67,8 +67,8 @@ static size_t rows_make(uint8_t *to, size_t ends[5])
     return size;
 }
 
-/* The second chunk begins in the middle of a row. */
-static void stream_make(struct chunk chunks[CHUNKS])
+/* Builds a stream whose second chunk starts in the middle of a row. */
+static void stream_build(struct chunk chunks[CHUNKS])
 {
     static uint8_t rows[CHUNK_BYTES_MAX];
     struct arena arena;
@@ -76,7 +76,7 @@ static void stream_make(struct chunk chunks[CHUNKS])
     size_t ends[5];
     arena_init(&arena, META_ARENA_BYTES);
     ASSERT(snapshot_meta_encode(&base_meta, &arena, &meta));
-    size_t cuts[CHUNKS + 1] = { 0, 0, 0, rows_make(rows, ends) };
+    size_t cuts[CHUNKS + 1] = { 0, 0, 0, rows_build(rows, ends) };
     cuts[1] = ends[0] + 70;
     cuts[2] = ends[3];
     static const uint64_t rows_totals[CHUNKS] = { 1, 4, 5 };
@@ -101,7 +101,7 @@ static void stream_make(struct chunk chunks[CHUNKS])
     arena_done(&arena);
 }
 
-/* ---- right sums for wrong contents ---- */
+/* ---- resealing ---- */
 
 static void rows_reseal(uint8_t *bytes, size_t size)
 {
@@ -134,14 +134,14 @@ static void chunk_reseal(struct chunk *chunk, uint64_t chain_before)
     reseal_chunk(chunk->bytes, chunk->size);
 }
 
-/* ---- chunks by themselves ---- */
+/* ---- individual chunks ---- */
 
-/* An input says which chunk of the stream, and whether it is sealed again; then come patches: place
- * (2 bytes), length, bytes. */
+/* Reads a chunk from the input: a byte that selects the chunk and whether to reseal it, then
+ * patches, each an offset (2 bytes), a length and data. */
 static void chunk_read(struct fuzz_reader *r, struct chunk *ret_chunk, uint64_t chain_before)
 {
     struct chunk stream[CHUNKS];
-    stream_make(stream);
+    stream_build(stream);
     uint8_t which = fuzz_u8(r);
     uint8_t patches = fuzz_u8(r);
     *ret_chunk = stream[which % CHUNKS];
@@ -153,13 +153,13 @@ static void chunk_read(struct fuzz_reader *r, struct chunk *ret_chunk, uint64_t 
         if (patch.size > 0)
             memcpy(ret_chunk->bytes + at, patch.data, patch.size);
         if (patches & 8 && at + patch.size > 0)
-            ret_chunk->size = at + patch.size; /* the chunk ends there */
+            ret_chunk->size = at + patch.size; /* truncate the chunk after the patch */
     }
     if (patches % 8 > 0 && which % 4 != 0)
         chunk_reseal(ret_chunk, chain_before);
 }
 
-/* A copy of exactly the chunk's size, so that a sanitizer detects reads past its end. */
+/* Returns an exactly sized copy, so that a sanitizer detects reads past its end. */
 static struct slice copy_of(const struct chunk *chunk)
 {
     uint8_t *copy = malloc(chunk->size);
@@ -183,7 +183,7 @@ static void chunk_run(struct slice input)
         struct slice again;
         arena_init(&arena, META_ARENA_BYTES);
         ASSERT(SNAPSHOT_HEADER_BYTES + meta_bytes.size + rows.size == bytes.size);
-        IGNORE(!snapshot_chain_holds(&header, meta_bytes, rows, 0), "either is an answer");
+        IGNORE(!snapshot_chain_holds(&header, meta_bytes, rows, 0), "either result is valid");
         if (snapshot_meta_decode(meta_bytes, &arena, &meta) == SNAPSHOT_OK)
             ASSERT(snapshot_meta_encode(&meta, &arena, &again));
         arena_done(&arena);
@@ -206,9 +206,9 @@ static void chunk_seeds(fuzz_seed_fn *add, void *owner)
 const struct fuzz_target fuzz_snapshot_chunk = { "snapshot_chunk", 20000, chunk_run, chunk_seeds,
                                                  NULL };
 
-/* ---- into a sink ---- */
+/* ---- the sink ---- */
 
-/* A complete snapshot can replace the store, which is then at the snapshot's position. */
+/* Checks that a complete snapshot can replace the store, leaving it at the snapshot's position. */
 static void installed_check(struct store_rig *rig, const struct snapshot_meta *meta)
 {
     ASSERT(store_switch(snapshot_rig_dir(rig)) == STORE_OK);

@@ -1,4 +1,4 @@
-/* Fuzzes what the disk may hold: log entries, the journal's pages and files, the identity, the
+/* Fuzzes on-disk data: log entries, journal pages and files, the identity, the repair mark and the
  * store's meta row. */
 #include <stdlib.h>
 #include <unistd.h>
@@ -16,7 +16,7 @@
 #include "tests/support/store_rig.h"
 #include "tests/support/tree_env.h"
 
-/* A copy of exactly the bytes' size, so that a sanitizer detects reads past its end. */
+/* Returns an exactly sized copy, so that a sanitizer detects reads past its end. */
 static uint8_t *copy_of(struct slice bytes)
 {
     uint8_t *copy = malloc(bytes.size + (bytes.size == 0));
@@ -26,7 +26,7 @@ static uint8_t *copy_of(struct slice bytes)
     return copy;
 }
 
-/* The first byte of an input says whether checksums are corrected. */
+/* The first byte of an input selects whether checksums are recomputed. */
 static bool wants_seal(struct fuzz_reader *r)
 {
     return fuzz_u8(r) % 4 != 0;
@@ -43,8 +43,7 @@ static void add_sealed(fuzz_seed_fn *add, void *owner, const char *name, struct 
 
 /* ---- entries ---- */
 
-/* There is only one encoding: an entry that is accepted gives the same bytes when it is sealed
- * again. */
+/* Checks that the encoding is canonical: an accepted entry must re-encode to the same bytes. */
 static void entry_check(struct slice bytes, struct entry_header header)
 {
     uint8_t *again = copy_of(bytes);
@@ -97,22 +96,22 @@ static void entry_seeds(fuzz_seed_fn *add, void *owner)
 
 const struct fuzz_target fuzz_entry = { "entry", 60000, entry_run, entry_seeds, NULL };
 
-/* ---- pages and batches by themselves ---- */
+/* ---- individual pages and batches ---- */
 
 enum { SEGMENT_BYTES = 64 << 10, SEGMENTS = 3, SLOT_FILE_BYTES = 2 * JOURNAL_ALIGN_BYTES };
 
 static const uint8_t incarnation[INCARNATION_BYTES] = { 0x5a };
 
-static struct journal_owner owner_of_all(void)
+static struct journal_owner test_owner(void)
 {
     return journal_owner_of(7, incarnation);
 }
 
-/* Two pages; the input sets the beginning of each. */
+/* Decodes two pages, each starting with half of the input. */
 static void page_run(struct slice input)
 {
     struct fuzz_reader r = { input };
-    struct journal_owner owner = owner_of_all();
+    struct journal_owner owner = test_owner();
     bool seals = wants_seal(&r);
     uint8_t *pages = calloc(2, JOURNAL_ALIGN_BYTES);
     ASSERT(pages != NULL);
@@ -139,7 +138,7 @@ static void page_run(struct slice input)
 
 static void page_seeds(fuzz_seed_fn *add, void *owner)
 {
-    struct journal_owner of = owner_of_all();
+    struct journal_owner of = test_owner();
     static uint8_t bytes[2 * JOURNAL_ALIGN_BYTES];
     static const char *const names[] = { "segment", "hard", "mark" };
     for (int kind = JOURNAL_PAGE_SEGMENT; kind <= JOURNAL_PAGE_MARK; kind++) {
@@ -168,7 +167,7 @@ static const char *const file_names[] = { "00000001.seg", "00000002.seg", "00000
 enum { FILES = sizeof file_names / sizeof file_names[0] };
 
 /* Positions to which the fourth batch may reset the log. */
-static const struct raft_pos reset_poses[] = {
+static const struct raft_pos reset_positions[] = {
     [JOURNAL_RESET_NONE] = { 0, 0 },
     [JOURNAL_RESET_DROP] = { 2, 9 },
     [JOURNAL_RESET_KEEP] = { 1, 2 },
@@ -179,10 +178,10 @@ static size_t file_bytes(size_t i)
     return i < SEGMENTS ? SEGMENT_BYTES : SLOT_FILE_BYTES;
 }
 
-/* Five batches in their files, as the encoders write them; the fourth one may be a reset. */
+/* Encodes a valid journal of five batches, of which the fourth may be a reset. */
 static void journal_image(uint8_t image[FILES][SEGMENT_BYTES], enum journal_reset reset)
 {
-    struct journal_owner owner = owner_of_all();
+    struct journal_owner owner = test_owner();
     struct journal_page page = { .number = 1, .a = SEGMENT_BYTES };
     memset(image, 0, FILES * SEGMENT_BYTES);
     journal_page_encode(image[0], JOURNAL_PAGE_SEGMENT, &owner, &page);
@@ -204,7 +203,7 @@ static void journal_image(uint8_t image[FILES][SEGMENT_BYTES], enum journal_rese
             journal_page_encode(image[1], JOURNAL_PAGE_SEGMENT, &owner, &page);
             at = JOURNAL_ALIGN_BYTES;
             header.reset = reset;
-            header.reset_pos = reset_poses[reset];
+            header.reset_pos = reset_positions[reset];
         }
         header.prev = prev = header.reset == JOURNAL_RESET_DROP ? header.reset_pos : prev;
         struct raft_entry entry =
@@ -253,7 +252,7 @@ static void on_journal_closed(void *owner)
     *(bool *)owner = true;
 }
 
-/* Returns how many entries came back; -1: the journal cannot be opened. */
+/* Returns the number of recovered entries, or -1 if the journal cannot be opened. */
 static int64_t journal_try(struct fake_io *fake, const struct journal_options *options,
                            struct raft_pos flushed)
 {
@@ -272,7 +271,8 @@ static int64_t journal_try(struct fake_io *fake, const struct journal_options *o
     return count;
 }
 
-/* A journal that was opened, salvaged or not, is whole: it opens again, with the same entries. */
+/* Checks that a journal that opens once, with or without salvage, opens again with the same number
+ * of entries. */
 static void journal_check(uint8_t image[FILES][SEGMENT_BYTES], struct raft_pos flushed,
                           bool salvage)
 {
@@ -291,7 +291,7 @@ static void journal_check(uint8_t image[FILES][SEGMENT_BYTES], struct raft_pos f
     };
     bool found;
     struct raft_pos pos;
-    IGNORE(journal_find_reset(&options, &found, &pos) != JOURNAL_OK, "either is an answer");
+    IGNORE(journal_find_reset(&options, &found, &pos) != JOURNAL_OK, "either result is valid");
     int64_t count = journal_try(fake, &options, flushed);
     options.salvage = false;
     if (count >= 0)
@@ -312,14 +312,14 @@ static enum journal_reset reset_of(uint8_t flags)
     return flags & JOURNAL_INPUT_KEEP ? JOURNAL_RESET_KEEP : JOURNAL_RESET_NONE;
 }
 
-/* The store's position: one of the base image, or any other. */
+/* Returns the store's position, which may or may not exist in the base image. */
 static struct raft_pos flushed_of(uint64_t index)
 {
     return (struct raft_pos){ index == 0 ? 0 : index > 8 ? 2 : 1 + index / 3, index };
 }
 
-/* An input says whether to seal and which image, and how far the store is; then come patches: file,
- * place (2 bytes), length, bytes. */
+/* An input is a flags byte (resealing, salvage, image) and the store's index, followed by patches,
+ * each a file, an offset (2 bytes), a length and data. */
 static void journal_run(struct slice input)
 {
     static uint8_t image[FILES][SEGMENT_BYTES];
@@ -336,13 +336,13 @@ static void journal_run(struct slice input)
         if (patch.size > 0)
             memcpy(image[file] + at, patch.data, patch.size);
     }
-    struct journal_owner owner = owner_of_all();
+    struct journal_owner owner = test_owner();
     if (flags % 4 != 0)
         reseal_journal(image[0], sizeof image, &owner);
     journal_check(image, flushed_of(flushed), flags & JOURNAL_INPUT_SALVAGE);
 }
 
-/* Seeds for the fields of pages and batches, so that mutations reach them. */
+/* Seeds that patch individual page and batch fields, so that mutations reach them. */
 static void journal_seeds(fuzz_seed_fn *add, void *owner)
 {
     static const uint8_t none[] = { 1, 0 };
@@ -389,7 +389,7 @@ const struct fuzz_target fuzz_journal = { "journal", 1200, journal_run, journal_
 
 /* ---- small files ---- */
 
-static void file_make(struct io *io, int dir_fd, const char *name, struct slice bytes)
+static void file_create(struct io *io, int dir_fd, const char *name, struct slice bytes)
 {
     int fd = io->ops->file_open(io, dir_fd, name, IO_OPEN_CREATE);
     ASSERT(fd >= 0);
@@ -410,7 +410,7 @@ static void identity_run(struct slice input)
     struct fake_io *fake = fake_io_new(1);
     struct io *io = fake_io_io(fake);
     int root_fd = fake_io_root(fake);
-    file_make(io, root_fd, "identity", slice_of(copy, r.left.size));
+    file_create(io, root_fd, "identity", slice_of(copy, r.left.size));
     struct identity *identity = calloc(1, sizeof *identity);
     ASSERT(identity != NULL);
     if (identity_load(io, root_fd, identity) == IDENTITY_OK)
@@ -441,7 +441,7 @@ const struct fuzz_target fuzz_identity = { "identity", 20000, identity_run, iden
 
 /* ---- the repair mark ---- */
 
-/* Any content of the file counts as a mark. A known mark is read as it was written. */
+/* Checks that any file content loads as a valid mark, which then round-trips. */
 static void repair_mark_run(struct slice input)
 {
     struct fuzz_reader r = { input };
@@ -452,7 +452,7 @@ static void repair_mark_run(struct slice input)
     struct fake_io *fake = fake_io_new(1);
     struct io *io = fake_io_io(fake);
     int root_fd = fake_io_root(fake);
-    file_make(io, root_fd, REPAIR_MARK_NAME, slice_of(copy, r.left.size));
+    file_create(io, root_fd, REPAIR_MARK_NAME, slice_of(copy, r.left.size));
     struct repair_mark mark;
     struct repair_mark again;
     if (repair_mark_load(io, root_fd, &mark) == REPAIR_MARK_OK) {
@@ -493,7 +493,7 @@ static void meta_run(struct slice input)
 {
     static struct tree_env env;
     static MDB_dbi dbi;
-    static bool is_open; /* one environment for the life of the process */
+    static bool is_open; /* one environment for all runs */
     if (!is_open) {
         tree_env_init(&env);
         ASSERT(mdb_dbi_open(env.txn, "meta", MDB_CREATE, &dbi) == 0);
@@ -515,7 +515,7 @@ static void meta_run(struct slice input)
         ASSERT(meta.state.log_start.index <= meta.state.applied.index);
         ASSERT(store_meta_put(env.txn, dbi, &meta) == STORE_OK);
     }
-    IGNORE(store_meta_visible(env.txn, dbi, &visible) != STORE_OK, "either is an answer");
+    IGNORE(store_meta_visible(env.txn, dbi, &visible) != STORE_OK, "either result is valid");
     arena_done(&arena);
 }
 

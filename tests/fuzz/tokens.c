@@ -1,4 +1,4 @@
-/* Fuzzes the tokens that clients show. Only what the harness has signed may be accepted. */
+/* Fuzzes client auth tokens. Only tokens that the harness has signed may be accepted. */
 #include <openssl/hmac.h>
 #include <openssl/pem.h>
 #include <stdio.h>
@@ -17,10 +17,10 @@ enum { WALL_MS = 5000 };
 /* The first byte of an input. */
 enum kind {
     SIMPLE,        /* a token */
-    SIMPLE_SIGNED, /* a user's name */
-    JWT_SIGNED,    /* header and claims as JSON, a line each */
-    JWT_ENCODED,   /* the two as they are in a token; it is signed here */
-    JWT,           /* a token; a kind for each method */
+    SIMPLE_SIGNED, /* a user name */
+    JWT_SIGNED,    /* header and claims as JSON, one per line */
+    JWT_ENCODED,   /* header and claims already in base64; signed here */
+    JWT,           /* a token; one kind per signing method */
     KINDS = JWT + 5,
 };
 
@@ -29,20 +29,20 @@ static struct fuzz_writer writer;
 
 static void simple_run(struct slice text, bool signs)
 {
-    char made[TOKEN_TEXT_BYTES_MAX];
+    char signed_text[TOKEN_TEXT_BYTES_MAX];
     uint8_t bytes[TOKEN_BYTES_MAX];
     struct token token = { .user = text };
     if (!signs) {
         ASSERT(!token_verify(text, keys, 2, bytes, &token));
     } else if (text.size > 0 && text.size <= AUTH_NAME_BYTES_MAX) {
-        size_t size = token_sign(&token, &keys[1], made);
-        ASSERT(token_verify(slice_of(made, size), keys, 2, bytes, &token));
+        size_t size = token_sign(&token, &keys[1], signed_text);
+        ASSERT(token_verify(slice_of(signed_text, size), keys, 2, bytes, &token));
         ASSERT(slice_equal(token.user, text));
     }
 }
 
-/* Takes the key; NULL: SECRET. */
-static struct jwt *jwt_make(const char *method, EVP_PKEY *key)
+/* Takes ownership of the key. If it is NULL, uses SECRET. */
+static struct jwt *jwt_create(const char *method, EVP_PKEY *key)
 {
     char path[64];
     struct error error;
@@ -58,16 +58,16 @@ static struct jwt *jwt_make(const char *method, EVP_PKEY *key)
     return jwt;
 }
 
-/* Keys take long to make, so they are kept. */
+/* Key generation is slow, so the keys are cached. */
 static const struct jwt *jwt_of(unsigned kind)
 {
     static struct jwt *all[KINDS - JWT];
     if (!all[0]) {
-        all[0] = jwt_make("HS256", NULL);
-        all[1] = jwt_make("RS256", EVP_PKEY_Q_keygen(NULL, NULL, "RSA", (size_t)1024));
-        all[2] = jwt_make("PS256", EVP_PKEY_Q_keygen(NULL, NULL, "RSA", (size_t)1024));
-        all[3] = jwt_make("ES256", EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256"));
-        all[4] = jwt_make("EdDSA", EVP_PKEY_Q_keygen(NULL, NULL, "ED25519"));
+        all[0] = jwt_create("HS256", NULL);
+        all[1] = jwt_create("RS256", EVP_PKEY_Q_keygen(NULL, NULL, "RSA", (size_t)1024));
+        all[2] = jwt_create("PS256", EVP_PKEY_Q_keygen(NULL, NULL, "RSA", (size_t)1024));
+        all[3] = jwt_create("ES256", EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256"));
+        all[4] = jwt_create("EdDSA", EVP_PKEY_Q_keygen(NULL, NULL, "ED25519"));
     }
     return all[kind - JWT];
 }

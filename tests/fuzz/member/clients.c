@@ -18,8 +18,8 @@ enum {
     CLIENTS = 2 * PRINCIPALS * PROTOCOLS,
     TOKEN_BYTES = 256,
     HTTP2_HEADER_BYTES = 9,
-    FRAME_BYTES_MAX = 16384, /* the default of HTTP/2 */
-    SPLIT_FRAMES_MAX = 32,   /* of one message; the rest goes in full frames */
+    FRAME_BYTES_MAX = 16384, /* the HTTP/2 default */
+    SPLIT_FRAMES_MAX = 32,   /* per message; the rest is sent in full frames */
     JSON_BYTES_MAX = 8 * RECIPE_MESSAGE_BYTES_MAX,
     WEBSOCKET_FIN = 0x80,
     WEBSOCKET_TEXT = 1,
@@ -33,8 +33,8 @@ struct client {
     enum principal principal;
     enum protocol protocol;
     int fd;
-    const struct api_method *method; /* of the last call on this connection; NULL: none */
-    uint32_t stream_id;              /* of that call, in HTTP/2 */
+    const struct api_method *method; /* the last call on this connection; NULL: none */
+    uint32_t stream_id;              /* that call's HTTP/2 stream */
     size_t split_bytes;              /* 0: frames are as large as possible */
     size_t pad_gap;                  /* 0: no padding; see request_pad */
     const char *header;              /* NULL: no extra header */
@@ -176,7 +176,7 @@ static void websocket_frame_put(uint8_t first, struct slice payload)
     fuzz_put_u8(&out, MASKED | (payload.size > SHORT_MAX ? SHORT_MAX + 1 : (unsigned)payload.size));
     if (payload.size > SHORT_MAX)
         fuzz_put_u16(&out, __builtin_bswap16((uint16_t)payload.size));
-    fuzz_put(&out, slice_of("\0\0\0", 4)); /* a mask that changes nothing */
+    fuzz_put(&out, slice_of("\0\0\0", 4)); /* an all-zero mask */
     fuzz_put(&out, payload);
 }
 
@@ -187,23 +187,24 @@ static void chunk_put(struct slice payload)
     put_format("\r\n");
 }
 
-/* A split message ends with an empty frame, where the protocol has those. */
+/* Sends a message in frames. A split message ends with an empty frame if the protocol allows
+ * one. */
 static void frames_send(const struct client *c, struct slice message, bool ends_call)
 {
     struct fuzz_reader r = { message };
     bool is_last = false;
     for (unsigned i = 0; !is_last; i++) {
         bool is_split = c->split_bytes > 0 && i < SPLIT_FRAMES_MAX;
-        struct slice piece = fuzz_take(&r, is_split ? c->split_bytes : FRAME_BYTES_MAX);
-        is_last = c->split_bytes > 0 ? piece.size == 0 : r.left.size == 0;
+        struct slice fragment = fuzz_take(&r, is_split ? c->split_bytes : FRAME_BYTES_MAX);
+        is_last = c->split_bytes > 0 ? fragment.size == 0 : r.left.size == 0;
         if (c->protocol == PROTOCOL_GRPC)
             http2_frame_put(NGHTTP2_DATA, is_last && ends_call ? NGHTTP2_FLAG_END_STREAM : 0,
-                            c->stream_id, piece);
+                            c->stream_id, fragment);
         else if (c->protocol == PROTOCOL_WEBSOCKET)
             websocket_frame_put((is_last ? WEBSOCKET_FIN : 0) | (i == 0 ? WEBSOCKET_TEXT : 0),
-                                piece);
-        else if (piece.size > 0)
-            chunk_put(piece);
+                                fragment);
+        else if (fragment.size > 0)
+            chunk_put(fragment);
         if (c->protocol == PROTOCOL_JSON && is_last && ends_call)
             chunk_put(slice_of(NULL, 0));
         out_send(c);
@@ -256,13 +257,14 @@ static void grpc_headers_send(struct client *c, const struct api_method *method)
         hpack_put(&block, c->header, header_value(c));
     struct fuzz_reader r = { slice_of(block.bytes, block.size) };
     for (uint8_t type = NGHTTP2_HEADERS; r.left.size > 0; type = NGHTTP2_CONTINUATION) {
-        struct slice piece = fuzz_take(&r, FRAME_BYTES_MAX);
-        http2_frame_put(type, r.left.size == 0 ? NGHTTP2_FLAG_END_HEADERS : 0, c->stream_id, piece);
+        struct slice fragment = fuzz_take(&r, FRAME_BYTES_MAX);
+        http2_frame_put(type, r.left.size == 0 ? NGHTTP2_FLAG_END_HEADERS : 0, c->stream_id,
+                        fragment);
     }
     out_send(c);
 }
 
-/* One stored block (RFC 1951 §3.2.4): the gunzip target covers compression itself. */
+/* Writes a single stored block (RFC 1951 §3.2.4). The gunzip target covers real compression. */
 static void gzip_put(struct fuzz_writer *w, struct slice bytes)
 {
     uint8_t trailer[8];
@@ -289,7 +291,7 @@ static struct slice grpc_encode(const struct client *c, struct slice message)
 
 /* ---- JSON and WebSocket ---- */
 
-/* A message that cannot be decoded is sent as it is, so raw bytes can be any JSON text. */
+/* A message that cannot be decoded is sent as is, so raw bytes can produce any JSON text. */
 static struct slice json_encode(const ProtobufCMessageDescriptor *type, struct slice message)
 {
     static uint8_t text[JSON_BYTES_MAX];
@@ -308,7 +310,8 @@ static struct slice json_encode(const ProtobufCMessageDescriptor *type, struct s
     return message;
 }
 
-/* Follows the path of the request line. The caller adds the last headers and the empty line. */
+/* Completes the request line after the path, and writes the common headers. The caller adds any
+ * others and the blank line. */
 static void http1_headers_put(const struct client *c)
 {
     const char *token = clients.tokens[c->principal];
@@ -354,7 +357,8 @@ static bool client_streams(const struct api_method *method)
     return method->traits & API_CLIENT_STREAMS;
 }
 
-/* Appends tiny unknown fields: `gap` fewer than fill a call's arena when they are decoded. */
+/* Pads the message with tiny unknown fields, `gap` fewer than would fill a call's arena when
+ * decoded. */
 static struct slice request_pad(const ProtobufCMessageDescriptor *type, struct slice message,
                                 size_t gap)
 {
@@ -379,8 +383,8 @@ static struct slice request_pad(const ProtobufCMessageDescriptor *type, struct s
     return slice_of(padded, message.size + (low > gap ? low - gap : 0) * FIELD_BYTES);
 }
 
-static struct slice request_make(const struct client *c, const struct api_method *method,
-                                 struct recipe *r)
+static struct slice request_build(const struct client *c, const struct api_method *method,
+                                  struct recipe *r)
 {
     struct slice message = recipe_message(r, method->request);
     if (c->protocol == PROTOCOL_GRPC && c->pad_gap > 0)
@@ -392,7 +396,7 @@ static struct slice request_make(const struct client *c, const struct api_method
 
 void client_call(struct client *c, const struct api_method *method, struct recipe *r)
 {
-    struct slice request = request_make(c, method, r);
+    struct slice request = request_build(c, method, r);
     bool has_length =
         c->protocol == PROTOCOL_JSON && !client_streams(method) && c->split_bytes == 0;
     if (c->protocol == PROTOCOL_GRPC) {
@@ -416,7 +420,7 @@ void client_call(struct client *c, const struct api_method *method, struct recip
 void client_more(struct client *c, struct recipe *r)
 {
     if (c->method)
-        frames_send(c, request_make(c, c->method, r), false);
+        frames_send(c, request_build(c, c->method, r), false);
 }
 
 void client_end(struct client *c, struct recipe *r)
@@ -518,7 +522,7 @@ const char *clients_request(enum principal principal, const char *path, const ch
     harness_stall_clients(false);
     c->principal = principal;
     reconnect(c);
-    for (unsigned i = 0; i < CLIENTS && c->fd < 0; i++) { /* the harness has no connection left */
+    for (unsigned i = 0; i < CLIENTS && c->fd < 0; i++) { /* the harness is out of connections */
         hang_up(&clients.all[i]);
         harness_pass(TICK_MS);
         reconnect(c);

@@ -10,7 +10,7 @@
 #include "server/node/inspect.h"
 #include "tests/fuzz/member/harness.h"
 
-/* In base64, as in JSON. */
+/* Base64, as in JSON requests. */
 #define SECRET_KEY    "dmF1bHQtUXg3WnAy"
 #define SECRET_VALUE  "dmFsdWUtSGszV205"
 #define LIMITED_VALUE "aW5uZXItVGI1SnI4"
@@ -29,7 +29,7 @@ static uint64_t membership_changes(void)
 
 static const struct secret {
     const char *forms[2];
-    enum principal reader; /* the least privileged one */
+    enum principal reader; /* the least privileged principal that may read it */
     bool is_value;
 } secrets[] = {
     { { "vault-Qx7Zp2", SECRET_KEY }, PRINCIPAL_ROOT, false },
@@ -64,13 +64,13 @@ static const struct {
     { "/v3/auth/enable", "{}" },
 };
 
-/* Every change of a key before or after the limited user's prefix. */
+/* Watches for every change to a key outside the limited user's prefix. */
 static const char history_outside[] =
     "{'create_request':{'key':'AA==','range_end':'YXBwLw==','start_revision':2}}"
     "{'create_request':{'key':'YXBwMA==','range_end':'AA==','start_revision':2}}";
 
 static struct cluster {
-    enum principal highest; /* that has acted */
+    enum principal highest; /* the most privileged principal that has acted */
     struct machine_state state;
     uint64_t membership_changes;
     uint64_t auth_epoch;
@@ -84,12 +84,12 @@ static void expect(bool holds, const char *claim, struct slice evidence)
     if (holds)
         return;
     fprintf(stderr, "oracle failed: %s\n", claim);
-    IGNORE(fwrite(evidence.data, 1, evidence.size, stderr) == 0, "the abort follows");
+    IGNORE(fwrite(evidence.data, 1, evidence.size, stderr) == 0, "about to abort");
     fputc('\n', stderr);
     abort();
 }
 
-/* Does not use memmem or memcmp, whose arguments libFuzzer copies into its inputs. */
+/* Counts matches without memmem or memcmp, whose arguments libFuzzer copies into its inputs. */
 static size_t occurrences(struct slice bytes, struct slice text)
 {
     size_t count = 0;
@@ -109,7 +109,7 @@ static size_t occurrences(struct slice bytes, struct slice text)
 
 /* ---- secrets ---- */
 
-/* Looks for the first 1/divisor of the secret, in either form. */
+/* Searches for the first 1/divisor of the secret, in either encoding. */
 static bool has_secret(struct slice bytes, const struct secret *secret, size_t divisor)
 {
     for (size_t i = 0; i < 2; i++) {
@@ -213,13 +213,13 @@ void cluster_before(enum principal principal)
     cluster.highest = principal;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void cluster_open(struct slice input)
 {
     cluster = (struct cluster){ 0 };
-    /* libFuzzer also sees the member's own comparisons, so an input can learn a secret. The member
-     * may echo that one. */
+    /* libFuzzer also observes the member's own comparisons, so an input can learn a secret. The
+     * member is allowed to echo such a secret. */
     for (size_t i = 0; i < SECRETS; i++)
         cluster.is_guessed[i] = has_secret(input, &secrets[i], 2);
     harness_open();

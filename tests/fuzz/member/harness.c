@@ -24,7 +24,7 @@
 enum {
     PEER_PORT = 2380,
     LEARNER_PORT = 2,
-    SIDE_NUMBERS = 1 << 16, /* each side has a range of descriptors and of operations' slots */
+    SIDE_NUMBERS = 1 << 16, /* each side has its own range of descriptors and operation slots */
     RECV_BYTES = 2048,      /* as in holdfastd */
     FLAG_BYTES = 256,
     QUIET_TURNS = 2,
@@ -52,10 +52,10 @@ static struct harness {
     struct fake_net nets[HARNESS_SIDES];
     struct listener listeners[HARNESS_SIDES];
     struct backlog backlogs[HARNESS_SIDES][FAKE_NET_STREAMS];
-    size_t backlog_count; /* of those that have bytes */
+    size_t backlog_count; /* nonempty backlogs */
     uint8_t hosts[HARNESS_SIDES][FAKE_NET_STREAMS];
     uint8_t connecting_host;
-    struct store_rig place;
+    struct store_rig rig;
     char dir[FLAG_BYTES / 2]; /* holds the store, the archive and its keys */
     char repository_flag[FLAG_BYTES];
     char keys_flag[FLAG_BYTES];
@@ -66,7 +66,7 @@ static struct harness {
     bool has_stopped;
 } harness;
 
-/* ---- what would leave the process, or take hours (see tools/make/test.mk) ---- */
+/* ---- stubs for external or slow calls (see tools/make/test.mk) ---- */
 
 __typeof__(getaddrinfo) __real_getaddrinfo, __wrap_getaddrinfo;
 char *__wrap_crypt_rn(const char *password, const char *setting, void *data, int size);
@@ -79,14 +79,14 @@ int __wrap_getaddrinfo(const char *host, const char *port, const struct addrinfo
     return __real_getaddrinfo(host, port, &numeric, ret_found);
 }
 
-/* The result has the form of a bcrypt hash: 29 characters of cost and salt, then 31 more. */
+/* Returns a string shaped like a bcrypt hash: 29 characters of cost and salt, then 31 more. */
 char *__wrap_crypt_rn(const char *password, const char *setting, void *data, int size)
 {
     uint64_t hash = checksum(slice_of_text(password), 0);
     return snprintf(data, (size_t)size, "%.29s%031" PRIx64, setting, hash) < size ? data : NULL;
 }
 
-/* ---- the streams of three fake_nets in one fake_io ---- */
+/* ---- multiplexing three fake_nets onto one fake_io ---- */
 
 static int number_on(enum harness_side side, int number)
 {
@@ -103,7 +103,7 @@ static struct io *net_of(int number)
     return &harness.nets[side_of(number)].io;
 }
 
-static int begun(int err, int fd, const struct io_ref *ref, struct io_ref *ret_ref)
+static int ref_translate(int err, int fd, const struct io_ref *ref, struct io_ref *ret_ref)
 {
     if (err == 0 && ret_ref)
         *ret_ref = (struct io_ref){ (uint32_t)number_on(side_of(fd), (int)ref->slot), 1 };
@@ -131,10 +131,11 @@ static int net_accept(struct io *io, int fd, io_accept_fn *fn, void *owner, stru
     struct listener *l = &harness.listeners[side_of(fd)];
     *l = (struct listener){ fn, owner, side_of(fd) };
     io = net_of(fd);
-    return begun(io->ops->accept(io, fd % SIDE_NUMBERS, on_accepted, l, &ref), fd, &ref, ret_ref);
+    return ref_translate(io->ops->accept(io, fd % SIDE_NUMBERS, on_accepted, l, &ref), fd, &ref,
+                         ret_ref);
 }
 
-/* The connection is there in the next turn, even if it is cancelled. */
+/* The connection is established in the next turn, even if it is cancelled. */
 static int net_connect(struct io *io, const struct io_addr *addr, io_done_fn *fn, void *owner,
                        struct io_ref *ret_ref)
 {
@@ -150,7 +151,7 @@ static int net_recv(struct io *io, int fd, io_recv_fn *fn, void *owner, struct i
 {
     struct io_ref ref;
     io = net_of(fd);
-    return begun(io->ops->recv(io, fd % SIDE_NUMBERS, fn, owner, &ref), fd, &ref, ret_ref);
+    return ref_translate(io->ops->recv(io, fd % SIDE_NUMBERS, fn, owner, &ref), fd, &ref, ret_ref);
 }
 
 static int net_send(struct io *io, int fd, struct slice bytes, io_done_fn *fn, void *owner,
@@ -158,7 +159,8 @@ static int net_send(struct io *io, int fd, struct slice bytes, io_done_fn *fn, v
 {
     struct io_ref ref;
     io = net_of(fd);
-    return begun(io->ops->send(io, fd % SIDE_NUMBERS, bytes, fn, owner, &ref), fd, &ref, ret_ref);
+    return ref_translate(io->ops->send(io, fd % SIDE_NUMBERS, bytes, fn, owner, &ref), fd, &ref,
+                         ret_ref);
 }
 
 static void net_shutdown(struct io *io, int fd)
@@ -187,7 +189,7 @@ static void net_remote(struct io *io, int fd, struct io_remote *ret_remote)
 
 static void net_close(struct io *io, int fd)
 {
-    if (fd % SIDE_NUMBERS < FAKE_NET_STREAMS) /* else a listener */
+    if (fd % SIDE_NUMBERS < FAKE_NET_STREAMS) /* not a listener */
         backlog_drop(&harness.backlogs[side_of(fd)][fd % SIDE_NUMBERS]);
     io = net_of(fd);
     io->ops->close(io, fd % SIDE_NUMBERS);
@@ -201,7 +203,7 @@ static void any_cancel(struct io *io, struct io_ref ref)
         io_cancel(net_of((int)ref.slot), (struct io_ref){ ref.slot % SIDE_NUMBERS, 1 });
 }
 
-static struct io *io_make(void)
+static struct io *io_create(void)
 {
     harness.io = fake_io_new(1);
     struct io *io = fake_io_io(harness.io);
@@ -222,7 +224,7 @@ static struct io *io_make(void)
     return io;
 }
 
-/* ---- driving it ---- */
+/* ---- driving the member ---- */
 
 struct node *harness_node(void)
 {
@@ -256,10 +258,10 @@ static void backlog_deliver(enum harness_side side, int fd)
     const struct fake_stream *s = &harness.nets[side].streams[fd];
     while (b->delivered < b->size && s->recv && !s->recv_cancelled && !s->shut) {
         size_t left = b->size - b->delivered;
-        struct slice piece =
+        struct slice chunk =
             slice_of(b->bytes + b->delivered, left < RECV_BYTES ? left : RECV_BYTES);
-        b->delivered += piece.size;
-        ASSERT(fake_net_bytes(&harness.nets[side], fd, piece));
+        b->delivered += chunk.size;
+        ASSERT(fake_net_bytes(&harness.nets[side], fd, chunk));
     }
     if (b->delivered == b->size)
         backlog_drop(b);
@@ -302,14 +304,15 @@ void harness_turn(void)
         daemon_turn_end(harness.daemon);
     if (harness.is_dialling) {
         harness.is_dialling = false;
-        IGNORE(fake_net_connect(&harness.nets[HARNESS_DIALLED]) < 0, "it may be closed at once");
+        IGNORE(fake_net_connect(&harness.nets[HARNESS_DIALLED]) < 0,
+               "it may be closed immediately");
     }
     for (int side = 0; side < HARNESS_SIDES; side++) {
         fake_net_turn(&harness.nets[side]);
         for (int fd = 0; fd < FAKE_NET_STREAMS && harness.backlog_count > 0; fd++)
             backlog_deliver((enum harness_side)side, fd);
     }
-    IGNORE(!fake_io_step(harness.io), "nothing may wait");
+    IGNORE(!fake_io_step(harness.io), "there may be nothing to run");
     fake_io_advance(harness.io, 0);
 }
 
@@ -343,13 +346,13 @@ void harness_pass(uint64_t ms)
     harness_settle();
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void on_fatal(void *owner, enum exit_code code, const char *text)
 {
     (void)owner;
     if (!harness.may_stop)
-        fprintf(stderr, "the member stops with code %d: %s\n", (int)code, text);
+        fprintf(stderr, "member stopped with code %d: %s\n", (int)code, text);
     ASSERT(harness.may_stop);
     harness.has_stopped = true;
 }
@@ -375,13 +378,13 @@ static struct daemon_sizes sizes_small(void)
     return sizes;
 }
 
-/* Creates the directory, and in it the key file of the archive. */
-static void dir_make(void)
+/* Creates the directory and the archive's key file. */
+static void dir_create(void)
 {
     char recipient[AGE_RECIPIENT_TEXT_BYTES];
     char signing_key[KEYS_TEXT_BYTES];
-    store_rig_init(&harness.place);
-    ASSERT(snprintf(harness.dir, sizeof harness.dir, "%s", harness.place.path) <
+    store_rig_init(&harness.rig);
+    ASSERT(snprintf(harness.dir, sizeof harness.dir, "%s", harness.rig.path) <
            (int)sizeof harness.dir);
     *strrchr(harness.dir, '/') = '\0';
     ASSERT(snprintf(harness.repository_flag, FLAG_BYTES, "--backup-repository=file://%s/archive",
@@ -418,12 +421,12 @@ void harness_open(void)
     char *environment[] = { NULL };
     struct error error = { 0 };
     harness = (struct harness){ 0 };
-    /* Warnings quote what others have sent. They are made, and written nowhere. */
+    /* Warnings quote untrusted input, so format them but discard the output. */
     log_setup(&(struct log_options){ .level_min = LOG_WARN, .fd = -1 });
-    dir_make();
-    struct daemon_options options = { .io = io_make(),
+    dir_create();
+    struct daemon_options options = { .io = io_create(),
                                       .flags = &harness.flags,
-                                      .store_path = harness.place.path,
+                                      .store_path = harness.rig.path,
                                       .encryption = &encryption,
                                       .open_repository = repository_open,
                                       .sizes = sizes_small(),

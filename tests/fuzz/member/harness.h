@@ -1,12 +1,11 @@
-/* harness.h: runs a one-member cluster with audit log, encryption at rest and a signed, encrypted
- * archive.
+/* harness.h: runs a single-member cluster with an audit log, encryption at rest, and a signed,
+ * encrypted archive.
  *
- * Each input gets a new member, so a failure can be reproduced from that input alone. Time, files
- * and connections are fakes; LMDB and the archive use a real directory in memory. Host names are
+ * Each input gets a fresh member, so a failure can be reproduced from that input alone. Time, files
+ * and connections are faked; LMDB and the archive use a real directory in memory. Host names are
  * not resolved, and a checksum stands in for bcrypt.
  * Owner:  harness_open .. harness_close; one member at a time. Thread: one.
- * Errors: aborts if the member does not start, does not close, or stops without harness_allow_stop.
- */
+ * Errors: aborts if the member fails to start or close, or stops without harness_allow_stop. */
 #ifndef TESTS_FUZZ_MEMBER_HARNESS_H
 #define TESTS_FUZZ_MEMBER_HARNESS_H
 
@@ -16,35 +15,36 @@
 /* The only address that accepts a connection from the member. */
 #define HARNESS_LEARNER_URL "http://127.0.0.1:2"
 
-/* --max-request-bytes, and what the member allows for gRPC on top of it. */
+/* --max-request-bytes plus the member's allowance for gRPC overhead. */
 enum { HARNESS_MESSAGE_BYTES_MAX = 24000 + (512 << 10) };
 
 enum harness_side { HARNESS_CLIENTS, HARNESS_PEERS, HARNESS_DIALLED, HARNESS_SIDES };
 
-/* Returns when the member serves, at the highest feature level. */
+/* Returns once the member is serving at the highest feature level. */
 void harness_open(void);
 /* Shuts the member down and passes its audit log to `check`. */
 void harness_close(void (*check)(struct slice audit_log));
 
-/* From now on an orderly stop is not a failure. */
+/* Allows the member to stop in an orderly way from now on. */
 void harness_allow_stop(void);
 bool harness_has_stopped(void);
 struct node *harness_node(void);
 
 /* Connects from 10.0.0.host. Returns -1 if the connection is refused; all functions below accept
- * that value. The number of a closed connection is reused, which discards its output. */
+ * that value. Descriptors of closed connections are reused, which discards their output. */
 int harness_connect(enum harness_side side, uint8_t host);
 bool harness_is_connected(enum harness_side side, int fd);
 /* Copies the bytes. Like a socket, the harness buffers them while the member is not reading. */
 void harness_send(enum harness_side side, int fd, struct slice bytes);
-/* All that the member has sent on a connection. Valid until the next turn or harness_connect. */
+/* Returns everything that the member has sent on a connection, valid until the next turn or
+ * harness_connect. */
 struct slice harness_output(enum harness_side side, int fd);
 void harness_hang_up(enum harness_side side, int fd);
-/* While clients are stalled, nothing that the member sends to them completes. */
+/* While clients are stalled, the member's sends to them do not complete. */
 void harness_stall_clients(bool is_stalled);
 
-/* The archive's repository is unavailable until this call. So the base backup contains what the
- * input has written, and inputs that never call it run faster. */
+/* Makes the archive's repository available. Delaying this lets the base backup include the input's
+ * writes, and makes inputs that never call it faster. */
 void harness_mount_repository(void);
 
 void harness_turn(void);

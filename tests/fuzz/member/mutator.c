@@ -1,5 +1,5 @@
-/* Mutates inputs step by step. Starting a member costs as much as dozens of steps, so a mutation
- * that adds several new ones explores far more per second than one that changes a byte. */
+/* Mutates inputs at the level of steps. Starting a member costs as much as dozens of steps, so a
+ * mutation that adds several steps explores far more per second than one that changes a byte. */
 #include "tests/fuzz/member/steps.h"
 
 enum {
@@ -9,7 +9,7 @@ enum {
     TOURNAMENT_SIZE = 16,
 };
 
-/* How many fields a message has, including those of its submessages. */
+/* Counts the fields of a message, including those of its submessages. */
 static unsigned weight_of(const ProtobufCMessageDescriptor *type, unsigned depth)
 {
     unsigned weight = type->n_fields;
@@ -36,7 +36,8 @@ static uint16_t method_pick(struct prng *prng)
     return best;
 }
 
-/* Only root's steps are mixed with those of peers, since either ends the checks for changes. */
+/* Picks a step kind. Peer steps are mixed only with root's, since both disable the checks for
+ * unauthorized changes. */
 static enum step_kind kind_pick(struct prng *prng, enum principal principal)
 {
     enum step_kind kind =
@@ -69,7 +70,8 @@ static void step_put(struct fuzz_writer *w, struct prng *prng, enum principal pr
     recipe_put_random(w, request, prng);
 }
 
-/* Steps of one principal. Most are of the same client, so that streams get further requests. */
+/* Appends steps for one principal. Most use the same client, so that streams get further
+ * requests. */
 static void steps_put(struct fuzz_writer *w, struct prng *prng)
 {
     enum principal principal = (enum principal)prng_below(prng, PRINCIPALS);

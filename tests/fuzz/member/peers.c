@@ -58,10 +58,10 @@ static void hello_send(enum harness_side side, int fd)
 
 static void on_added(struct member_change_request *request, enum etcd_error error)
 {
-    (void)request, (void)error; /* earlier steps may have made it impossible */
+    (void)request, (void)error; /* earlier steps may make the add fail */
 }
 
-/* The learner is added on first use, which keeps inputs without peers fast. */
+/* Adds the learner on first use, which keeps inputs without peers fast. */
 static int learner_connection(void)
 {
     if (!peers.has_learner) {
@@ -85,8 +85,8 @@ static int learner_connection(void)
     return peers.learner_fd;
 }
 
-/* The id of the last question that the member has sent. */
-static uint64_t asked_id(void)
+/* Returns the ID of the last RPC request that the member sent. */
+static uint64_t last_request_id(void)
 {
     struct fuzz_reader r = { harness_output(HARNESS_DIALLED, 0) };
     uint64_t id = 0;
@@ -105,7 +105,7 @@ static uint64_t asked_id(void)
     return id;
 }
 
-/* Root asks the member for the learner's statistics. Returns the learner's connection. */
+/* Requests the learner's statistics from the member, as root. Returns the learner's connection. */
 static int stats_request(void)
 {
     static const uint8_t id[] = { 0, LEARNER_ID }; /* a recipe that sets the first field */
@@ -120,10 +120,10 @@ static int stats_request(void)
 void peer_step_request(struct recipe *r)
 {
     int fd = learner_connection();
-    struct peer_rpc_request ask = { .id = ++peers.last_id,
-                                    .question =
-                                        recipe_message(r, &holdfastpb__question__descriptor) };
-    out_send(HARNESS_PEERS, fd, peer_encode_rpc_request(&ask, FRAME_BYTES_MAX));
+    struct peer_rpc_request request = { .id = ++peers.last_id,
+                                        .question =
+                                            recipe_message(r, &holdfastpb__question__descriptor) };
+    out_send(HARNESS_PEERS, fd, peer_encode_rpc_request(&request, FRAME_BYTES_MAX));
 }
 
 void peer_step_forward(struct recipe *r)
@@ -156,12 +156,12 @@ void peer_step_dialled(struct recipe *r)
 void peer_step_response(struct recipe *r)
 {
     int fd = stats_request();
-    struct peer_rpc_response answer = {
-        .id = asked_id(),
+    struct peer_rpc_response response = {
+        .id = last_request_id(),
         .error = slice_of_text(""),
         .answer = recipe_message(r, &holdfastpb__member_stats_response__descriptor),
     };
-    out_send(HARNESS_PEERS, fd, peer_encode_rpc_response(&answer, FRAME_BYTES_MAX));
+    out_send(HARNESS_PEERS, fd, peer_encode_rpc_response(&response, FRAME_BYTES_MAX));
 }
 
 void peer_step_error(struct recipe *r)
@@ -170,6 +170,6 @@ void peer_step_error(struct recipe *r)
     int fd = stats_request();
     struct slice bytes = fuzz_take(&r->bytes, sizeof text - 1);
     memcpy(text, bytes.data, bytes.size);
-    struct peer_rpc_response answer = { .id = asked_id(), .error = slice_of_text(text) };
-    out_send(HARNESS_PEERS, fd, peer_encode_rpc_response(&answer, FRAME_BYTES_MAX));
+    struct peer_rpc_response response = { .id = last_request_id(), .error = slice_of_text(text) };
+    out_send(HARNESS_PEERS, fd, peer_encode_rpc_response(&response, FRAME_BYTES_MAX));
 }

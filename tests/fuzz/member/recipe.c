@@ -13,7 +13,7 @@
 
 #define COUNT(array) (sizeof(array) / sizeof(array)[0])
 
-/* Each value is the first of a range of bytes with the same meaning. */
+/* Each value starts a range of bytes with the same meaning. */
 enum { OP_FIELD = 0, OP_END = 0xb0, OP_REPEAT = 0xd8, OP_NEST = 0xec, OP_RAW = 0xfc };
 enum { NUMBER_SMALL = 0, NUMBER_STATE = 0x90, NUMBER_EDGE = 0xa8, NUMBER_POWER = 0xc0 };
 enum { NUMBER_LITERAL = 0xf8 };
@@ -27,7 +27,7 @@ enum {
     DEPTH_MAX = PB_DEPTH_MAX + 64,
     CYCLE_FIELDS_MAX = 3,
     RANDOM_BYTES_MAX = 48,
-    /* No instruction begins beyond this size. The rest is for one text and the open levels. */
+    /* No instruction starts past this size, leaving space for one string and the open levels. */
     FULL_BYTES = RECIPE_MESSAGE_BYTES_MAX - TEXT_BYTES_MAX - 8 * DEPTH_MAX,
 };
 
@@ -73,7 +73,7 @@ static uint64_t number_take(struct recipe *r)
     return number;
 }
 
-/* The first row whose part occurs in a field's name has the words that suit the field. */
+/* A field takes its words from the first row whose `part` is a substring of the field's name. */
 /* clang-format off */
 static const struct words {
     const char *part;
@@ -126,7 +126,7 @@ struct slice recipe_text(struct recipe *r, const char *name)
         size += (size_t)snprintf((char *)text + size, sizeof text - size, "%u", r->round);
     if (choice < TEXT_LONG)
         return slice_of(text, size);
-    /* The word stays in front, so a long key can be within the limited user's prefix. */
+    /* Keep the word as a prefix, so that a long key can fall within the limited user's prefix. */
     size_t long_size = recipe_size(r, TEXT_BITS) + r->round % 1024;
     uint8_t padding = fuzz_u8(&r->bytes);
     if (long_size > size)
@@ -136,27 +136,27 @@ struct slice recipe_text(struct recipe *r, const char *name)
 
 /* ---- messages ---- */
 
-static struct fuzz_writer made;
+static struct fuzz_writer output;
 
 static void put_varint(uint64_t value)
 {
     uint8_t bytes[VARINT_BYTES_MAX];
-    fuzz_put(&made, slice_of(bytes, (size_t)(varint_put(bytes, value) - bytes)));
+    fuzz_put(&output, slice_of(bytes, (size_t)(varint_put(bytes, value) - bytes)));
 }
 
 static size_t submessage_begin(const ProtobufCFieldDescriptor *f)
 {
     put_varint(f->id << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);
-    return made.size;
+    return output.size;
 }
 
 /* Inserts the length in its shortest form, as real clients do. */
 static void submessage_end(size_t begin)
 {
-    size_t size = made.size - begin;
+    size_t size = output.size - begin;
     put_varint(size);
-    memmove(made.bytes + made.size - size, made.bytes + begin, size);
-    varint_put(made.bytes + begin, size);
+    memmove(output.bytes + output.size - size, output.bytes + begin, size);
+    varint_put(output.bytes + begin, size);
 }
 
 static bool is_fixed64(const ProtobufCFieldDescriptor *f)
@@ -176,12 +176,12 @@ static void put_field(struct recipe *r, const ProtobufCFieldDescriptor *f, unsig
         struct slice text = recipe_text(r, f->name);
         put_varint(f->id << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);
         put_varint(text.size);
-        fuzz_put(&made, text);
+        fuzz_put(&output, text);
     } else if (is_fixed64(f)) {
         uint8_t bytes[8];
         put_le64(bytes, number_take(r));
         put_varint(f->id << 3 | PROTOBUF_C_WIRE_TYPE_64BIT);
-        fuzz_put(&made, slice_of(bytes, sizeof bytes));
+        fuzz_put(&output, slice_of(bytes, sizeof bytes));
     } else {
         put_varint(f->id << 3 | PROTOBUF_C_WIRE_TYPE_VARINT);
         put_varint(number_take(r));
@@ -193,15 +193,15 @@ static void put_repeated(struct recipe *r, const ProtobufCMessageDescriptor *typ
     size_t count = recipe_size(r, REPEAT_BITS);
     const ProtobufCFieldDescriptor *f = &type->fields[fuzz_u8(&r->bytes) % type->n_fields];
     const struct recipe start = *r;
-    for (unsigned i = 0; i < count && made.size < FULL_BYTES; i++) {
+    for (unsigned i = 0; i < count && output.size < FULL_BYTES; i++) {
         *r = (struct recipe){ start.bytes, start.round + i };
         put_field(r, f, depth);
     }
     r->round = start.round;
 }
 
-/* Finds fields that lead from one type to another, trying field number `first` first. Returns how
- * many; 0: there is no such path. */
+/* Finds a path of fields from one type to another, trying field number `first` first. Returns its
+ * length, or 0 if there is none. */
 static unsigned path_find(const ProtobufCMessageDescriptor *from,
                           const ProtobufCMessageDescriptor *to, unsigned first,
                           const ProtobufCFieldDescriptor **path, unsigned length_max)
@@ -240,10 +240,10 @@ static void put_nested(struct recipe *r, const ProtobufCMessageDescriptor *type,
 
 static void put_message(struct recipe *r, const ProtobufCMessageDescriptor *type, unsigned depth)
 {
-    while (r->bytes.left.size > 0 && depth < DEPTH_MAX && made.size < FULL_BYTES) {
+    while (r->bytes.left.size > 0 && depth < DEPTH_MAX && output.size < FULL_BYTES) {
         uint8_t op = fuzz_u8(&r->bytes);
         if (op >= OP_RAW)
-            fuzz_put(&made, fuzz_take(&r->bytes, fuzz_u8(&r->bytes)));
+            fuzz_put(&output, fuzz_take(&r->bytes, fuzz_u8(&r->bytes)));
         else if (type->n_fields == 0 || (op >= OP_END && op < OP_REPEAT))
             return;
         else if (op >= OP_NEST)
@@ -257,10 +257,10 @@ static void put_message(struct recipe *r, const ProtobufCMessageDescriptor *type
 
 struct slice recipe_message(struct recipe *r, const ProtobufCMessageDescriptor *type)
 {
-    made.size = 0;
+    output.size = 0;
     put_message(r, type, 0);
-    ASSERT(made.size < RECIPE_MESSAGE_BYTES_MAX);
-    return slice_of(made.bytes, made.size);
+    ASSERT(output.size < RECIPE_MESSAGE_BYTES_MAX);
+    return slice_of(output.bytes, output.size);
 }
 
 /* ---- writing recipes ---- */
@@ -272,7 +272,7 @@ void recipe_put_text(struct fuzz_writer *w, struct slice text)
     fuzz_put(w, text);
 }
 
-/* json_read pads lengths, which varint_get refuses. */
+/* Reads a varint leniently: json_read pads lengths, which varint_get rejects. */
 static uint64_t wire_varint(struct fuzz_reader *wire)
 {
     uint64_t value = 0;
@@ -339,7 +339,7 @@ void recipe_put_generic(struct fuzz_writer *w, unsigned field)
     fuzz_put(w, slice_of(rest, sizeof rest));
 }
 
-/* Writes the operands with which recipe_size returns about one of its four largest powers. */
+/* Writes operands that make recipe_size return roughly one of its four largest powers of two. */
 static void recipe_put_large(struct fuzz_writer *w, unsigned bits, struct prng *prng)
 {
     unsigned power = bits - (unsigned)prng_below(prng, 4);

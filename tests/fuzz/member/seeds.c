@@ -1,5 +1,5 @@
-/* Seeds of the target "member": one step that calls every method, for each kind of client, and
- * scripts for sequences that mutations would take long to find. */
+/* Seeds for the "member" target: one that calls every method for each kind of client, and scripts
+ * for sequences that mutation would be slow to find. */
 #include <stdio.h>
 
 #include "base/assert.h"
@@ -7,7 +7,7 @@
 #include "peer.pb-c.h"
 #include "tests/fuzz/member/steps.h"
 
-/* A line is the end of a method's path and a request, or only a request for the same call. */
+/* Each line is a method path suffix and a request, or just another request for the same call. */
 /* clang-format off */
 static const struct script {
     const char *name;
@@ -31,7 +31,7 @@ static const struct script {
         "/Unlock{'key':'c2VjcmV0LzE='}", "Watch/Watch{'create_request':{'key':'YQ=='}}" } },
     { "history", PRINCIPAL_ROOT, PROTOCOL_GRPC, {
         "/Put{'key':'YQ=='}",
-        /* Regression: the history of this key has no events. */
+        /* Regression: this key has no events in its history. */
         "Watch/Watch{'create_request':{'key':'Yg==','start_revision':1}}",
         "{'create_request':{'key':'YQ==','range_end':'AA==','start_revision':1}}",
         "/Compact{'revision':3,'physical':true}", "/Range{'key':'YQ==','revision':2}" } },
@@ -55,14 +55,14 @@ static const struct script {
         "/RoleRevokePermission{'role':'r','key':'YQ=='}", "/UserRevokeRole{'name':'u','role':'r'}",
         "/RoleDelete{'role':'r'}", "/UserChangePassword{'name':'app','hashedPassword':'JDJh'}",
         "/UserDelete{'name':'u'}" } },
-    /* Regression: a padded tag with field number 0 can be decoded, but not once it is repacked. */
+    /* Regression: a padded tag with field number 0 decodes, but not after being repacked. */
     { "field-number-zero", PRINCIPAL_ROOT, PROTOCOL_GRPC, {
         "/UserAdd{'name':'u','options':{'no_password':true}}#800000", "/RoleAdd{'name':'r'}#800000",
         "/Put{'key':'YQ=='}#800000" } },
     { "members", PRINCIPAL_ROOT, PROTOCOL_GRPC, {
         "/MemberAdd{'peerURLs':['http://[::1]:3'],'isLearner':true}", "/MemberList{}",
         "/ClusterState{}", "/Downgrade{'version':'3.6'}",
-        /* Regression: the member shuts down while the alarm NOSPACE is raised. */
+        /* Regression: the member shuts down while the NOSPACE alarm is active. */
         "/Alarm{'action':1,'memberID':1,'alarm':1}" } },
     { "anonymous", PRINCIPAL_ANONYMOUS, PROTOCOL_GRPC, {
         "/Authenticate{'name':'root','password':'wrong'}",
@@ -144,7 +144,7 @@ static void each_method_seeds(void)
     }
 }
 
-/* Regression: the user's row did not fit into the call's arena, which was taken for corruption. */
+/* Regression: a user row that did not fit in the call's arena was mistaken for corruption. */
 static void full_arena_seed(void)
 {
     for (unsigned gap = 1; gap < 64; gap += 4) {
@@ -157,7 +157,7 @@ static void full_arena_seed(void)
     seed_end("full-arena");
 }
 
-static void pages_seed(void)
+static void endpoints_seed(void)
 {
     static const char *const paths[] = {
         "/health?serializable=true&exclude=NOSPACE",
@@ -189,7 +189,7 @@ static void json_step_put(enum step_kind kind, const ProtobufCMessageDescriptor 
     recipe_put_json(&seeds.w, type, json);
 }
 
-/* Ends a seed with a step for each field of the type. */
+/* Ends a seed with one step for each field of the type. */
 static void each_field_seed(const char *name, enum step_kind kind,
                             const ProtobufCMessageDescriptor *type)
 {
@@ -231,6 +231,6 @@ void member_seeds(fuzz_seed_fn *add, void *owner)
     for (size_t i = 0; i < sizeof scripts / sizeof scripts[0]; i++)
         script_seed(&scripts[i]);
     full_arena_seed();
-    pages_seed();
+    endpoints_seed();
     peer_seeds();
 }

@@ -1,4 +1,4 @@
-/* The target "member": drives a whole member through all of its protocols. cluster.h has the
+/* The "member" target drives a complete member through all of its protocols. See cluster.h for the
  * oracles. */
 #include "tests/fuzz/member/steps.h"
 
@@ -11,11 +11,11 @@
 enum {
     REPEAT_BITS = 6,
     STEPS_MAX = 200, /* including repetitions */
-    PASS_PARTS = 4,  /* so that a timer which sets another one takes effect */
-    /* Stays below the interval of lease checkpoints, which would change the state hash. */
+    PASS_PARTS = 4,  /* so that chained timers can fire */
+    /* Stays below the lease checkpoint interval, because checkpoints change the state hash. */
     PASS_MS_MAX = 200 * 1000,
 };
-_Static_assert(STEP_KINDS <= 1 << STEP_KIND_BITS, "a kind fits into its bits");
+_Static_assert(STEP_KINDS <= 1 << STEP_KIND_BITS, "step kinds must fit in STEP_KIND_BITS");
 
 static struct run {
     unsigned steps_left;
@@ -47,7 +47,8 @@ static bool step_may_begin(void)
     return true;
 }
 
-/* The upper bits of a step's first byte let the next step arrive while this one is in progress. */
+/* Runs the member after a step. Depending on the upper bits of the step's first byte, the next step
+ * may arrive while this one is still in progress. */
 static void member_run_after(uint8_t head)
 {
     enum { SETTLE = -1 };
@@ -67,7 +68,7 @@ static void call(struct client *c, struct recipe *r)
     client_call(c, step_method(fuzz_u16(&r->bytes)), r);
 }
 
-/* In reverse order, so that root disables authentication last. */
+/* Calls the methods in reverse order, so that root disables authentication last. */
 static void call_each(struct client *c, struct recipe *r)
 {
     size_t count;
@@ -85,7 +86,7 @@ static void log_in(struct client *c, struct recipe *r)
     IGNORE(!clients_log_in(client_principal(c)), "earlier steps may have changed the password");
 }
 
-static void pass(struct recipe *r)
+static void time_advance(struct recipe *r)
 {
     uint64_t root = fuzz_u8(&r->bytes);
     uint64_t ms = root * root < run.pass_ms_left ? root * root : run.pass_ms_left;
@@ -100,13 +101,13 @@ static void stall(struct recipe *r)
     harness_stall_clients(fuzz_u8(&r->bytes) % 2 == 1);
 }
 
-static void step_take(struct recipe r);
+static void step_run(struct recipe r);
 
 static void repeat(struct recipe *r)
 {
     size_t count = recipe_size(r, REPEAT_BITS);
     for (unsigned i = 0; i < count; i++)
-        step_take((struct recipe){ r->bytes, r->round + i });
+        step_run((struct recipe){ r->bytes, r->round + i });
 }
 
 static const struct {
@@ -134,12 +135,12 @@ static const struct {
     [STEP_PEER_DIALLED] = { .by_peer = peer_step_dialled },
     [STEP_PEER_RESPONSE] = { .by_peer = peer_step_response },
     [STEP_PEER_ERROR] = { .by_peer = peer_step_error },
-    [STEP_PASS] = { .other = pass },
+    [STEP_PASS] = { .other = time_advance },
     [STEP_STALL] = { .other = stall },
     [STEP_REPEAT] = { .other = repeat },
 };
 
-static void step_take(struct recipe r)
+static void step_run(struct recipe r)
 {
     if (!step_may_begin())
         return;
@@ -176,7 +177,7 @@ static void input_run(struct slice input)
     cluster_open(input);
     peers_open();
     while (r.left.size > 0)
-        step_take((struct recipe){ .bytes = { step_next(&r) } });
+        step_run((struct recipe){ .bytes = { step_next(&r) } });
     cluster_close();
 }
 

@@ -1,9 +1,9 @@
-/* steps.h: the input format of the target "member".
+/* steps.h: the input format of the "member" target.
  *
- * An input is a list of steps with STEP_SEPARATOR between them, so a mutation can change the length
- * of one step and leave the others intact. The first byte of a step has its kind and says how long
- * the member runs before the next step. Client steps continue with the number of a client. The rest
- * is a recipe (recipe.h). */
+ * An input is a list of steps separated by STEP_SEPARATOR, so a mutation can change the length of
+ * one step and leave the others intact. The first byte of a step encodes its kind and how long the
+ * member runs before the next step. In client steps, a client number follows. The rest is a recipe
+ * (recipe.h). */
 #ifndef TESTS_FUZZ_MEMBER_STEPS_H
 #define TESTS_FUZZ_MEMBER_STEPS_H
 
@@ -13,7 +13,7 @@
 
 enum { STEP_KIND_BITS = 5 };
 
-/* Append new kinds before STEP_KINDS; all higher values are calls, too. */
+/* Append new kinds before STEP_KINDS. All higher values mean STEP_CALL. */
 enum step_kind {
     /* Client steps (clients.h). */
     STEP_CALL,      /* two bytes select the method */
@@ -37,17 +37,17 @@ enum step_kind {
     STEP_PEER_RESPONSE,
     STEP_PEER_ERROR,
     /* Others. */
-    STEP_PASS,   /* the square of a byte, in milliseconds */
-    STEP_STALL,  /* an odd byte stalls the clients, an even one lets them read again */
-    STEP_REPEAT, /* a count, then a step, which runs in that many rounds */
+    STEP_PASS,   /* advances time by the square of a byte, in milliseconds */
+    STEP_STALL,  /* an odd byte stalls the clients, an even one resumes them */
+    STEP_REPEAT, /* a count, then a step to run that many times */
     STEP_PAD,    /* a client step */
     STEP_KINDS,
 };
 
-/* Two bytes of any value select a method. Adding a method changes the meaning of few of them. */
+/* Maps any number to a method. Adding a method remaps only a few numbers. */
 const struct api_method *step_method(uint16_t number);
 
-/* Takes the next step of an input, and the separator after it. */
+/* Consumes the next step of an input and its trailing separator. */
 struct slice step_next(struct fuzz_reader *input);
 
 /* For struct fuzz_target. */

@@ -24,7 +24,7 @@ static void done(void)
 
 TestSuite(cipher, .init = setup, .fini = done, .timeout = 600);
 
-/* The example of C2SP's XAES-256-GCM, behind the number of our key. */
+/* The XAES-256-GCM test vector from C2SP, prefixed with our key number. */
 static const uint8_t golden[] = {
     0,    'A',  'B',  'C',  'D',  'E',  'F',  'G',  'H',  'I',  'J',  'K',  'L',  'M',
     'N',  'O',  'P',  'Q',  'R',  'S',  'T',  'U',  'V',  'W',  'X',  0x98, 0x6e, 0xc1,
@@ -35,36 +35,36 @@ static const uint8_t golden[] = {
 Test(cipher, golden_bytes)
 {
     static const char text[] = "XAES-256-GCM";
-    struct slice place = slice_of_text("c2sp.org/XAES-256-GCM");
-    cr_assert(cipher_decrypt(cipher, slice_of(golden, sizeof golden), place, plain));
+    struct slice aad = slice_of_text("c2sp.org/XAES-256-GCM");
+    cr_assert(cipher_decrypt(cipher, slice_of(golden, sizeof golden), aad, plain));
     cr_assert_arr_eq(plain, text, sizeof text - 1);
 }
 
 static struct slice encrypt(const char *text)
 {
-    struct slice piece;
+    struct slice ciphertext;
     const struct slice parts[] = { slice_of_text(text), slice_of_text("!") };
-    cr_assert(cipher_encrypt_parts(cipher, parts, 2, slice_of_text("here"), &piece));
-    cr_assert_eq(piece.size, strlen(text) + 1 + CIPHER_BYTES);
-    return piece;
+    cr_assert(cipher_encrypt_parts(cipher, parts, 2, slice_of_text("here"), &ciphertext));
+    cr_assert_eq(ciphertext.size, strlen(text) + 1 + CIPHER_BYTES);
+    return ciphertext;
 }
 
-Test(cipher, gives_back_what_was_encrypted)
+Test(cipher, round_trip)
 {
     for (int i = 0; i < 3; i++) {
-        struct slice piece = encrypt("secret");
-        cr_assert_null(memmem(piece.data, piece.size, "secret", 6));
-        cr_assert(cipher_decrypt(cipher, piece, slice_of_text("here"), plain));
+        struct slice ciphertext = encrypt("secret");
+        cr_assert_null(memmem(ciphertext.data, ciphertext.size, "secret", 6));
+        cr_assert(cipher_decrypt(cipher, ciphertext, slice_of_text("here"), plain));
         cr_assert_arr_eq(plain, "secret!", 7);
         cipher_renew(cipher);
     }
 }
 
-Test(cipher, no_nonce_comes_twice)
+Test(cipher, nonces_never_repeat)
 {
-    enum { PIECES = 100 };
-    static uint8_t nonces[PIECES][CIPHER_NONCE_BYTES];
-    for (size_t i = 0; i < PIECES; i++) {
+    enum { CIPHERTEXTS = 100 };
+    static uint8_t nonces[CIPHERTEXTS][CIPHER_NONCE_BYTES];
+    for (size_t i = 0; i < CIPHERTEXTS; i++) {
         if (i % 10 == 0)
             cipher_renew(cipher);
         memcpy(nonces[i], encrypt("a").data + 1, CIPHER_NONCE_BYTES);
@@ -73,48 +73,49 @@ Test(cipher, no_nonce_comes_twice)
     }
 }
 
-Test(cipher, changed_bytes_and_other_places_do_not_verify)
+Test(cipher, modified_ciphertext_or_aad_is_rejected)
 {
-    uint8_t piece[64];
-    struct slice place = slice_of_text("here");
+    uint8_t ciphertext[64];
+    struct slice aad = slice_of_text("here");
     struct slice whole = encrypt("secret");
-    memcpy(piece, whole.data, whole.size);
+    memcpy(ciphertext, whole.data, whole.size);
     cr_assert_not(cipher_decrypt(cipher, whole, slice_of_text("there"), plain));
     for (size_t i = 0; i < whole.size; i++) {
-        piece[i] ^= 0x10;
-        cr_assert_not(cipher_decrypt(cipher, slice_of(piece, whole.size), place, plain), "%zu", i);
-        piece[i] ^= 0x10;
-        cr_assert_not(cipher_decrypt(cipher, slice_of(piece, i), place, plain), "%zu", i);
+        ciphertext[i] ^= 0x10;
+        cr_assert_not(cipher_decrypt(cipher, slice_of(ciphertext, whole.size), aad, plain), "%zu",
+                      i);
+        ciphertext[i] ^= 0x10;
+        cr_assert_not(cipher_decrypt(cipher, slice_of(ciphertext, i), aad, plain), "%zu", i);
     }
-    cr_assert(cipher_decrypt(cipher, slice_of(piece, whole.size), place, plain));
+    cr_assert(cipher_decrypt(cipher, slice_of(ciphertext, whole.size), aad, plain));
 }
 
-Test(cipher, a_new_key_leaves_older_pieces_readable)
+Test(cipher, old_ciphertext_is_readable_after_key_rotation)
 {
     uint8_t old[64];
-    struct slice piece = encrypt("old");
-    memcpy(old, piece.data, piece.size);
+    struct slice ciphertext = encrypt("old");
+    memcpy(old, ciphertext.data, ciphertext.size);
     keys.count = 2;
     memset(keys.keys[1], 4, CIPHER_KEY_BYTES);
     struct cipher *next = cipher_new(fake_io_io(io), &keys);
-    cr_assert(cipher_decrypt(next, slice_of(old, piece.size), slice_of_text("here"), plain));
+    cr_assert(cipher_decrypt(next, slice_of(old, ciphertext.size), slice_of_text("here"), plain));
     cr_assert_arr_eq(plain, "old!", 4);
     cipher_free(cipher);
     cipher = next;
     cr_assert(cipher_decrypt(next, encrypt("new"), slice_of_text("here"), plain));
 }
 
-Test(cipher, numbers_are_hidden_and_shown)
+Test(cipher, u64_round_trip)
 {
-    struct prng chance = prng_seeded(5);
+    struct prng prng = prng_seeded(5);
     for (int i = 0; i < 1000; i++) {
-        uint64_t number = prng_next(&chance);
-        uint64_t place = prng_next(&chance);
-        uint64_t hidden = cipher_encrypt_u64(cipher, number, place);
-        cr_assert_neq(hidden, number);
-        cr_assert_neq(hidden, cipher_encrypt_u64(cipher, number, place + 1));
-        cr_assert_eq(cipher_decrypt_u64(cipher, hidden, place), number);
+        uint64_t number = prng_next(&prng);
+        uint64_t aad = prng_next(&prng);
+        uint64_t encrypted = cipher_encrypt_u64(cipher, number, aad);
+        cr_assert_neq(encrypted, number);
+        cr_assert_neq(encrypted, cipher_encrypt_u64(cipher, number, aad + 1));
+        cr_assert_eq(cipher_decrypt_u64(cipher, encrypted, aad), number);
     }
-    /* They are on disks: this value must not change. */
+    /* These values are stored on disk, so this result must not change. */
     cr_assert_eq(cipher_encrypt_u64(cipher, 1, 2), 0x521121327d7782a7u);
 }

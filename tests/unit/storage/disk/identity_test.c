@@ -12,7 +12,7 @@
 #include "tests/support/fake_io.h"
 #include "tests/support/loop_fixture.h"
 
-static struct identity identity_make(uint64_t member_id)
+static struct identity identity_build(uint64_t member_id)
 {
     struct identity identity = {
         .cluster_id = 0x0102030405060708,
@@ -26,7 +26,7 @@ static struct identity identity_make(uint64_t member_id)
     return identity;
 }
 
-/* Format 2. A change here is a new format. */
+/* Format 2. Any change to these bytes requires a new format version. */
 static const uint8_t golden[] = {
     0xf0, 0xc8, 0x9b, 0x06, 0x6b, 0x7e, 0xf6, 0x30, 0x48, 0x46, 0x49, 0x44, 0x45, 0x4e,
     0x54, 0x00, 0x02, 0x00, 0x00, 0x00, 0x04, 0x00, 0x00, 0x00, 0x08, 0x07, 0x06, 0x05,
@@ -37,7 +37,7 @@ static const uint8_t golden[] = {
 
 static enum identity_err save(struct fake_io *fake, int dir_fd, uint64_t member_id)
 {
-    struct identity identity = identity_make(member_id);
+    struct identity identity = identity_build(member_id);
     return identity_save(fake_io_io(fake), dir_fd, &identity);
 }
 
@@ -54,7 +54,7 @@ Test(identity, golden_bytes_and_round_trip)
     for (size_t i = 0; i < sizeof golden; i++)
         cr_assert_eq(bytes[i], golden[i], "byte %zu: %02x", i, bytes[i]);
     cr_assert_eq(identity_load(fake_io_io(fake), dir_fd, &read), IDENTITY_OK);
-    struct identity want = identity_make(0x2122232425262728);
+    struct identity want = identity_build(0x2122232425262728);
     cr_assert_eq(read.cluster_id, want.cluster_id);
     cr_assert_eq(read.member_id, want.member_id);
     cr_assert_arr_eq(read.incarnation, want.incarnation, INCARNATION_BYTES);
@@ -67,7 +67,7 @@ Test(identity, golden_bytes_and_round_trip)
     fake_io_free(fake);
 }
 
-Test(identity, every_flip_and_every_cut_shows)
+Test(identity, detects_every_bit_flip_and_truncation)
 {
     struct fake_io *fake = fake_io_new(1);
     struct fake_disk *disk = fake_io_disk(fake);
@@ -91,7 +91,7 @@ Test(identity, every_flip_and_every_cut_shows)
     fake_io_free(fake);
 }
 
-Test(identity, tells_another_version_from_damage)
+Test(identity, distinguishes_other_versions_from_damage)
 {
     struct fake_io *fake = fake_io_new(1);
     int dir_fd = fake_io_root(fake);
@@ -108,8 +108,9 @@ Test(identity, tells_another_version_from_damage)
     fake_io_free(fake);
 }
 
-/* Whatever call the power goes at: the old one or the new one, whole; the new one once saved. */
-Test(identity, is_replaced_whole)
+/* After a crash at any call, the identity is either the old or the new one, and always the new one
+ * if the save succeeded. */
+Test(identity, is_replaced_atomically)
 {
     for (uint64_t seed = 1; seed <= 300; seed++) {
         struct fake_io *fake = fake_io_new(seed);
@@ -124,12 +125,13 @@ Test(identity, is_replaced_whole)
         dir_fd = fake_io_root(fake);
         cr_assert_eq(identity_load(fake_io_io(fake), dir_fd, &read), IDENTITY_OK, "seed %lu", seed);
         cr_assert(read.member_id == 2 || (!saved && read.member_id == 1), "seed %lu", seed);
-        cr_assert_eq(save(fake, dir_fd, 3), IDENTITY_OK, "leftovers are in nobody's way");
+        cr_assert_eq(save(fake, dir_fd, 3), IDENTITY_OK,
+                     "leftover files must not block the next save");
         fake_io_free(fake);
     }
 }
 
-Test(identity, says_what_failed)
+Test(identity, reports_io_errors)
 {
     static const struct {
         enum fake_io_kind kind;
@@ -153,7 +155,7 @@ Test(identity, says_what_failed)
     }
 }
 
-Test(identity, makes_its_directory)
+Test(identity, creates_its_directory)
 {
     char base[] = "/tmp/holdfast-identity-XXXXXX";
     char path[64];
@@ -167,7 +169,7 @@ Test(identity, makes_its_directory)
     int first = identity_dir_open(io, path);
     int second = identity_dir_open(io, path);
     cr_assert_geq(first, 0);
-    cr_assert_geq(second, 0, "one that is there is fine");
+    cr_assert_geq(second, 0, "an existing directory is accepted");
     io->ops->file_close(io, first);
     io->ops->file_close(io, second);
     loop_close(loop);
@@ -175,7 +177,7 @@ Test(identity, makes_its_directory)
     rmdir(base);
 }
 
-Test(identity, one_process_holds_the_lock)
+Test(identity, only_one_process_holds_the_lock)
 {
     struct fake_io *fake = fake_io_new(1);
     struct io *io = fake_io_io(fake);
@@ -187,7 +189,7 @@ Test(identity, one_process_holds_the_lock)
     cr_assert_eq(second, -1);
     io->ops->file_close(io, first);
     cr_assert_eq(identity_lock(io, dir_fd, &second), IDENTITY_OK);
-    /* A process that dies lets go of it. */
+    /* The lock is released when its process dies. */
     fake_io_crash(fake, FAKE_CRASH_PROCESS);
     fake_io_reboot(fake);
     cr_assert_eq(identity_lock(io, fake_io_root(fake), &first), IDENTITY_OK);

@@ -8,10 +8,10 @@
 
 static struct fake_io *io;
 static struct keyring_owner owner;
-static struct cipher_keys made;
+static struct cipher_keys created;
 static struct cipher_keys loaded;
 
-/* As a member does at its start. */
+/* Loads the keyring as a member does at startup. */
 static enum keyring_err load(void)
 {
     bool is_outdated = false;
@@ -27,8 +27,8 @@ static void setup(void)
     owner.count = 1;
     memset(owner.keys[0], 1, CIPHER_KEY_BYTES);
     cr_assert_eq(load(), KEYRING_E_ABSENT);
-    cr_assert_eq(keyring_create(fake_io_io(io), fake_io_root(io), &owner, &made), KEYRING_OK);
-    cr_assert_eq(made.count, 1);
+    cr_assert_eq(keyring_create(fake_io_io(io), fake_io_root(io), &owner, &created), KEYRING_OK);
+    cr_assert_eq(created.count, 1);
 }
 
 static void done(void)
@@ -51,10 +51,10 @@ Test(keyring, survives_a_power_cut)
     fake_io_reboot(io);
     cr_assert_eq(load(), KEYRING_OK);
     cr_assert_eq(loaded.count, 1);
-    cr_assert_arr_eq(loaded.keys[0], made.keys[0], CIPHER_KEY_BYTES);
+    cr_assert_arr_eq(loaded.keys[0], created.keys[0], CIPHER_KEY_BYTES);
 }
 
-Test(keyring, another_key_is_refused)
+Test(keyring, wrong_key_is_rejected)
 {
     memset(owner.keys[0], 2, CIPHER_KEY_BYTES);
     cr_assert_eq(load(), KEYRING_E_WRONG_KEY);
@@ -62,8 +62,8 @@ Test(keyring, another_key_is_refused)
     cr_assert_eq(load(), KEYRING_E_WRONG_KEY);
 }
 
-/* Also when the power fails at any point of the change. */
-Test(keyring, a_new_key_takes_over)
+/* Rotation also survives a power cut at any point. */
+Test(keyring, owner_key_can_be_rotated)
 {
     bool is_crashed = true;
     replace_owner();
@@ -80,25 +80,25 @@ Test(keyring, a_new_key_takes_over)
     owner.count = 1; /* the old key is no longer needed */
     cr_assert_eq(load(), KEYRING_OK);
     cr_assert_eq(loaded.count, 2);
-    cr_assert_arr_eq(loaded.keys[0], made.keys[0], CIPHER_KEY_BYTES);
+    cr_assert_arr_eq(loaded.keys[0], created.keys[0], CIPHER_KEY_BYTES);
 }
 
-/* Without this, all data would look damaged, and would be replaced. */
-Test(keyring, a_lost_or_exchanged_file_is_refused)
+/* Otherwise all data would look damaged and be replaced. */
+Test(keyring, missing_or_swapped_file_is_rejected)
 {
-    uint32_t id = keyring_id(&made);
+    uint32_t id = keyring_id(&created);
     cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_OK);
     cr_assert_eq(keyring_check(load(), &loaded, 0), KEYRING_E_FOREIGN);
     replace_owner();
-    cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_OK, "also with a new key");
-    cr_assert_eq(keyring_create(fake_io_io(io), fake_io_root(io), &owner, &made), KEYRING_OK);
+    cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_OK, "also after key rotation");
+    cr_assert_eq(keyring_create(fake_io_io(io), fake_io_root(io), &owner, &created), KEYRING_OK);
     cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_E_FOREIGN);
     cr_assert_eq(fake_io_io(io)->ops->file_remove(fake_io_io(io), fake_io_root(io), "keys"), 0);
     cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_E_FOREIGN);
     cr_assert_eq(keyring_check(load(), &loaded, 0), KEYRING_E_ABSENT, "it was never encrypted");
 }
 
-Test(keyring, damage_is_not_a_wrong_key)
+Test(keyring, distinguishes_damage_from_a_wrong_key)
 {
     int64_t size = fake_disk_path_size(fake_io_disk(io), "keys");
     for (uint64_t at = 0; at < (uint64_t)size; at++) {
@@ -109,7 +109,7 @@ Test(keyring, damage_is_not_a_wrong_key)
     cr_assert_eq(load(), KEYRING_OK);
 }
 
-Test(keyring, a_newer_format_is_named)
+Test(keyring, reports_a_newer_format)
 {
     uint8_t file[256];
     size_t size = (size_t)fake_disk_path_size(fake_io_disk(io), "keys");

@@ -60,7 +60,7 @@ Test(repair_mark, golden_bytes)
         cr_assert_eq(bytes[i], golden[i], "byte %zu: %02x, not %02x", i, bytes[i], golden[i]);
 }
 
-Test(repair_mark, goes_through_its_states)
+Test(repair_mark, each_state_is_durable)
 {
     cr_assert_eq(load().state, REPAIR_NONE);
     cr_assert_eq(repair_mark_save(io, root_fd, &lost), REPAIR_MARK_OK);
@@ -77,20 +77,21 @@ Test(repair_mark, goes_through_its_states)
     fake_io_crash(fake, FAKE_CRASH_POWER);
     reboot();
     cr_assert_eq(load().state, REPAIR_NONE);
-    cr_assert_eq(repair_mark_clear(io, root_fd), REPAIR_MARK_OK, "none there is fine");
+    cr_assert_eq(repair_mark_clear(io, root_fd), REPAIR_MARK_OK,
+                 "clearing a missing mark succeeds");
 }
 
 static void file_write(const uint8_t *bytes, size_t size)
 {
-    IGNORE(io->ops->file_remove(io, root_fd, REPAIR_MARK_NAME), "it may not be there");
+    IGNORE(io->ops->file_remove(io, root_fd, REPAIR_MARK_NAME), "it may not exist");
     int fd = io->ops->file_open(io, root_fd, REPAIR_MARK_NAME, IO_OPEN_CREATE);
     cr_assert_geq(fd, 0);
     cr_assert_eq(io->ops->file_write_now(io, fd, slice_of(bytes, size), 0), 0);
     io->ops->file_close(io, fd);
 }
 
-/* It never reads as no mark at all. */
-Test(repair_mark, a_damaged_one_means_that_the_store_is_lost)
+/* A damaged mark must never be read as an absent one. */
+Test(repair_mark, damaged_mark_means_the_store_is_lost)
 {
     uint8_t bytes[REPAIR_MARK_BYTES + 1] = { 0 };
     memcpy(bytes, golden, sizeof golden);
@@ -108,7 +109,7 @@ Test(repair_mark, a_damaged_one_means_that_the_store_is_lost)
     cr_assert_eq(load().state, REPAIR_STORE_LOST, "too long");
 }
 
-Test(repair_mark, tells_a_newer_version)
+Test(repair_mark, reports_a_newer_version)
 {
     static const size_t at[] = { 16, 20, 20 };
     static const uint32_t values[] = { 2, 3, 0 };
@@ -126,16 +127,16 @@ Test(repair_mark, tells_a_newer_version)
     put_le32(bytes + 24, 77);
     put_le64(bytes, checksum(slice_of(bytes + 8, sizeof bytes - 8), 0));
     file_write(bytes, sizeof bytes);
-    cr_assert_eq(load().state, REPAIR_CATCH_UP, "a cause that came later is no reason to stop");
+    cr_assert_eq(load().state, REPAIR_CATCH_UP, "an unknown cause is not an error");
     cr_assert_eq(load().cause, REPAIR_CAUSE_UNKNOWN);
 }
 
-/* Until a save has returned there is the state before or the one after, and never none. */
-Test(repair_mark, a_crash_on_the_way_leaves_one_or_the_other)
+/* A crash during a save leaves the old or the new state, never no mark. */
+Test(repair_mark, save_is_atomic_across_crashes)
 {
     for (uint64_t nth = 1; nth <= 60; nth++) {
         teardown();
-        setup_seeded(nth); /* another choice of what the power cut takes */
+        setup_seeded(nth); /* vary what the power cut loses */
         cr_assert_eq(repair_mark_save(io, root_fd, &lost), REPAIR_MARK_OK);
         fake_io_crash_at(fake, 1 + nth / 4, nth % 2 ? FAKE_CRASH_POWER : FAKE_CRASH_PROCESS);
         enum repair_mark_err err = repair_mark_save(io, root_fd, &catch_up);
@@ -148,11 +149,11 @@ Test(repair_mark, a_crash_on_the_way_leaves_one_or_the_other)
         cr_assert(mark.state == REPAIR_CATCH_UP || (died && mark.state == REPAIR_STORE_LOST));
         fake_io_crash(fake, FAKE_CRASH_POWER);
         reboot();
-        cr_assert_eq(load().state, mark.state, "what was believed stays");
+        cr_assert_eq(load().state, mark.state, "a loaded state must be durable");
     }
 }
 
-Test(repair_mark, failures_are_told)
+Test(repair_mark, reports_io_errors)
 {
     static const enum fake_io_kind kinds[] = { FAKE_IO_WRITE, FAKE_IO_SYNC, FAKE_IO_NAME };
     for (size_t k = 0; k < 3; k++) {

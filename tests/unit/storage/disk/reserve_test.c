@@ -3,7 +3,7 @@
 #include "storage/disk/reserve.h"
 #include "tests/support/fake_io.h"
 
-Test(reserve, is_made_once_and_given_back)
+Test(reserve, is_created_once_and_released)
 {
     struct fake_io *fake = fake_io_new(1);
     struct fake_disk *disk = fake_io_disk(fake);
@@ -13,11 +13,12 @@ Test(reserve, is_made_once_and_given_back)
     cr_assert_eq(reserve_ensure(fake_io_io(fake), dir_fd), 0);
     cr_assert_eq(reserve_release(fake_io_io(fake), dir_fd), 0);
     cr_assert_lt(fake_disk_path_size(disk, "reserve"), 0);
-    cr_assert_eq(reserve_release(fake_io_io(fake), dir_fd), 0, "none is fine");
+    cr_assert_eq(reserve_release(fake_io_io(fake), dir_fd), 0,
+                 "releasing a missing reserve succeeds");
     fake_io_free(fake);
 }
 
-Test(reserve, is_none_where_it_does_not_fit)
+Test(reserve, leaves_no_file_if_the_disk_is_too_small)
 {
     struct fake_io *fake = fake_io_new(1);
     struct fake_disk *disk = fake_io_disk(fake);

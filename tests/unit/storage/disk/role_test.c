@@ -35,7 +35,7 @@ static const struct {
     { "joins 4f2a\n", { .kind = ROLE_JOINER, .member_id = 0x4f2a } },
 };
 
-Test(role, is_a_line_of_text)
+Test(role, is_saved_as_a_line_of_text)
 {
     struct io *io = fake_io_io(fake);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -57,7 +57,7 @@ Test(role, is_a_line_of_text)
     }
 }
 
-Test(role, is_a_members_if_nothing_is_known)
+Test(role, defaults_to_member)
 {
     struct io *io = fake_io_io(fake);
     cr_assert_eq(role_load_at(io, fake_io_root(fake)).kind, ROLE_MEMBER);

@@ -11,7 +11,7 @@ static const uint8_t incarnation[INCARNATION_BYTES] = { 0x10, 0x11, 0x12, 0x13, 
                                                         0x16, 0x17, 0x18, 0x19, 0x1a, 0x1b,
                                                         0x1c, 0x1d, 0x1e, 0x1f };
 
-static struct journal_owner owner_make(void)
+static struct journal_owner test_owner(void)
 {
     return journal_owner_of(0x0102030405060708, incarnation);
 }
@@ -22,7 +22,7 @@ static void expect_bytes(const uint8_t *got, const uint8_t *want, size_t size, c
         cr_assert_eq(got[i], want[i], "%s, byte %zu: %02x, not %02x", what, i, got[i], want[i]);
 }
 
-/* Format 1 of pages. A change here is a new format: count it up and keep reading this one. */
+/* Page format 1. Any change requires a new format version, and this one must stay readable. */
 static const uint8_t golden_pages[3][72] = {
     {
         0x96, 0x8d, 0x81, 0xad, 0x23, 0xc1, 0x79, 0xa8, 0x48, 0x46, 0x4a, 0x2d, 0x53, 0x45, 0x47,
@@ -75,17 +75,17 @@ static const struct journal_batch_header batch_header = {
 
 Test(journal_format, golden_pages)
 {
-    struct journal_owner owner = owner_make();
+    struct journal_owner owner = test_owner();
     for (size_t kind = 0; kind < 3; kind++) {
         uint8_t page[PAGE];
-        struct journal_page made = { .number = 0x71 + kind, .a = 0x8182838485868788, .b = 3 };
-        journal_page_encode(page, (enum journal_page_kind)kind, &owner, &made);
+        struct journal_page written = { .number = 0x71 + kind, .a = 0x8182838485868788, .b = 3 };
+        journal_page_encode(page, (enum journal_page_kind)kind, &owner, &written);
         expect_bytes(page, golden_pages[kind], sizeof golden_pages[kind], "page");
         cr_assert(journal_is_zero(page + 72, PAGE - 72));
         struct journal_page read = { 0 };
         cr_assert_eq(journal_page_decode(page, (enum journal_page_kind)kind, &owner, &read),
                      JOURNAL_VERDICT_OK);
-        cr_assert(read.number == made.number && read.a == made.a && read.b == made.b);
+        cr_assert(read.number == written.number && read.a == written.a && read.b == written.b);
     }
 }
 
@@ -106,7 +106,7 @@ static void expect_header(const struct journal_batch_header *read)
 
 Test(journal_format, golden_batch)
 {
-    struct journal_owner owner = owner_make();
+    struct journal_owner owner = test_owner();
     uint8_t batch[PAGE];
     memset(batch, 0xee, sizeof batch);
     memcpy(batch + JOURNAL_BATCH_HEADER_BYTES, "hello", 5);
@@ -125,9 +125,9 @@ Test(journal_format, golden_batch)
     cr_assert_eq(read.reset_pos.index, batch_header.reset_pos.index);
 }
 
-Test(journal_format, tells_a_newer_format_or_reset_from_damage)
+Test(journal_format, distinguishes_unknown_formats_and_resets_from_damage)
 {
-    struct journal_owner owner = owner_make();
+    struct journal_owner owner = test_owner();
     struct journal_batch_header newer = batch_header;
     newer.reset = (enum journal_reset)3;
     uint8_t batch[PAGE] = { 0 };
@@ -145,23 +145,23 @@ Test(journal_format, tells_a_newer_format_or_reset_from_damage)
     }
 }
 
-Test(journal_format, every_flip_in_a_page_shows)
+Test(journal_format, detects_every_bit_flip_in_a_page)
 {
-    struct journal_owner owner = owner_make();
+    struct journal_owner owner = test_owner();
     uint8_t page[PAGE];
-    struct journal_page made = { .number = 1 };
-    journal_page_encode(page, JOURNAL_PAGE_SEGMENT, &owner, &made);
+    struct journal_page written = { .number = 1 };
+    journal_page_encode(page, JOURNAL_PAGE_SEGMENT, &owner, &written);
     for (size_t bit = 0; bit < (size_t)PAGE * 8; bit++) {
         page[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        cr_assert_eq(journal_page_decode(page, JOURNAL_PAGE_SEGMENT, &owner, &made),
+        cr_assert_eq(journal_page_decode(page, JOURNAL_PAGE_SEGMENT, &owner, &written),
                      JOURNAL_VERDICT_BAD, "bit %zu", bit);
         page[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
 }
 
-Test(journal_format, every_flip_in_a_batch_shows)
+Test(journal_format, detects_every_bit_flip_in_a_batch)
 {
-    struct journal_owner owner = owner_make();
+    struct journal_owner owner = test_owner();
     uint8_t batch[PAGE] = { 0 };
     journal_batch_seal(batch, &owner, &batch_header);
     for (size_t bit = 0; bit < (size_t)PAGE * 8; bit++) {
@@ -176,9 +176,9 @@ Test(journal_format, every_flip_in_a_batch_shows)
     }
 }
 
-Test(journal_format, another_owners_bytes_do_not_pass)
+Test(journal_format, rejects_data_of_another_owner)
 {
-    struct journal_owner owner = owner_make();
+    struct journal_owner owner = test_owner();
     uint8_t other_incarnation[INCARNATION_BYTES] = { 1 };
     const struct journal_owner others[] = {
         journal_owner_of(owner.cluster_id + 1, owner.incarnation),
@@ -192,17 +192,17 @@ Test(journal_format, another_owners_bytes_do_not_pass)
         cr_assert_eq(journal_page_decode(bytes, JOURNAL_PAGE_HARD, &owner, &page),
                      JOURNAL_VERDICT_FOREIGN);
         cr_assert_eq(journal_page_decode(bytes, JOURNAL_PAGE_MARK, &owner, &page),
-                     JOURNAL_VERDICT_BAD, "nor a page of another kind");
+                     JOURNAL_VERDICT_BAD, "a page of another kind is rejected");
         memset(bytes, 0, sizeof bytes);
         journal_batch_seal(bytes, &others[i], &batch_header);
         cr_assert_eq(journal_batch_header_decode(slice_of(bytes, PAGE), &owner, &read),
-                     JOURNAL_VERDICT_BAD, "a client's copy of a batch cannot know the seed");
+                     JOURNAL_VERDICT_BAD, "a client cannot forge a batch without the seed");
     }
 }
 
-Test(journal_format, a_batch_that_ends_outside_is_bad)
+Test(journal_format, rejects_a_truncated_batch)
 {
-    struct journal_owner owner = owner_make();
+    struct journal_owner owner = test_owner();
     static uint8_t batch[3 * PAGE];
     struct journal_batch_header header = batch_header;
     header.payload_bytes = 2 * PAGE;
@@ -217,8 +217,8 @@ Test(journal_format, a_batch_that_ends_outside_is_bad)
     }
 }
 
-/* Format 4: the same header in front of encrypted entries. The nonce is random, so this is only
- * read. */
+/* Format 4: the same header, followed by encrypted entries. The nonce is random, so these bytes are
+ * only decoded. */
 static const uint8_t golden_encrypted[JOURNAL_BATCH_HEADER_BYTES + CIPHER_BYTES + 5] = {
     0xfe, 0x77, 0xee, 0x51, 0xb2, 0xac, 0xf5, 0x00, 0x7b, 0x67, 0xf2, 0xda, 0xed, 0x6a, 0x4b, 0xcf,
     0x48, 0x46, 0x4a, 0x42, 0x41, 0x54, 0x43, 0x48, 0x04, 0x00, 0x00, 0x00, 0x01, 0x00, 0x00, 0x00,
@@ -238,7 +238,7 @@ Test(journal_format, reads_encrypted_entries)
     struct cipher_keys keys = { .count = 1 };
     memset(keys.keys[0], 3, CIPHER_KEY_BYTES);
     struct fake_io *io = fake_io_new(1);
-    struct journal_owner owner = owner_make();
+    struct journal_owner owner = test_owner();
     owner.cipher = cipher_new(fake_io_io(io), &keys);
     uint8_t batch[PAGE] = { 0 };
     memcpy(batch, golden_encrypted, sizeof golden_encrypted);
@@ -253,7 +253,7 @@ Test(journal_format, reads_encrypted_entries)
     cr_assert(journal_batch_entries(&owner, &read, payload, &entries));
     cr_assert(slice_equal(entries, slice_of_text("hello")));
     memcpy(batch, golden_encrypted, sizeof golden_encrypted);
-    read.number++; /* entries do not count behind another header */
+    read.number++; /* the ciphertext is bound to its header */
     cr_assert_not(journal_batch_entries(&owner, &read, payload, &entries));
     cipher_free(owner.cipher);
     fake_io_free(io);

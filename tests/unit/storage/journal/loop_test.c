@@ -10,8 +10,7 @@
 #include "storage/journal/journal.h"
 #include "tests/support/loop_fixture.h"
 
-/* The same journal over both engines of the loop and real files, through the page cache and around
- * it. */
+/* Runs the journal on real files with both loop engines, using buffered and direct I/O. */
 
 enum { ENTRIES = 60, PAYLOAD_BYTES = 9000, SEGMENT_BYTES = 64 << 10 };
 
@@ -109,7 +108,7 @@ static void write_and_read_back(int dir_fd, bool direct)
     loop_close(w.loop);
 }
 
-static void in_a_directory(bool direct)
+static void run_in_temp_dir(bool direct)
 {
     char path[] = "/tmp/holdfast-journal-XXXXXX";
     cr_assert_not_null(mkdtemp(path));
@@ -124,15 +123,15 @@ static void in_a_directory(bool direct)
     cr_assert_eq(system(command), 0);
     close(dir_fd);
     if (probe < 0)
-        cr_skip_test("the file system of /tmp takes no direct I/O");
+        cr_skip_test("the filesystem of /tmp does not support direct I/O");
 }
 
-LOOP_TEST(journal_loop, slow_through_the_page_cache)
+LOOP_TEST(journal_loop, slow_round_trip_with_buffered_io)
 {
-    in_a_directory(false);
+    run_in_temp_dir(false);
 }
 
-LOOP_TEST(journal_loop, around_the_page_cache)
+LOOP_TEST(journal_loop, round_trip_with_direct_io)
 {
-    in_a_directory(true);
+    run_in_temp_dir(true);
 }

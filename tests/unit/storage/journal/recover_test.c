@@ -9,14 +9,15 @@
 
 enum { PAGE = JOURNAL_ALIGN_BYTES };
 
-/* Kills it without a last mark. */
+/* Kills the process before it writes the final watermark. */
 static void kill_now(struct lab *lab)
 {
     fake_io_crash(lab->fake, FAKE_CRASH_PROCESS);
     lab_reboot(lab);
 }
 
-/* Eight batches of two pages each in segment 1, then closed with a mark or killed without. */
+/* Writes seven batches of two pages each to segment 1, then either closes the journal, which writes
+ * the watermark, or kills the process. */
 static struct lab *lab_filled(bool marked)
 {
     struct lab *lab = lab_new(1);
@@ -34,35 +35,36 @@ static struct lab *lab_filled(bool marked)
 static void expect_corrupt(struct lab *lab, const char *what, uint64_t at)
 {
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "%s at %lu", what, at);
-    cr_assert_gt(strlen(lab->recovery.error.message), 20, "%s at %lu says where", what, at);
+    cr_assert_gt(strlen(lab->recovery.error.message), 20,
+                 "%s at %lu: the message must give the location", what, at);
 }
 
-Test(journal_recover, a_flip_below_the_mark_is_corruption)
+Test(journal_recover, bit_flip_below_the_watermark_is_corruption)
 {
     struct lab *lab = lab_filled(true);
     struct fake_disk *disk = fake_io_disk(lab->fake);
-    struct prng chance = prng_seeded(3);
+    struct prng prng = prng_seeded(3);
     uint64_t end = PAGE + 7 * 2 * PAGE;
     for (int i = 0; i < 300; i++) {
-        uint64_t at = prng_below(&chance, end);
-        uint8_t mask = (uint8_t)(1u << prng_below(&chance, 8));
+        uint64_t at = prng_below(&prng, end);
+        uint8_t mask = (uint8_t)(1u << prng_below(&prng, 8));
         fake_disk_flip(disk, lab_segment_path(1), at, mask);
         expect_corrupt(lab, "flip", at);
         fake_disk_flip(disk, lab_segment_path(1), at, mask);
     }
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "and nothing was changed by looking");
+    cr_assert_eq(lab_open(lab), JOURNAL_OK, "the failed opens must not have changed anything");
     cr_assert_eq(lab->recovery.torn_bytes, 0);
     lab_free(lab);
 }
 
-Test(journal_recover, a_flip_in_what_a_later_batch_knows_is_corruption)
+Test(journal_recover, bit_flip_in_a_batch_known_to_be_durable_is_corruption)
 {
     struct lab *lab = lab_filled(false);
     struct fake_disk *disk = fake_io_disk(lab->fake);
-    struct prng chance = prng_seeded(4);
+    struct prng prng = prng_seeded(4);
     uint64_t end = PAGE + 6 * 2 * PAGE; /* all but the last */
     for (int i = 0; i < 300; i++) {
-        uint64_t at = PAGE + prng_below(&chance, end - PAGE);
+        uint64_t at = PAGE + prng_below(&prng, end - PAGE);
         fake_disk_flip(disk, lab_segment_path(1), at, 0x10);
         expect_corrupt(lab, "flip", at);
         fake_disk_flip(disk, lab_segment_path(1), at, 0x10);
@@ -70,37 +72,37 @@ Test(journal_recover, a_flip_in_what_a_later_batch_knows_is_corruption)
     lab_free(lab);
 }
 
-Test(journal_recover, a_flip_in_the_last_batch_without_a_mark_is_a_torn_tail)
+Test(journal_recover, bit_flip_in_the_last_batch_above_the_watermark_is_a_torn_tail)
 {
     for (uint64_t at = 0; at < (uint64_t)2 * PAGE; at += 97) {
         struct lab *lab = lab_filled(false);
         struct fake_disk *disk = fake_io_disk(lab->fake);
         fake_disk_flip(disk, lab_segment_path(1), PAGE + 6 * 2 * PAGE + at, 0x01);
-        lab->durable.last--; /* nobody knows that it was durable */
+        lab->durable.last--; /* nothing records it as durable */
         lab->durable.hard.commit = 0;
         cr_assert_eq(lab_open(lab), JOURNAL_OK, "at %lu", at);
         cr_assert_gt(lab->recovery.torn_bytes, 0, "at %lu", at);
         lab_append(lab, 1, 100);
         kill_now(lab);
-        cr_assert_eq(lab_open(lab), JOURNAL_OK, "goes on after a torn tail, at %lu", at);
+        cr_assert_eq(lab_open(lab), JOURNAL_OK, "must continue after a torn tail, at %lu", at);
         cr_assert_eq(lab->recovery.torn_bytes, 0);
         lab_free(lab);
     }
 }
 
-/* The last write tears, but the header of the one after it landed: it says what was durable. */
-Test(journal_recover, a_torn_write_still_says_what_it_knew)
+/* The last write is torn, but its header is intact and records the previous write as durable. */
+Test(journal_recover, header_of_a_torn_write_still_proves_durability)
 {
     struct lab *lab = lab_filled(false);
     struct fake_disk *disk = fake_io_disk(lab->fake);
     fake_disk_flip(disk, lab_segment_path(1), PAGE + 6 * 2 * PAGE + 5000, 0x01);
     fake_disk_flip(disk, lab_segment_path(1), PAGE + 5 * 2 * PAGE + 5000, 0x01);
-    expect_corrupt(lab, "payloads of the last two", 0);
+    expect_corrupt(lab, "payloads of the last two batches", 0);
     lab_free(lab);
 }
 
-/* What the store has is not needed from the journal, damaged or not. */
-Test(journal_recover, damage_below_what_is_flushed_does_no_harm)
+/* Entries that are already in the store are not needed, so damage to them does not matter. */
+Test(journal_recover, damage_to_flushed_entries_is_harmless)
 {
     struct lab *lab = lab_filled(true);
     fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(1), PAGE + 2 * 2 * PAGE + 300, 0xff);
@@ -110,7 +112,7 @@ Test(journal_recover, damage_below_what_is_flushed_does_no_harm)
     lab_free(lab);
 }
 
-Test(journal_recover, a_segment_that_is_gone_or_cut_is_corruption)
+Test(journal_recover, missing_or_truncated_segment_is_corruption)
 {
     struct lab *lab = lab_new(1);
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
@@ -120,20 +122,20 @@ Test(journal_recover, a_segment_that_is_gone_or_cut_is_corruption)
     struct io *io = fake_io_io(lab->fake);
     int dir_fd = io->ops->dir_open(io, lab->root_fd, "journal", 0);
     cr_assert_eq(io->ops->file_rename(io, dir_fd, "00000001.seg", "kept"), 0);
-    expect_corrupt(lab, "oldest segment gone", 0);
+    expect_corrupt(lab, "oldest segment missing", 0);
     cr_assert_eq(io->ops->file_rename(io, dir_fd, "kept", "00000001.seg"), 0);
     cr_assert_eq(io->ops->file_rename(io, dir_fd, "00000003.seg", "kept"), 0);
-    expect_corrupt(lab, "newest segment gone", 0);
+    expect_corrupt(lab, "newest segment missing", 0);
     uint8_t byte = 1;
     int fd = io->ops->file_open(io, dir_fd, "00000003.seg", IO_OPEN_CREATE);
     cr_assert_eq(io->ops->file_write_now(io, fd, slice_of(&byte, 1), 100), 0);
     io->ops->file_close(io, fd);
-    expect_corrupt(lab, "newest segment cut short", 0);
+    expect_corrupt(lab, "newest segment truncated", 0);
     io->ops->file_close(io, dir_fd);
     lab_free(lab);
 }
 
-Test(journal_recover, a_journal_that_ends_before_the_store_is_corruption)
+Test(journal_recover, journal_that_ends_before_the_store_is_corruption)
 {
     struct lab *lab = lab_new(1);
     lab->flushed = (struct raft_pos){ .term = 1, .index = 9 };
@@ -145,15 +147,15 @@ Test(journal_recover, a_journal_that_ends_before_the_store_is_corruption)
     lab->flushed = (struct raft_pos){ .term = 1, .index = 4 };
     expect_corrupt(lab, "log too short", 0);
     lab->flushed = (struct raft_pos){ .term = 2, .index = 3 };
-    expect_corrupt(lab, "another term at the store's last entry", 0);
+    expect_corrupt(lab, "term mismatch at the store's last entry", 0);
     lab->flushed = (struct raft_pos){ .term = 2, .index = 2 };
-    expect_corrupt(lab, "another term before the first to replay", 0);
+    expect_corrupt(lab, "term mismatch before the first entry to replay", 0);
     lab->flushed = (struct raft_pos){ .term = 1, .index = 2 };
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
     lab_free(lab);
 }
 
-Test(journal_recover, refuses_another_clusters_or_directorys_journal)
+Test(journal_recover, rejects_a_journal_from_another_cluster_or_directory)
 {
     struct lab *lab = lab_filled(true);
     lab->options.cluster_id++;
@@ -177,12 +179,12 @@ static void page_reseal_as_version_2(struct fake_disk *disk, const char *path, u
     fake_disk_poke(disk, path, at, slice_of(page, PAGE));
 }
 
-Test(journal_recover, tells_a_newer_version_from_damage)
+Test(journal_recover, distinguishes_a_newer_version_from_damage)
 {
     static const char *const paths[] = { "journal/00000001.seg", "journal/hard", "journal/mark" };
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         struct lab *lab = lab_filled(true);
-        uint64_t at = i == 2 ? PAGE : 0; /* the first mark goes to the second slot */
+        uint64_t at = i == 2 ? PAGE : 0; /* the first watermark is in the second slot */
         page_reseal_as_version_2(fake_io_disk(lab->fake), paths[i], at);
         cr_assert_eq(lab_open(lab), JOURNAL_E_VERSION, "%s", paths[i]);
         lab_free(lab);
@@ -200,11 +202,10 @@ Test(journal_recover, tells_a_newer_version_from_damage)
     lab_free(lab);
 }
 
-/* 1. A write of two pages tears: the second page is lost. It is dropped.
+/* 1. A two-page write is torn and loses its second page. Recovery drops it.
  * 2. The same entries are written again, with a vote.
- * 3. Of that, the second page lands and the first does not: the first write must not come back.
- */
-Test(journal_recover, what_was_dropped_as_torn_never_comes_back)
+ * 3. Only the second page of that write reaches the disk. The first write must not reappear. */
+Test(journal_recover, dropped_torn_write_never_reappears)
 {
     struct lab *lab = lab_filled(false);
     struct fake_disk *disk = fake_io_disk(lab->fake);
@@ -220,17 +221,17 @@ Test(journal_recover, what_was_dropped_as_torn_never_comes_back)
     struct lab_state kept = lab->durable;
     kill_now(lab);
     fake_disk_peek(disk, lab_segment_path(1), at, before, PAGE);
-    cr_assert(journal_is_zero(before, PAGE), "where the next batch begins nothing is left");
+    cr_assert(journal_is_zero(before, PAGE), "the next batch's position must be zeroed");
 
     fake_disk_poke(disk, lab_segment_path(1), at + PAGE, slice_of(lost, PAGE));
     lab->durable = kept;
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "whole again but for its header");
+    cr_assert_eq(lab_open(lab), JOURNAL_OK, "the dropped batch is complete except for its header");
     lab_free(lab);
 }
 
-/* A segment's header and its first batch never reached the disk, the second batch did: it says that
- * the first was durable. Found by the simulator, with two blocks lost of a journal that short. */
-Test(journal_recover, a_segment_that_lost_its_beginning_is_not_a_spare_one)
+/* A segment's header and first batch are lost, but the second batch survives and records the first
+ * as durable. The simulator found this by losing two blocks of a short journal. */
+Test(journal_recover, segment_with_a_zeroed_start_is_not_mistaken_for_a_free_one)
 {
     struct lab *lab = lab_new(1);
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
@@ -246,8 +247,8 @@ Test(journal_recover, a_segment_that_lost_its_beginning_is_not_a_spare_one)
     lab_free(lab);
 }
 
-/* The newest batch, unacknowledged and in a cache alone, makes older segments free. Recovery that
- * dies half-way must not have cleared those and then lost it. */
+/* The newest batch, unacknowledged and only in the page cache, frees the older segments. A recovery
+ * that crashes partway must not clear those segments and then lose that batch. */
 Test(journal_recover, clears_nothing_before_the_chain_is_durable)
 {
     for (uint64_t seed = 1; seed <= 200; seed++) {
@@ -255,10 +256,10 @@ Test(journal_recover, clears_nothing_before_the_chain_is_durable)
         cr_assert_eq(lab_open(lab), JOURNAL_OK);
         for (int i = 0; i < 6; i++)
             lab_append(lab, 1, 7000);
-        struct lab_batch all_anew = {
+        struct lab_batch rewrite_all = {
             .hard = { .term = 2 }, .prev_index = 0, .term = 2, .count = 2, .payload_bytes = 7000
         };
-        cr_assert_eq(lab_write(lab, &all_anew), JOURNAL_OK);
+        cr_assert_eq(lab_write(lab, &rewrite_all), JOURNAL_OK);
         fake_io_crash(lab->fake, FAKE_CRASH_PROCESS);
         lab_reboot(lab);
         fake_io_crash_at(lab->fake, 1 + seed % 40, FAKE_CRASH_POWER);
@@ -273,8 +274,8 @@ Test(journal_recover, clears_nothing_before_the_chain_is_durable)
     }
 }
 
-/* I6: what a recovery returned holds, although the disk had not yet seen it. */
-Test(journal_recover, makes_durable_what_it_read_from_a_cache)
+/* I6: whatever recovery returns must be durable, even if it was read from the page cache. */
+Test(journal_recover, syncs_what_it_read_from_the_page_cache)
 {
     for (uint64_t seed = 1; seed <= 100; seed++) {
         struct lab *lab = lab_new(seed);
@@ -287,7 +288,7 @@ Test(journal_recover, makes_durable_what_it_read_from_a_cache)
         cr_assert_eq(lab_open(lab), JOURNAL_OK);
         fake_io_crash(lab->fake, FAKE_CRASH_POWER);
         lab_reboot(lab);
-        cr_assert_eq(lab_open(lab), JOURNAL_OK); /* checks against what came back before */
+        cr_assert_eq(lab_open(lab), JOURNAL_OK); /* compares with the previous recovery */
         lab_free(lab);
     }
 }
@@ -303,12 +304,12 @@ Test(journal_recover, two_votes_in_one_term_are_corruption)
     struct journal_page other = { .number = 99, .a = 4, .b = 3 };
     journal_page_encode(page, JOURNAL_PAGE_HARD, &owner, &other);
     fake_disk_poke(fake_io_disk(lab->fake), "journal/hard", 0, slice_of(page, PAGE));
-    expect_corrupt(lab, "a slot with another vote", 0);
+    expect_corrupt(lab, "conflicting vote in a slot", 0);
     lab_free(lab);
 }
 
-/* The slots repeat what the newest batch holds: each alone is enough. */
-Test(journal_recover, a_damaged_slot_is_written_anew)
+/* The slots duplicate the hard state in the newest batch, so any one copy is enough. */
+Test(journal_recover, damaged_slot_is_rewritten)
 {
     for (int slots = 1; slots <= 3; slots++) {
         struct lab *lab = lab_new(2);
@@ -334,8 +335,8 @@ Test(journal_recover, a_damaged_slot_is_written_anew)
     }
 }
 
-/* A slot alone is believed when the batch that went with it tore: the vote may have been cast. */
-Test(journal_recover, a_slot_ahead_of_the_batches_counts)
+/* A slot is trusted even if its batch was torn, because the vote may have been cast. */
+Test(journal_recover, slot_ahead_of_the_batches_is_trusted)
 {
     struct lab *lab = lab_new(2);
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
@@ -352,44 +353,44 @@ Test(journal_recover, a_slot_ahead_of_the_batches_counts)
     lab_free(lab);
 }
 
-/* Hostile bytes: whatever stands in the files, open ends with an answer. */
+/* Whatever the files contain, journal_open must succeed or return an error. */
 Test(journal_recover, random_damage_never_trips_an_assert)
 {
     for (uint64_t seed = 1; seed <= 150; seed++) {
         struct lab *lab = lab_filled(seed % 2 == 0);
         struct fake_disk *disk = fake_io_disk(lab->fake);
-        struct prng chance = prng_seeded(seed);
+        struct prng prng = prng_seeded(seed);
         static const char *const paths[] = { "journal/00000001.seg", "journal/hard",
                                              "journal/mark" };
-        for (uint64_t n = 1 + prng_below(&chance, 6); n > 0; n--) {
-            const char *path = paths[prng_below(&chance, 3)];
+        for (uint64_t n = 1 + prng_below(&prng, 6); n > 0; n--) {
+            const char *path = paths[prng_below(&prng, 3)];
             int64_t size = fake_disk_path_size(disk, path);
             if (size > 0)
                 fake_disk_flip(disk, path,
-                               prng_below(&chance, (uint64_t)size) / PAGE * PAGE +
-                                   prng_below(&chance, 128),
-                               (uint8_t)(1 + prng_below(&chance, 255)));
+                               prng_below(&prng, (uint64_t)size) / PAGE * PAGE +
+                                   prng_below(&prng, 128),
+                               (uint8_t)(1 + prng_below(&prng, 255)));
         }
         struct journal *j = NULL;
         struct journal_recovery r;
         enum journal_err err = journal_open(&j, &lab->options, lab->flushed, &r);
         cr_assert(err == JOURNAL_OK || err == JOURNAL_E_CORRUPT, "%s", journal_strerror(err));
-        cr_assert(err != JOURNAL_OK || r.entry_count >= 6, "at most the unmarked last one is lost");
+        cr_assert(err != JOURNAL_OK || r.entry_count >= 6, "only the last batch may be lost");
         journal_recovery_done(&r);
         lab->j = j;
         lab_free(lab);
     }
 }
 
-/* A header and its first batch are one write: with that batch whole, a header that does not
- * verify has rotted, even when nobody knows yet that the batch was durable. */
-Test(journal_recover, a_rotten_segment_header_is_corruption)
+/* A segment header and its first batch are one write. If that batch is intact, an invalid header is
+ * corruption, even though nothing records the batch as durable yet. */
+Test(journal_recover, damaged_segment_header_is_corruption)
 {
     struct lab *lab = lab_new(1);
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
-    uint32_t most = (uint32_t)journal_batch_bytes_max(lab->j) - 64;
-    lab_append(lab, 1, most);
-    lab_append(lab, 1, most);
+    uint32_t near_max = (uint32_t)journal_batch_bytes_max(lab->j) - 64;
+    lab_append(lab, 1, near_max);
+    lab_append(lab, 1, near_max);
     kill_now(lab);
     fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(2), 50, 0x04);
     expect_corrupt(lab, "header", 50);
@@ -398,8 +399,8 @@ Test(journal_recover, a_rotten_segment_header_is_corruption)
     lab_free(lab);
 }
 
-/* The right number in the right place is not enough: it must follow from the bytes before it. */
-Test(journal_recover, a_batch_of_another_history_does_not_chain)
+/* The right number at the right offset is not enough: a batch must chain to the previous one. */
+Test(journal_recover, batch_from_another_history_does_not_chain)
 {
     struct lab *lab = lab_filled(false);
     struct journal_owner owner = journal_owner_of(7, lab->incarnation);
@@ -413,12 +414,12 @@ Test(journal_recover, a_batch_of_another_history_does_not_chain)
     journal_batch_seal(batch, &owner, &next);
     fake_disk_poke(fake_io_disk(lab->fake), lab_segment_path(1), PAGE + 7 * 2 * PAGE,
                    slice_of(batch, PAGE));
-    expect_corrupt(lab, "another chain", 0);
+    expect_corrupt(lab, "wrong previous checksum", 0);
     lab_free(lab);
 }
 
-/* Free segments come out of recovery blank, and durably so: see remains_clear. */
-Test(journal_recover, free_segments_are_blank_afterwards)
+/* Recovery durably zeroes the free segments; see torn_clear. */
+Test(journal_recover, zeroes_free_segments)
 {
     for (uint64_t seed = 1; seed <= 50; seed++) {
         struct lab *lab = lab_new(seed);
@@ -447,8 +448,9 @@ Test(journal_recover, free_segments_are_blank_afterwards)
     }
 }
 
-/* However many batches a segment has: a request of each to the disk is most of a long recovery. */
-Test(journal_recover, a_segment_is_read_once)
+/* The number of reads must not depend on the number of batches, or it would dominate a long
+ * recovery. */
+Test(journal_recover, reads_each_segment_once)
 {
     uint64_t reads[2];
     for (int i = 0; i < 2; i++) {

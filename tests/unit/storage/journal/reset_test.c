@@ -5,7 +5,8 @@
 #include "storage/journal/format.h"
 #include "tests/support/journal_lab.h"
 
-/* A snapshot takes the place of a part of the log: what stays, what is dead, what comes free. */
+/* Tests resets, in which a snapshot replaces part of the log: which entries are kept or dropped,
+ * and which segments are freed. */
 
 static const struct raft_pos snapshot_pos = { .term = 3, .index = 40 };
 
@@ -35,7 +36,7 @@ static void kill_now(struct lab *lab)
     lab_reboot(lab);
 }
 
-Test(journal_reset, drops_the_log_and_goes_on_after_the_snapshot)
+Test(journal_reset, drops_the_log_and_continues_after_the_snapshot)
 {
     for (uint32_t count = 0; count <= 2; count++) {
         struct lab *lab = lab_with(7);
@@ -44,7 +45,7 @@ Test(journal_reset, drops_the_log_and_goes_on_after_the_snapshot)
         lab_append(lab, 3, 100);
         cr_assert_eq(lab->durable.last, 40 + count + 3);
         kill_now(lab);
-        cr_assert_eq(lab_open(lab), JOURNAL_OK); /* which checks what came back */
+        cr_assert_eq(lab_open(lab), JOURNAL_OK); /* also checks the entries */
         cr_assert_eq(lab->flushed.index, 40);
         lab_flush(lab, lab->durable.last - 1);
         lab_close(lab);
@@ -53,7 +54,7 @@ Test(journal_reset, drops_the_log_and_goes_on_after_the_snapshot)
     }
 }
 
-Test(journal_reset, keeps_what_is_after_the_snapshot)
+Test(journal_reset, keeps_entries_after_the_snapshot)
 {
     struct lab *lab = lab_with(7);
     lab_write_now(lab, &(struct lab_batch){ .hard = { .term = 2 },
@@ -61,7 +62,7 @@ Test(journal_reset, keeps_what_is_after_the_snapshot)
                                             .reset_pos = { .term = 1, .index = 5 } });
     kill_now(lab);
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
-    cr_assert_eq(lab->flushed.index, 5, "the start finishes the switch");
+    cr_assert_eq(lab->flushed.index, 5, "startup completes the switch");
     cr_assert_eq(lab->durable.last, 7);
     lab_append(lab, 1, 100);
     lab_close(lab);
@@ -69,8 +70,8 @@ Test(journal_reset, keeps_what_is_after_the_snapshot)
     lab_free(lab);
 }
 
-/* The journal alone cannot be the log of a store that never got the snapshot. */
-Test(journal_reset, without_its_snapshot_it_is_damage)
+/* After a reset, the journal is not a valid log for a store that lacks the snapshot. */
+Test(journal_reset, reset_without_its_snapshot_is_corruption)
 {
     struct lab *lab = lab_with(7);
     drop(lab, 1);
@@ -81,18 +82,18 @@ Test(journal_reset, without_its_snapshot_it_is_damage)
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
     cr_assert(strstr(lab->recovery.error.message, "snapshot"), "%s", lab->recovery.error.message);
     lab->flushed = (struct raft_pos){ .term = 2, .index = 40 };
-    cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "another term at its position");
+    cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "term mismatch at the reset position");
     lab->flushed = snapshot_pos;
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
     lab_free(lab);
 }
 
-Test(journal_reset, frees_what_is_older)
+Test(journal_reset, frees_older_segments)
 {
     struct lab *lab = lab_with(20);
     cr_assert_geq(journal_usage(lab->j).segments_in_use, 3);
     drop(lab, 0);
-    cr_assert_geq(journal_usage(lab->j).segments_in_use, 3, "not before the store is there");
+    cr_assert_geq(journal_usage(lab->j).segments_in_use, 3, "nothing is freed before the switch");
     lab_switch(lab);
     cr_assert_eq(journal_usage(lab->j).segments_in_use, 1);
     for (int i = 0; i < 20; i++)
@@ -109,7 +110,7 @@ static bool find(struct lab *lab, struct raft_pos *ret_pos)
     return found;
 }
 
-Test(journal_reset, the_newest_is_found)
+Test(journal_reset, finds_the_newest_reset)
 {
     struct lab *lab = lab_new(1);
     struct raft_pos pos;
@@ -135,12 +136,12 @@ Test(journal_reset, the_newest_is_found)
     cr_assert(pos.index == 42 && pos.term == 3);
     fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(1), (uint64_t)JOURNAL_ALIGN_BYTES * 3,
                    1);
-    cr_assert(find(lab, &pos), "damage that is older does not");
+    cr_assert(find(lab, &pos), "damage before the reset does not hide it");
     lab_free(lab);
 }
 
-/* What the answer is given on may have been in a cache alone; the store is switched on it. */
-Test(journal_reset, what_is_found_is_durable)
+/* The reset may be only in the page cache, but the store is switched on the strength of it. */
+Test(journal_reset, found_reset_is_durable)
 {
     for (uint64_t seed = 1; seed <= 100; seed++) {
         struct lab *lab = lab_new(seed);

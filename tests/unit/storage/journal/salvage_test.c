@@ -6,14 +6,14 @@
 #include "storage/journal/format.h"
 #include "tests/support/journal_lab.h"
 
-/* Damage below what was known durable: the journal goes on with what still verifies, and never
- * forgets term and vote. */
+/* Tests damage below the durable watermark. The journal continues with the entries that still
+ * verify, and never loses the term and vote. */
 
 enum { PAGE = JOURNAL_ALIGN_BYTES, BATCHES = 6, BATCH_PAGES = 2 };
 
 static struct raft_hard_state hard_before;
 
-/* A term with a vote, then BATCHES of one entry, two pages each, in segment 1. */
+/* Writes two hard states, then BATCHES batches of one entry and two pages each, to segment 1. */
 static struct lab *lab_filled(uint64_t seed)
 {
     struct lab *lab = lab_new(seed);
@@ -33,7 +33,8 @@ static uint64_t batch_at(uint64_t i)
     return (3 + i * BATCH_PAGES) * PAGE;
 }
 
-/* Opens it in this mode; what came back is a prefix of the model, which becomes that. */
+/* Opens the journal with salvage, checks that the recovered entries are a prefix of the model, and
+ * truncates the model to match. */
 static enum journal_err salvage(struct lab *lab)
 {
     lab->options.salvage = true;
@@ -54,7 +55,7 @@ static enum journal_err salvage(struct lab *lab)
     return err;
 }
 
-static void expect_goes_on(struct lab *lab)
+static void expect_usable(struct lab *lab)
 {
     cr_assert_eq(lab->durable.hard.term, hard_before.term);
     cr_assert_eq(lab->durable.hard.vote, hard_before.vote);
@@ -70,46 +71,45 @@ static void expect_goes_on(struct lab *lab)
     cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
 }
 
-Test(journal_salvage, keeps_what_stands_before_a_damaged_page)
+Test(journal_salvage, keeps_entries_before_a_damaged_page)
 {
     for (uint64_t page = 0; page < 3 + BATCHES * BATCH_PAGES; page++) {
         if (page == 1 || page == 2)
-            continue; /* of the two without entries: the chain needs to go no further than the third
-                       */
+            continue; /* no entries, so the chain need not reach them */
         struct lab *lab = lab_filled(1 + page);
         fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(1), page * PAGE + 77, 0x08);
         cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "page %lu", page);
         cr_assert_eq(salvage(lab), JOURNAL_OK, "page %lu: %s", page, lab->recovery.error.message);
         cr_assert(lab->recovery.salvaged);
         cr_assert_gt(strlen(lab->recovery.error.message), 20);
-        /* A damaged segment header takes its batches with it. */
+        /* A damaged segment header loses all of the segment's batches. */
         cr_assert_eq(lab->durable.last, page < 3 ? 0 : (page - 3) / BATCH_PAGES, "page %lu", page);
-        expect_goes_on(lab);
+        expect_usable(lab);
         lab_free(lab);
     }
 }
 
-/* 1. a member votes in term 5; 2. its journal is gone, all of it, and its store holds nothing yet,
- * or is lost as well; 3. taken for a new one it would vote in term 5 again. */
-Test(journal_salvage, where_a_journal_was_none_is_damage)
+/* A member votes in term 5 and then loses its entire journal, while its store is empty or also
+ * lost. If it were treated as a new member, it could vote in term 5 again. */
+Test(journal_salvage, missing_journal_is_corruption_if_it_must_exist)
 {
     struct lab *lab = lab_new(31);
     lab->options.must_exist = true;
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
     cr_assert(strstr(lab->recovery.error.message, "journal is missing"), "%s",
               lab->recovery.error.message);
-    cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT, "nobody knows its vote");
-    cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "and a failed open makes none");
+    cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT, "the vote is unknown");
+    cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "a failed open must not create a journal");
     lab->options.must_exist = false;
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
     lab_close(lab);
     lab->options.must_exist = true;
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "one without a write is one: %s",
+    cr_assert_eq(lab_open(lab), JOURNAL_OK, "an empty journal counts as existing: %s",
                  lab->recovery.error.message);
     lab_free(lab);
 }
 
-Test(journal_salvage, a_sound_journal_is_opened_as_always)
+Test(journal_salvage, intact_journal_opens_normally)
 {
     struct lab *lab = lab_filled(1);
     lab->options.salvage = true;
@@ -118,8 +118,8 @@ Test(journal_salvage, a_sound_journal_is_opened_as_always)
     lab_free(lab);
 }
 
-/* The store is lost and begins anew; the journal holds the log from somewhere later on. */
-Test(journal_salvage, drops_a_log_that_a_blank_store_cannot_take)
+/* The store was lost and recreated, but the journal no longer holds the start of the log. */
+Test(journal_salvage, drops_a_log_that_does_not_continue_a_blank_store)
 {
     struct lab *lab = lab_filled(1);
     lab->flushed = (struct raft_pos){ .term = 5, .index = 4 };
@@ -135,11 +135,11 @@ Test(journal_salvage, drops_a_log_that_a_blank_store_cannot_take)
     cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     cr_assert(lab->recovery.salvaged);
     cr_assert_eq(lab->durable.last, 0);
-    expect_goes_on(lab);
+    expect_usable(lab);
     lab_free(lab);
 }
 
-Test(journal_salvage, a_blank_store_takes_a_log_from_its_beginning)
+Test(journal_salvage, keeps_a_complete_log_for_a_blank_store)
 {
     struct lab *lab = lab_filled(1);
     cr_assert_eq(salvage(lab), JOURNAL_OK);
@@ -148,8 +148,8 @@ Test(journal_salvage, a_blank_store_takes_a_log_from_its_beginning)
     lab_free(lab);
 }
 
-/* A reset whose snapshot is gone: what the store has goes on, nothing of the log is of use. */
-Test(journal_salvage, a_reset_without_its_snapshot_is_dropped)
+/* The reset's snapshot is gone, so the store's state is kept and the whole log is dropped. */
+Test(journal_salvage, drops_a_reset_without_its_snapshot)
 {
     struct lab *lab = lab_filled(1);
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
@@ -166,7 +166,7 @@ Test(journal_salvage, a_reset_without_its_snapshot_is_dropped)
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
     cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     cr_assert_eq(lab->durable.last, 3);
-    expect_goes_on(lab);
+    expect_usable(lab);
     lab_free(lab);
 }
 
@@ -177,7 +177,7 @@ static void slot_damage(struct lab *lab, uint64_t slot)
     fake_disk_flip(fake_io_disk(lab->fake), "journal/hard", slot * PAGE + 60, 0x40);
 }
 
-Test(journal_salvage, a_vote_is_known_from_two_slots_or_from_the_newest_header)
+Test(journal_salvage, vote_is_recovered_from_both_slots_or_the_newest_header)
 {
     static const struct {
         bool slot_is_bad[2];
@@ -200,17 +200,17 @@ Test(journal_salvage, a_vote_is_known_from_two_slots_or_from_the_newest_header)
             fake_disk_flip(disk, lab_segment_path(1), batch_at(BATCHES - 1) + 50, 1);
         cr_assert_eq(salvage(lab), cases[i].err, "case %zu: %s", i, lab->recovery.error.message);
         if (cases[i].err == JOURNAL_OK) {
-            expect_goes_on(lab);
+            expect_usable(lab);
         } else {
             cr_assert(strstr(lab->recovery.error.message, "vote is lost"), "%s",
                       lab->recovery.error.message);
-            cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT, "and nothing was changed");
+            cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT, "nothing must have changed");
         }
         lab_free(lab);
     }
 }
 
-Test(journal_salvage, a_journal_that_is_gone_has_lost_the_vote)
+Test(journal_salvage, missing_journal_means_the_vote_is_lost)
 {
     struct lab *lab = lab_new(1);
     lab->flushed = (struct raft_pos){ .term = 5, .index = 9 };
@@ -220,7 +220,7 @@ Test(journal_salvage, a_journal_that_is_gone_has_lost_the_vote)
     lab_free(lab);
 }
 
-Test(journal_salvage, two_votes_stay_corruption)
+Test(journal_salvage, conflicting_votes_cannot_be_salvaged)
 {
     struct lab *lab = lab_filled(1);
     struct journal_owner owner = journal_owner_of(7, lab->incarnation);
@@ -235,7 +235,7 @@ Test(journal_salvage, two_votes_stay_corruption)
 
 /* ---- files ---- */
 
-Test(journal_salvage, goes_on_without_a_segment_that_is_gone_or_cut)
+Test(journal_salvage, continues_without_a_missing_or_truncated_segment)
 {
     for (int kind = 0; kind < 4; kind++) {
         struct lab *lab = lab_filled(1);
@@ -257,12 +257,12 @@ Test(journal_salvage, goes_on_without_a_segment_that_is_gone_or_cut)
         io->ops->file_close(io, dir_fd);
         cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
         cr_assert_eq(salvage(lab), JOURNAL_OK, "kind %d: %s", kind, lab->recovery.error.message);
-        expect_goes_on(lab);
+        expect_usable(lab);
         lab_free(lab);
     }
 }
 
-Test(journal_salvage, leaves_one_segment_and_grows_no_further_each_time)
+Test(journal_salvage, repeated_salvage_does_not_grow_the_journal)
 {
     struct lab *lab = lab_filled(1);
     for (int i = 0; i < 50; i++) {
@@ -284,8 +284,8 @@ Test(journal_salvage, leaves_one_segment_and_grows_no_further_each_time)
     lab_free(lab);
 }
 
-/* More than one batch holds: the rest is sent again. */
-Test(journal_salvage, keeps_as_much_as_one_batch_holds)
+/* If the valid entries exceed one batch, the leader resends the rest. */
+Test(journal_salvage, keeps_as_many_entries_as_fit_in_one_batch)
 {
     struct lab *lab = lab_filled(1);
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
@@ -308,13 +308,13 @@ Test(journal_salvage, keeps_as_much_as_one_batch_holds)
     fake_disk_poke(disk, lab_segment_path(id), PAGE, slice_of(zeros, PAGE));
     cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     cr_assert_gt(lab->durable.last, 7);
-    expect_goes_on(lab);
+    expect_usable(lab);
     lab_free(lab);
 }
 
-/* ---- crashes and failures on the way ---- */
+/* ---- crashes and I/O errors during salvage ---- */
 
-Test(journal_salvage, slow_a_crash_at_any_step_loses_no_vote)
+Test(journal_salvage, slow_crash_at_any_step_preserves_the_vote)
 {
     static const enum fake_crash kinds[] = { FAKE_CRASH_PROCESS, FAKE_CRASH_POWER };
     for (uint64_t nth = 1; nth <= 400; nth++) {
@@ -330,15 +330,15 @@ Test(journal_salvage, slow_a_crash_at_any_step_loses_no_vote)
         cr_assert_eq(salvage(lab), JOURNAL_OK, "step %lu: %s", nth / 2,
                      lab->recovery.error.message);
         cr_assert_eq(lab->durable.last, 3);
-        expect_goes_on(lab);
+        expect_usable(lab);
         lab_free(lab);
     }
 }
 
-Test(journal_salvage, slow_a_failure_at_any_step_is_told)
+Test(journal_salvage, slow_failure_at_any_step_is_reported)
 {
     static const enum fake_io_kind kinds[] = { FAKE_IO_WRITE, FAKE_IO_SYNC, FAKE_IO_NAME };
-    int told = 0;
+    int reported = 0;
     for (size_t k = 0; k < 3; k++) {
         for (uint64_t nth = 1; nth <= 30; nth++) {
             struct lab *lab = lab_filled(nth);
@@ -347,7 +347,7 @@ Test(journal_salvage, slow_a_failure_at_any_step_is_told)
             enum journal_err err = salvage(lab);
             cr_assert(err == JOURNAL_OK || err == JOURNAL_E_NOSPACE || err == JOURNAL_E_IO, "%s",
                       journal_strerror(err));
-            told += err != JOURNAL_OK;
+            reported += err != JOURNAL_OK;
             lab_close(lab);
             fake_io_fail(lab->fake, kinds[k], 0, 0);
             cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
@@ -355,27 +355,27 @@ Test(journal_salvage, slow_a_failure_at_any_step_is_told)
             lab_free(lab);
         }
     }
-    cr_assert_gt(told, 10);
+    cr_assert_gt(reported, 10);
 }
 
-/* Hostile bytes: open ends with an answer, and with the vote when it ends well. */
+/* Whatever the files contain, salvage must return an error or preserve the vote. */
 Test(journal_salvage, slow_random_damage_never_trips_an_assert)
 {
     int saved = 0;
     for (uint64_t seed = 1; seed <= 300; seed++) {
         struct lab *lab = lab_filled(seed);
         struct fake_disk *disk = fake_io_disk(lab->fake);
-        struct prng chance = prng_seeded(seed);
+        struct prng prng = prng_seeded(seed);
         static const char *const paths[] = { "journal/00000001.seg", "journal/00000002.seg",
                                              "journal/hard", "journal/mark" };
-        for (uint64_t n = 1 + prng_below(&chance, 6); n > 0; n--) {
-            const char *path = paths[prng_below(&chance, 4)];
+        for (uint64_t n = 1 + prng_below(&prng, 6); n > 0; n--) {
+            const char *path = paths[prng_below(&prng, 4)];
             int64_t size = fake_disk_path_size(disk, path);
             if (size > 0)
                 fake_disk_flip(disk, path,
-                               prng_below(&chance, (uint64_t)size) / PAGE * PAGE +
-                                   prng_below(&chance, 128),
-                               (uint8_t)(1 + prng_below(&chance, 255)));
+                               prng_below(&prng, (uint64_t)size) / PAGE * PAGE +
+                                   prng_below(&prng, 128),
+                               (uint8_t)(1 + prng_below(&prng, 255)));
         }
         enum journal_err err = salvage(lab);
         cr_assert(err == JOURNAL_OK || err == JOURNAL_E_CORRUPT, "%s", journal_strerror(err));
@@ -389,9 +389,10 @@ Test(journal_salvage, slow_random_damage_never_trips_an_assert)
     cr_assert_gt(saved, 150);
 }
 
-/* ---- what was set aside ---- */
+/* ---- journal.lost ---- */
 
-/* Damaged, salvaged, and then the damage turns out to be none. *ret_all: what the journal had. */
+/* Damages and salvages a journal, then undoes the damage in journal.lost. *ret_all is the original
+ * contents. */
 static struct lab *lab_set_aside(uint64_t seed, struct lab_state *ret_all)
 {
     struct lab *lab = lab_filled(seed);
@@ -410,7 +411,7 @@ static enum journal_err restore(struct lab *lab, bool *ret_restored)
     return journal_lost_restore(fake_io_io(lab->fake), lab->root_fd, ret_restored);
 }
 
-Test(journal_lost, is_used_again_as_it_was)
+Test(journal_lost, is_restored_unchanged)
 {
     struct lab_state all;
     struct lab *lab = lab_set_aside(1, &all);
@@ -421,13 +422,14 @@ Test(journal_lost, is_used_again_as_it_was)
     cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
     lab_close(lab);
     cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
-    cr_assert_not(restored, "there is nothing more");
+    cr_assert_not(restored, "there is nothing left to restore");
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
     lab_free(lab);
 }
 
-/* What a repair has got since may be damaged as well: the first one had everything. */
-Test(journal_lost, is_the_first_one)
+/* If the journal is damaged again during repair, journal.lost stays the first copy, which is the
+ * complete one. */
+Test(journal_lost, keeps_the_first_copy)
 {
     struct lab_state all;
     struct lab *lab = lab_set_aside(1, &all);
@@ -446,7 +448,7 @@ Test(journal_lost, is_the_first_one)
     lab_free(lab);
 }
 
-Test(journal_lost, is_gone_when_it_was_removed)
+Test(journal_lost, cannot_be_restored_after_removal)
 {
     struct lab_state all;
     struct lab *lab = lab_set_aside(1, &all);
@@ -458,15 +460,15 @@ Test(journal_lost, is_gone_when_it_was_removed)
     lab_free(lab);
 }
 
-/* 2,200 calls: two directories are emptied name by name. */
-Test(journal_lost, a_crash_at_any_step_of_its_return_is_made_good)
+/* Takes up to 2,200 calls, because two directories are emptied name by name. */
+Test(journal_lost, restore_survives_a_crash_at_any_step)
 {
     for (uint64_t step = 0; step <= 2200; step += step < 20 || step > 1020 ? 1 : 97) {
         struct lab_state all;
         struct lab *lab = lab_set_aside(step, &all);
         fake_io_crash_at(lab->fake, step, step % 2 ? FAKE_CRASH_POWER : FAKE_CRASH_PROCESS);
         bool restored;
-        IGNORE(restore(lab, &restored), "it dies, or not");
+        IGNORE(restore(lab, &restored), "it may crash");
         bool died = fake_io_is_dead(lab->fake);
         if (!died)
             fake_io_crash(lab->fake, FAKE_CRASH_POWER);
@@ -478,5 +480,5 @@ Test(journal_lost, a_crash_at_any_step_of_its_return_is_made_good)
         if (!died)
             return;
     }
-    cr_assert_fail("more steps than were tried");
+    cr_assert_fail("the restore takes more steps than were tested");
 }

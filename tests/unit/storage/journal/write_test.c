@@ -5,7 +5,7 @@
 #include "storage/journal/internal.h"
 #include "tests/support/journal_lab.h"
 
-enum { PAGE = JOURNAL_ALIGN_BYTES, HEADER_BYTES = 35 /* of large entries here */ };
+enum { PAGE = JOURNAL_ALIGN_BYTES, HEADER_BYTES = 35 /* for large entries */ };
 
 static struct lab *lab_opened(uint64_t seed)
 {
@@ -38,7 +38,7 @@ Test(journal_write, largest_batch_fits_and_one_more_byte_does_not)
     lab_free(lab);
 }
 
-Test(journal_write, is_full_until_a_release_and_loses_nothing_by_it)
+Test(journal_write, full_journal_accepts_writes_again_after_a_release)
 {
     struct lab *lab = lab_opened(1);
     uint32_t half = (LAB_SEGMENT_BYTES - PAGE) / 2 - PAGE;
@@ -53,7 +53,7 @@ Test(journal_write, is_full_until_a_release_and_loses_nothing_by_it)
     cr_assert_lt(journal_usage(lab->j).room_bytes, half);
     uint64_t release_index = journal_usage(lab->j).release_index;
     lab_flush(lab, release_index - 1);
-    cr_assert_eq(journal_usage(lab->j).segments_in_use, 4, "not quite");
+    cr_assert_eq(journal_usage(lab->j).segments_in_use, 4, "one entry short of a release");
     lab_flush(lab, release_index);
     cr_assert_eq(journal_usage(lab->j).segments_in_use, 3);
     lab_append(lab, 1, half);
@@ -62,7 +62,7 @@ Test(journal_write, is_full_until_a_release_and_loses_nothing_by_it)
     lab_free(lab);
 }
 
-/* A mark that found a disk full since the start would stop the journal. */
+/* If the slot files could grow, a watermark write on a full disk would stop the journal. */
 Test(journal_write, slots_never_grow)
 {
     struct lab *lab = lab_opened(2);
@@ -93,12 +93,12 @@ Test(journal_write, segments_are_recycled_and_never_grow)
     lab_free(lab);
 }
 
-Test(journal_write, writing_the_live_tail_again_frees_what_is_older)
+Test(journal_write, rewriting_the_live_tail_frees_older_segments)
 {
     struct lab *lab = lab_opened(2);
     lab_append(lab, 1, 100);
     lab_append(lab, 1, 100);
-    for (int i = 0; i < 50; i++) /* hard states alone, after entries that nobody flushes */
+    for (int i = 0; i < 50; i++) /* hard states only, after unflushed entries */
         lab_write_now(lab, &(struct lab_batch){ .hard = { .term = 2 + (uint64_t)i } });
     cr_assert_eq(journal_usage(lab->j).segments_in_use, 4);
     lab_write_now(lab, &(struct lab_batch){ .hard = lab->durable.hard,
@@ -112,9 +112,9 @@ Test(journal_write, writing_the_live_tail_again_frees_what_is_older)
     lab_free(lab);
 }
 
-/* Why the caller (server/node/replica/persist.c) writes its tail again in one batch: recovery ends
- * with it. */
-Test(journal_write, a_part_of_the_tail_written_again_cuts_off_the_rest)
+/* This is why the caller (server/node/replica/persist.c) rewrites its tail in one batch: the
+ * recovered log ends with the rewrite. */
+Test(journal_write, partial_rewrite_of_the_tail_truncates_the_rest)
 {
     struct lab *lab = lab_opened(2);
     lab_append(lab, 4, 100);
@@ -124,11 +124,11 @@ Test(journal_write, a_part_of_the_tail_written_again_cuts_off_the_rest)
                                             .count = 2 });
     lab_close(lab);
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
-    cr_assert_eq(lab->durable.last, 2, "which is what came back");
+    cr_assert_eq(lab->durable.last, 2, "the log must end with the rewrite");
     lab_free(lab);
 }
 
-Test(journal_write, hard_states_alone_free_each_other)
+Test(journal_write, segments_with_only_hard_states_are_freed)
 {
     struct lab *lab = lab_opened(2);
     for (uint64_t term = 1; term < 60; term++) {
@@ -142,7 +142,7 @@ Test(journal_write, hard_states_alone_free_each_other)
     lab_free(lab);
 }
 
-Test(journal_write, a_new_vote_is_in_its_slot_before_the_write_completes)
+Test(journal_write, new_vote_is_in_its_slot_before_the_write_completes)
 {
     struct lab *lab = lab_opened(4);
     for (uint64_t term = 1; term < 20; term++) {
@@ -164,8 +164,8 @@ Test(journal_write, a_new_vote_is_in_its_slot_before_the_write_completes)
     lab_free(lab);
 }
 
-/* The number that the newest mark holds; 0: none. */
-static uint64_t marked(struct lab *lab)
+/* Returns the write number in the newest watermark, or 0 if there is none. */
+static uint64_t watermark(struct lab *lab)
 {
     struct journal_owner owner = journal_owner_of(7, lab->incarnation);
     struct fake_disk *disk = fake_io_disk(lab->fake);
@@ -181,34 +181,34 @@ static uint64_t marked(struct lab *lab)
     return number;
 }
 
-Test(journal_write, marks_come_lazily_and_at_close)
+Test(journal_write, watermark_is_written_lazily_and_at_close)
 {
     struct lab *lab = lab_opened(4);
     lab_append(lab, 1, 10);
     lab_append(lab, 1, 10);
-    cr_assert_eq(marked(lab), 0);
+    cr_assert_eq(watermark(lab), 0);
     fake_io_advance(lab->fake, JOURNAL_MARK_INTERVAL_MS - 1);
     fake_io_run(lab->fake);
-    cr_assert_eq(marked(lab), 0, "at most one each interval");
+    cr_assert_eq(watermark(lab), 0, "at most one watermark per interval");
     fake_io_advance(lab->fake, 1);
     fake_io_run(lab->fake);
-    cr_assert_eq(marked(lab), 2);
+    cr_assert_eq(watermark(lab), 2);
     lab_append(lab, 1, 10);
     lab_close(lab);
-    cr_assert_eq(marked(lab), 3);
+    cr_assert_eq(watermark(lab), 3);
     lab_free(lab);
 }
 
-Test(journal_write, waits_for_a_segment_that_is_being_made)
+Test(journal_write, waits_for_a_segment_that_is_being_created)
 {
-    struct lab *lab = lab_opened(1); /* its spare is a job that waits for a step */
-    uint32_t most = (uint32_t)journal_batch_bytes_max(lab->j) - 64;
-    struct lab_batch first = append_of(lab, 1, most);
+    struct lab *lab = lab_opened(1); /* the job that creates the spare has not run yet */
+    uint32_t near_max = (uint32_t)journal_batch_bytes_max(lab->j) - 64;
+    struct lab_batch first = append_of(lab, 1, near_max);
     cr_assert_eq(lab_write(lab, &first), JOURNAL_OK);
     while (journal_is_writing(lab->j))
         fake_io_step(lab->fake);
-    struct lab_batch second = append_of(lab, 1, most);
-    cr_assert_eq(lab_write(lab, &second), JOURNAL_OK, "room that is being made counts");
+    struct lab_batch second = append_of(lab, 1, near_max);
+    cr_assert_eq(lab_write(lab, &second), JOURNAL_OK, "a segment being created counts");
     cr_assert(journal_is_writing(lab->j));
     fake_io_run(lab->fake);
     cr_assert_eq(lab->completed_count, 2);
@@ -216,7 +216,7 @@ Test(journal_write, waits_for_a_segment_that_is_being_made)
     lab_free(lab);
 }
 
-Test(journal_write, a_full_disk_shrinks_the_room_and_no_more)
+Test(journal_write, full_disk_only_reduces_capacity)
 {
     struct lab *lab = lab_new(1);
     struct fake_disk *disk = fake_io_disk(lab->fake);
@@ -225,54 +225,54 @@ Test(journal_write, a_full_disk_shrinks_the_room_and_no_more)
     fake_io_run(lab->fake);
     lab_append(lab, 1, 100);
     cr_assert_lt(journal_usage(lab->j).room_bytes, LAB_SEGMENT_BYTES);
-    uint32_t most = (uint32_t)journal_batch_bytes_max(lab->j) - 64;
-    struct lab_batch next = append_of(lab, 1, most);
+    uint32_t near_max = (uint32_t)journal_batch_bytes_max(lab->j) - 64;
+    struct lab_batch next = append_of(lab, 1, near_max);
     cr_assert_eq(lab_write(lab, &next), JOURNAL_E_FULL);
     lab_append(lab, 1, 200);
     fake_disk_set_capacity(disk, UINT64_MAX);
     fake_io_advance(lab->fake, JOURNAL_NOSPACE_RETRY_MS);
     lab_flush(lab, lab->durable.last);
     fake_io_run(lab->fake);
-    lab_append(lab, 1, most);
+    lab_append(lab, 1, near_max);
     lab_free(lab);
 }
 
-Test(journal_write, a_write_that_waits_for_room_says_so_until_there_is_some)
+Test(journal_write, write_waiting_for_disk_space_reports_being_stuck)
 {
     struct lab *lab = lab_new(1);
     struct fake_disk *disk = fake_io_disk(lab->fake);
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
     fake_disk_set_capacity(disk, LAB_SEGMENT_BYTES + 6 * PAGE);
-    uint32_t most = (uint32_t)journal_batch_bytes_max(lab->j) - 64;
-    struct lab_batch first = append_of(lab, 1, most);
+    uint32_t near_max = (uint32_t)journal_batch_bytes_max(lab->j) - 64;
+    struct lab_batch first = append_of(lab, 1, near_max);
     cr_assert_eq(lab_write(lab, &first), JOURNAL_OK);
     while (journal_is_writing(lab->j))
         fake_io_step(lab->fake);
-    struct lab_batch second = append_of(lab, 1, most);
-    cr_assert_eq(lab_write(lab, &second), JOURNAL_OK, "a segment is being made");
+    struct lab_batch second = append_of(lab, 1, near_max);
+    cr_assert_eq(lab_write(lab, &second), JOURNAL_OK, "a segment is being created");
     cr_assert(!journal_usage(lab->j).is_stuck);
     fake_io_run(lab->fake);
     cr_assert(journal_is_writing(lab->j));
     cr_assert(journal_usage(lab->j).is_stuck);
     journal_release(lab->j, 0);
-    cr_assert(journal_usage(lab->j).is_stuck, "a full disk is not asked again at once");
+    cr_assert(journal_usage(lab->j).is_stuck, "a full disk is not retried immediately");
     fake_disk_set_capacity(disk, UINT64_MAX);
     fake_io_advance(lab->fake, JOURNAL_NOSPACE_RETRY_MS);
     journal_release(lab->j, 0);
-    cr_assert(!journal_usage(lab->j).is_stuck, "it is tried again");
+    cr_assert(!journal_usage(lab->j).is_stuck, "it is retried after the delay");
     fake_io_run(lab->fake);
     cr_assert_eq(lab->completed_count, 2);
     cr_assert_eq(lab->completed, JOURNAL_OK);
     lab_free(lab);
 }
 
-Test(journal_write, a_segment_is_made_again_after_a_lack_of_descriptors_or_memory)
+Test(journal_write, segment_creation_is_retried_after_running_out_of_descriptors_or_memory)
 {
     static const int errors[] = { EMFILE, ENFILE, ENOMEM };
     for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
         struct lab *lab = lab_new(1);
         cr_assert_eq(lab_open(lab), JOURNAL_OK);
-        fake_io_fail(lab->fake, FAKE_IO_NAME, 2, errors[i]); /* the first call removes */
+        fake_io_fail(lab->fake, FAKE_IO_NAME, 2, errors[i]); /* the first call is a remove */
         lab_append(lab, 1, 100);
         fake_io_run(lab->fake);
         cr_assert_eq(journal_usage(lab->j).size_bytes, LAB_SEGMENT_BYTES);
@@ -285,7 +285,7 @@ Test(journal_write, a_segment_is_made_again_after_a_lack_of_descriptors_or_memor
     }
 }
 
-Test(journal_write, a_disk_too_full_for_the_first_segment_is_told)
+Test(journal_write, reports_a_disk_too_full_for_the_first_segment)
 {
     struct lab *lab = lab_new(1);
     fake_disk_set_capacity(fake_io_disk(lab->fake), LAB_SEGMENT_BYTES / 2);
@@ -295,8 +295,9 @@ Test(journal_write, a_disk_too_full_for_the_first_segment_is_told)
     lab_free(lab);
 }
 
-/* One life: open, ten writes with votes, flushes. Returns how far it got. */
-static int scripted_life(struct lab *lab)
+/* Opens the journal and runs ten writes with term changes and flushes. Returns how many
+ * succeeded. */
+static int scripted_run(struct lab *lab)
 {
     if (lab_open(lab) != JOURNAL_OK)
         return 0;
@@ -315,7 +316,7 @@ static int scripted_life(struct lab *lab)
         if (err != JOURNAL_OK) {
             cr_assert_eq(err, JOURNAL_E_IO);
             struct lab_batch again = append_of(lab, 1, 10);
-            cr_assert_eq(lab_write(lab, &again), JOURNAL_E_IO, "and stays so");
+            cr_assert_eq(lab_write(lab, &again), JOURNAL_E_IO, "the failure is permanent");
             return done;
         }
         done++;
@@ -331,7 +332,7 @@ static void fail_each_in_turn(enum fake_io_kind kind)
     for (uint64_t nth = 1; nth <= 80; nth++) {
         struct lab *lab = lab_new(nth);
         fake_io_fail(lab->fake, kind, nth, EIO);
-        failed += scripted_life(lab) < 10;
+        failed += scripted_run(lab) < 10;
         if (lab->j)
             cr_assert(lab->in_flight || lab->durable.last > 0);
         fake_io_run(lab->fake);
@@ -342,20 +343,20 @@ static void fail_each_in_turn(enum fake_io_kind kind)
                      lab->recovery.error.message);
         lab_free(lab);
     }
-    cr_assert_gt(failed, 10, "only %d of them were met", failed);
+    cr_assert_gt(failed, 10, "only %d injected failures were hit", failed);
 }
 
-Test(journal_write, the_nth_write_fails)
+Test(journal_write, recovers_after_any_write_fails)
 {
     fail_each_in_turn(FAKE_IO_WRITE);
 }
 
-Test(journal_write, the_nth_sync_fails)
+Test(journal_write, recovers_after_any_sync_fails)
 {
     fail_each_in_turn(FAKE_IO_SYNC);
 }
 
-Test(journal_write, the_nth_read_fails_and_changes_nothing)
+Test(journal_write, failed_read_changes_nothing)
 {
     for (uint64_t nth = 1; nth <= 12; nth++) {
         struct lab *lab = lab_opened(nth);
@@ -371,7 +372,7 @@ Test(journal_write, the_nth_read_fails_and_changes_nothing)
     }
 }
 
-Test(journal_write, a_busy_io_is_asked_again)
+Test(journal_write, retries_when_the_io_queue_is_full)
 {
     struct lab *lab = lab_opened(3);
     fake_io_be_busy(lab->fake, 3);
@@ -386,7 +387,7 @@ Test(journal_write, a_busy_io_is_asked_again)
     lab_free(lab);
 }
 
-Test(journal_write, an_existing_journal_keeps_its_segment_size)
+Test(journal_write, existing_journal_keeps_its_segment_size)
 {
     struct lab *lab = lab_opened(3);
     lab_append(lab, 1, 10);
@@ -399,11 +400,11 @@ Test(journal_write, an_existing_journal_keeps_its_segment_size)
     lab_free(lab);
 }
 
-Test(journal_write, closing_needs_no_journal)
+Test(journal_write, close_during_segment_creation_leaks_no_files)
 {
     struct lab *lab = lab_opened(3);
-    lab_close(lab); /* with a segment being made */
-    cr_assert_eq(fake_disk_open_count(fake_io_disk(lab->fake)), 1, "the root alone");
+    lab_close(lab); /* while a segment is being created */
+    cr_assert_eq(fake_disk_open_count(fake_io_disk(lab->fake)), 1, "only the root may be open");
     lab_free(lab);
 }
 
@@ -421,8 +422,8 @@ static bool slots_hold(const struct lab *lab, struct raft_hard_state hard)
     return false;
 }
 
-/* Whichever of the two writes is the slower: a vote is on record twice before it is given. */
-Test(journal_write, completes_when_the_slot_has_the_vote_too)
+/* Whichever of the two writes is slower, a vote is recorded twice before it is granted. */
+Test(journal_write, completes_only_after_the_slot_has_the_vote)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct lab *lab = lab_opened(seed);
@@ -435,8 +436,8 @@ Test(journal_write, completes_when_the_slot_has_the_vote_too)
     }
 }
 
-/* Every third seed has a key (lab_new). */
-Test(journal_write, encrypted_entries_do_not_show)
+/* Every third seed enables encryption (lab_new). */
+Test(journal_write, encrypted_entries_are_not_stored_in_plaintext)
 {
     for (uint64_t seed = 2; seed <= 3; seed++) {
         static uint8_t segment[LAB_SEGMENT_BYTES];

@@ -10,7 +10,7 @@ enum { JOB_KEYS = 500, JOB_ROUNDS = 60 };
 
 struct job {
     struct kv_view *view;
-    int64_t revision; /* complete when the view was opened: each key has one of the last round */
+    int64_t revision; /* the last complete round when the view was opened */
     atomic_bool stop;
     atomic_int failures;
     atomic_int walks;
@@ -50,7 +50,7 @@ static void *job_run(void *arg)
     return NULL;
 }
 
-/* Every key once, in an order that differs from round to round. */
+/* Writes every key once, in a different order in each round. */
 static int64_t insert_round(struct kv_rig *r, int64_t main, uint32_t round)
 {
     for (uint32_t i = 0; i < JOB_KEYS; i++) {
@@ -66,7 +66,7 @@ static int64_t insert_round(struct kv_rig *r, int64_t main, uint32_t round)
     return main;
 }
 
-Test(kv_concurrent, slow_a_job_reads_its_revision_while_the_loop_goes_on)
+Test(kv_concurrent, slow_job_reads_a_stable_revision_while_the_loop_writes)
 {
     struct kv_rig r;
     kv_rig_init(&r);

@@ -44,7 +44,7 @@ static void del(struct kv_rig *r, const char *key, int64_t main)
 static void assert_same(const struct kv_record *got, const struct kv_record *want, bool has_value)
 {
     cr_assert(slice_equal(got->key, want->key));
-    struct kv_record counted = *want; /* the model has the value itself */
+    struct kv_record counted = *want; /* derive the size and sum from the model's value */
     counted.value_bytes = (uint32_t)want->value.size;
     counted.sum = kv_record_sum(want);
     record_expect_numbers(got, &counted);
@@ -60,20 +60,20 @@ static void check_get(struct kv_rig *r, struct kv_view *view, const struct kv_mo
     bool found;
     cr_assert_eq(kv_view_get(view, key, revision, want_value, &r->arena, &got, &found), KV_OK);
     cr_assert_eq(found, want && !want->tombstone);
-    /* Compaction may have taken a tombstone away. */
+    /* Compaction may have removed a tombstone. */
     if (found)
         assert_same(&got, want, want_value);
     else if (got.mod.main > 0)
         assert_same(&got, want, false);
 }
 
-/* The records of a walk, to be loaded together, and what they are to be. */
-struct later {
+/* Records from a scan whose values are loaded in one batch, and their expected contents. */
+struct deferred {
     struct kv_batch batch;
     const struct kv_record *wants[KV_BATCH_MAX];
 };
 
-static void later_check(struct later *l, struct kv_rig *r, struct kv_view *view)
+static void deferred_check(struct deferred *l, struct kv_rig *r, struct kv_view *view)
 {
     cr_assert_eq(kv_batch_load(view, &r->arena, &l->batch), KV_OK);
     for (size_t i = 0; i < l->batch.count; i++)
@@ -81,8 +81,8 @@ static void later_check(struct later *l, struct kv_rig *r, struct kv_view *view)
     l->batch.count = 0;
 }
 
-static void later_add(struct later *l, struct kv_rig *r, struct kv_cursor *c,
-                      const struct kv_record *want)
+static void deferred_add(struct deferred *l, struct kv_rig *r, struct kv_cursor *c,
+                         const struct kv_record *want)
 {
     l->wants[l->batch.count] = want;
     cr_assert_eq(kv_cursor_value_defer(c, &r->arena, &l->batch), KV_OK);
@@ -96,7 +96,7 @@ static void check_range(struct kv_rig *r, struct kv_view *view, const struct kv_
     struct kv_record got;
     bool found;
     size_t step = 0;
-    struct later later = { .batch.count = 0 };
+    struct deferred deferred = { .batch.count = 0 };
     for (size_t k = 0; k < KV_MODEL_KEYS; k++) {
         const struct kv_record *want = kv_model_get(m, m->keys[k], range->revision);
         if (!want || want->tombstone || slice_compare(m->keys[k], range->start) < 0 ||
@@ -110,19 +110,19 @@ static void check_range(struct kv_rig *r, struct kv_view *view, const struct kv_
             cr_assert_eq(kv_cursor_value(c, &r->arena, &got), KV_OK);
             assert_same(&got, want, true);
         }
-        later_add(&later, r, c, want);
-        if (later.batch.count == KV_BATCH_MAX)
-            later_check(&later, r, view);
+        deferred_add(&deferred, r, c, want);
+        if (deferred.batch.count == KV_BATCH_MAX)
+            deferred_check(&deferred, r, view);
     }
     for (int i = 0; i < 2; i++) {
         cr_assert_eq(kv_cursor_next(c, &got, &found), KV_OK);
-        cr_assert_not(found, "and stays at the end");
+        cr_assert_not(found, "the cursor must stay at the end");
     }
-    later_check(&later, r, view);
+    deferred_check(&deferred, r, view);
     kv_cursor_close(c);
 }
 
-/* On the loop and off it, with steps without end and with few. */
+/* Checks counting on and off the loop, with and without a step limit. */
 static void check_count(struct kv_view *view, struct kv_model *m, const struct kv_range *range)
 {
     uint64_t want = 0;
@@ -145,7 +145,7 @@ static void check_count(struct kv_view *view, struct kv_model *m, const struct k
     }
 }
 
-/* From any revision that is not compacted every change is there, in order and once. */
+/* Checks that, from any uncompacted revision, every change appears once and in order. */
 static void check_changes(struct kv_rig *r, struct kv_view *view, const struct kv_model *m,
                           int64_t first, int64_t last)
 {
@@ -196,7 +196,7 @@ static void check_now(struct kv_rig *r, struct kv_model *m, int64_t oldest)
     kv_view_close(view);
 }
 
-/* A restart: what was not published comes again from the log. */
+/* Simulates a restart, replaying the unpublished changes as the log would. */
 static void restart(struct kv_rig *r, struct kv_model *m)
 {
     kv_close(r->kv);
@@ -208,7 +208,7 @@ static void restart(struct kv_rig *r, struct kv_model *m)
     }
 }
 
-/* A view that stays while the world goes on. */
+/* A view that stays open while the data changes. */
 struct held {
     struct kv_view *view;
     int64_t oldest;
@@ -238,7 +238,7 @@ static void run_seed(uint64_t seed)
         int64_t newest = kv_model_revision(m);
         switch (prng_below(&m->prng, 30)) {
         case 0 ... 2:
-            IGNORE(kv_rig_freeze(&r, newest), "two may wait already");
+            IGNORE(kv_rig_freeze(&r, newest), "two memtables may be frozen already");
             break;
         case 3 ... 4:
             if (kv_frozen(r.kv)) {
@@ -272,7 +272,7 @@ static void run_seed(uint64_t seed)
     kv_model_free(m);
 }
 
-Test(kv, slow_agrees_with_a_model_over_random_steps)
+Test(kv, slow_matches_a_model_over_random_steps)
 {
     for (uint64_t seed = 1; seed <= 3; seed++)
         run_seed(seed);
@@ -280,7 +280,7 @@ Test(kv, slow_agrees_with_a_model_over_random_steps)
 
 /* ---- cases ---- */
 
-/* The keys that a range over all gives at a revision, as "a b c ". */
+/* Returns all keys at a revision, formatted as "a@2 b@3 ". */
 static const char *keys_at(struct kv_rig *r, int64_t revision)
 {
     static char text[200];
@@ -304,7 +304,7 @@ static const char *keys_at(struct kv_rig *r, int64_t revision)
     return text;
 }
 
-Test(kv, newer_changes_hide_older_ones_wherever_they_are)
+Test(kv, newer_changes_hide_older_ones_across_memtables_and_store)
 {
     struct kv_rig r;
     kv_rig_init(&r);
@@ -329,12 +329,12 @@ Test(kv, newer_changes_hide_older_ones_wherever_they_are)
     cr_assert_str_eq(keys_at(&r, 7), "a@7 b@3 c@6 ");
     cr_assert_str_eq(keys_at(&r, 8), "a@7 c@6 ");
     cr_assert_str_eq(keys_at(&r, 9), "a@7 c@6 d@9 ");
-    cr_assert_not(kv_rig_freeze(&r, 9), "two wait already");
+    cr_assert_not(kv_rig_freeze(&r, 9), "two memtables are frozen already");
     kv_rig_done(&r);
 }
 
-/* A flush that was interrupted between its transactions leaves rows that nobody may see (I3). */
-Test(kv, rows_above_the_published_revision_are_not_there)
+/* A flush interrupted between its transactions leaves rows that must stay invisible (I3). */
+Test(kv, rows_above_the_published_revision_are_invisible)
 {
     struct kv_rig r;
     kv_rig_init(&r);
@@ -358,7 +358,7 @@ Test(kv, rows_above_the_published_revision_are_not_there)
     kv_rig_done(&r);
 }
 
-Test(kv, a_tombstone_is_described_but_not_found)
+Test(kv, tombstone_is_returned_but_not_found)
 {
     struct kv_rig r;
     kv_rig_init(&r);
@@ -381,7 +381,7 @@ Test(kv, a_tombstone_is_described_but_not_found)
     kv_rig_done(&r);
 }
 
-Test(kv, views_are_bounded_and_come_back)
+Test(kv, views_are_bounded_and_reused)
 {
     struct kv_rig r;
     kv_rig_init(&r);
@@ -398,12 +398,12 @@ Test(kv, views_are_bounded_and_come_back)
     }
     kv_view_close(NULL);
     struct kv *kv;
-    cr_assert_eq(kv_open(&kv, r.store.store, 1000), KV_E_BUSY, "more than the store has slots");
+    cr_assert_eq(kv_open(&kv, r.store.store, 1000), KV_E_BUSY, "more views than reader slots");
     kv_rig_done(&r);
     kv_close(NULL);
 }
 
-Test(kv, bytes_move_from_active_to_frozen_and_go)
+Test(kv, memory_is_accounted_through_freeze_flush_and_trim)
 {
     struct kv_rig r;
     kv_rig_init(&r);
@@ -421,15 +421,16 @@ Test(kv, bytes_move_from_active_to_frozen_and_go)
     kv_rig_publish(&r, 2, 0);
     kv_rig_drop_flushed(&r);
     cr_assert_eq(kv_memtable_bytes(r.kv), empty);
-    cr_assert_gt(kv_spare_bytes(r.kv), 0, "what it left behind");
+    cr_assert_gt(kv_spare_bytes(r.kv), 0, "the flushed memtable's chunks are pooled");
     while (kv_trim(r.kv, KV_SPARE_BYTES_MAX))
         cr_assert_gt(kv_spare_bytes(r.kv), 0);
     cr_assert_eq(kv_spare_bytes(r.kv), 0, "small chunks are not kept");
     kv_rig_done(&r);
 }
 
-/* Many changes of one key, in a memtable and in the store: the walk steps, then seeks. */
-Test(kv, a_hot_key_does_not_hide_its_neighbours)
+/* With many versions of one key in both a memtable and the store, the cursor steps first and then
+ * seeks. */
+Test(kv, hot_key_does_not_hide_its_neighbours)
 {
     struct kv_rig r;
     kv_rig_init(&r);
@@ -450,7 +451,7 @@ Test(kv, a_hot_key_does_not_hide_its_neighbours)
     kv_rig_done(&r);
 }
 
-Test(kv, a_full_arena_is_no_memory)
+Test(kv, full_arena_reports_out_of_memory)
 {
     struct kv_rig r;
     kv_rig_init(&r);
@@ -468,7 +469,7 @@ Test(kv, a_full_arena_is_no_memory)
 
 /* ---- damage ---- */
 
-/* Flips a byte of the last row of a tree, through LMDB. */
+/* Flips a bit in the last row of a tree, through LMDB. */
 static void damage_last_row(struct kv_rig *r, MDB_dbi dbi, size_t offset_from_end)
 {
     MDB_txn *txn;
@@ -487,8 +488,8 @@ static void damage_last_row(struct kv_rig *r, MDB_dbi dbi, size_t offset_from_en
     cr_assert_eq(mdb_txn_commit(txn), 0);
 }
 
-/* What a view keeps from one opening to the next is not where its last transaction was. */
-Test(kv, values_are_of_the_transaction_that_is_open)
+/* A reused view must not keep cursor positions from its previous transaction. */
+Test(kv, reused_view_reads_from_its_current_transaction)
 {
     struct kv_rig r;
     kv_rig_init(&r);
@@ -511,7 +512,7 @@ Test(kv, values_are_of_the_transaction_that_is_open)
     kv_rig_done(&r);
 }
 
-Test(kv, damage_is_reported_and_not_read)
+Test(kv, damaged_rows_are_reported)
 {
     struct kv_rig r;
     kv_rig_init(&r);
@@ -547,23 +548,23 @@ Test(kv, damage_is_reported_and_not_read)
     kv_rig_done(&r);
 }
 
-Test(kv, a_hash_that_nobody_waits_for_ends)
+Test(kv, cancelled_hash_returns_immediately)
 {
     struct kv_rig r;
     kv_rig_init(&r);
     put(&r, "a", "value", 2);
     struct kv_view *view;
-    atomic_bool is_given_up = true;
+    atomic_bool is_cancelled = true;
     uint64_t hash;
     cr_assert_eq(kv_view_open(r.kv, &view), KV_OK);
-    cr_assert_eq(kv_view_hash(view, 0, 2, &is_given_up, &hash), KV_OK);
-    cr_assert_eq(hash, 0, "it has read nothing");
+    cr_assert_eq(kv_view_hash(view, 0, 2, &is_cancelled, &hash), KV_OK);
+    cr_assert_eq(hash, 0, "nothing must have been read");
     kv_view_close(view);
     kv_rig_done(&r);
 }
 
-/* Two rows, each whole, that are not of the same record. */
-Test(kv, rows_that_do_not_belong_together_are_damage)
+/* The key row and the rev row are each valid, but describe different records. */
+Test(kv, mismatched_key_and_rev_rows_are_corruption)
 {
     struct kv_rig r;
     kv_rig_init(&r);
@@ -584,9 +585,10 @@ Test(kv, rows_that_do_not_belong_together_are_damage)
     cr_assert_eq(mdb_txn_begin(r.kv->trees.env, NULL, 0, &txn), 0);
     struct key_tree_writer writer;
     size_t row_bytes;
-    bool is_beside;
+    bool is_adjacent;
     cr_assert_eq(key_tree_writer_open(&writer, txn, r.kv->trees.key), STORE_OK);
-    cr_assert_eq(key_tree_put(&writer, &got, 1, &next_layer_id, &row_bytes, &is_beside), STORE_OK);
+    cr_assert_eq(key_tree_put(&writer, &got, 1, &next_layer_id, &row_bytes, &is_adjacent),
+                 STORE_OK);
     key_tree_writer_close(&writer);
     cr_assert_eq(mdb_txn_commit(txn), 0);
     cr_assert_eq(kv_view_open(r.kv, &view), KV_OK);
@@ -595,7 +597,7 @@ Test(kv, rows_that_do_not_belong_together_are_damage)
     kv_rig_done(&r);
 }
 
-Test(kv, errors_have_their_texts)
+Test(kv, errors_have_messages_and_map_from_store_errors)
 {
     cr_assert_str_eq(kv_strerror(KV_OK), "ok");
     cr_assert_str_eq(kv_strerror(KV_E_CORRUPT), "a row in the store has a bad checksum");

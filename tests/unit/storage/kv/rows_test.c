@@ -1,4 +1,4 @@
-/* Rows beside the keys, over memtables and the store, against a plain table. */
+/* Tests table rows, across memtables and the store, against a simple model. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 
@@ -11,7 +11,7 @@ enum { KEYS = 60, VIEWS_MAX = 4, VALUE_BYTES = 16 };
 
 static struct store_rig rig;
 static struct kv *kv;
-static struct prng chance;
+static struct prng prng;
 static int64_t applied;               /* the log index */
 static char model[KEYS][VALUE_BYTES]; /* empty: no such row */
 
@@ -20,7 +20,7 @@ static void setup(void)
     store_rig_init(&rig);
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     cr_assert_eq(kv_open(&kv, rig.store, VIEWS_MAX), KV_OK);
-    chance = prng_seeded(5);
+    prng = prng_seeded(5);
 }
 
 static void teardown(void)
@@ -31,7 +31,7 @@ static void teardown(void)
 
 TestSuite(kv_rows, .init = setup, .fini = teardown);
 
-/* Keys that begin one another among them. */
+/* Some of these keys are prefixes of others. */
 static struct slice key_of(int i, char bytes[8])
 {
     int size = snprintf(bytes, 8, "\1%d", i);
@@ -40,13 +40,13 @@ static struct slice key_of(int i, char bytes[8])
 
 static void change(void)
 {
-    int i = (int)prng_below(&chance, KEYS);
+    int i = (int)prng_below(&prng, KEYS);
     char key[8];
     struct kv_record row = { .key = key_of(i, key), .mod = { .main = applied + 1 } };
-    row.tombstone = prng_below(&chance, 3) == 0;
+    row.tombstone = prng_below(&prng, 3) == 0;
     model[i][0] = '\0';
     if (!row.tombstone)
-        cr_assert(snprintf(model[i], VALUE_BYTES, "%d", (int)prng_below(&chance, 100000)) > 0);
+        cr_assert(snprintf(model[i], VALUE_BYTES, "%d", (int)prng_below(&prng, 100000)) > 0);
     row.value = slice_of_text(model[i]);
     cr_assert_eq(kv_insert_row(kv, &row), KV_OK);
 }
@@ -151,20 +151,20 @@ static size_t live_rows(void)
 static void random_changes_expect(void)
 {
     for (int round = 0; round < 40; round++) {
-        for (uint64_t n = prng_below(&chance, 30); n > 0; n--) {
+        for (uint64_t n = prng_below(&prng, 30); n > 0; n--) {
             change();
-            applied += prng_below(&chance, 2) == 0; /* a row may change twice at an index */
+            applied += prng_below(&prng, 2) == 0; /* a row may change twice at one index */
         }
         applied++;
         rows_expect();
         flush();
         rows_expect();
-        cr_assert_eq(tree_rows(), live_rows(), "what was superseded is gone");
+        cr_assert_eq(tree_rows(), live_rows(), "superseded rows must be deleted");
     }
 }
 
-/* Removed rows stay in the memtable until it is flushed. Many may follow a short walk. */
-Test(kv_rows, a_walk_within_a_prefix_passes_no_removed_rows_behind_it)
+/* Tombstones stay in the memtable until it is flushed, and many may follow a short prefix. */
+Test(kv_rows, prefix_scan_does_not_step_over_tombstones_after_the_prefix)
 {
     static const char *const keys[] = { "\1a", "\1b1", "\1b2", "\1c1", "\1c2", "\1d" };
     for (int i = 0; i < 6; i++) {
@@ -184,12 +184,13 @@ Test(kv_rows, a_walk_within_a_prefix_passes_no_removed_rows_behind_it)
         cr_assert_eq(found, i < 3);
         cr_assert(!found || slice_equal(key, slice_of_text(keys[i])));
     }
-    cr_assert(slice_equal(memtable_key(walk.nodes[0]), slice_of_text(keys[3])), "it stays there");
+    cr_assert(slice_equal(memtable_key(walk.nodes[0]), slice_of_text(keys[3])),
+              "the scan must stop there");
     kv_rows_close(&walk);
     kv_view_close(view);
 }
 
-Test(kv_rows, empty_prefixes_do_not_each_load_the_row_after_them)
+Test(kv_rows, empty_prefixes_do_not_each_load_the_next_row)
 {
     static uint8_t value[100000];
     struct kv_record large = { .key = slice_of_text("\1z"),
@@ -216,12 +217,12 @@ Test(kv_rows, empty_prefixes_do_not_each_load_the_row_after_them)
     }
 }
 
-Test(kv_rows, agree_with_the_model)
+Test(kv_rows, match_the_model)
 {
     random_changes_expect();
 }
 
-Test(kv_rows, agree_with_the_model_in_many_transactions)
+Test(kv_rows, match_the_model_with_small_transactions)
 {
     kv_close(kv);
     store_rig_close(&rig);
@@ -231,9 +232,9 @@ Test(kv_rows, agree_with_the_model_in_many_transactions)
     random_changes_expect();
 }
 
-/* A flush that was interrupted leaves rows of changes that are not published: the log is replayed,
- * and shows each of them only when it gets there. */
-Test(kv_rows, a_replay_passes_over_newer_rows)
+/* An interrupted flush leaves unpublished rows. Each must stay invisible until log replay reaches
+ * its index. */
+Test(kv_rows, replay_ignores_newer_rows)
 {
     change();
     applied = 1;
@@ -247,8 +248,8 @@ Test(kv_rows, a_replay_passes_over_newer_rows)
         struct kv_record row = { .key = key_of(i, key), .value = slice_of_text("of the future") };
         row.sum = kv_record_sum(&row);
         row.mod.main = applied + 5;
-        bool is_beside;
-        cr_assert_eq(table_tree_put(&writer, txn, handles.table, &row, &is_beside), STORE_OK);
+        bool is_adjacent;
+        cr_assert_eq(table_tree_put(&writer, txn, handles.table, &row, &is_adjacent), STORE_OK);
     }
     cr_assert_eq(mdb_txn_commit(txn), 0);
     rows_expect();
@@ -269,7 +270,7 @@ static void row_write(const char *value, int64_t index)
     cr_assert_eq(kv_insert_row(kv, &row), KV_OK);
 }
 
-/* value: NULL: there is no such row. */
+/* A NULL value expects the row to be absent. */
 static void row_expect(const char *value)
 {
     struct kv_view *view;
@@ -282,8 +283,8 @@ static void row_expect(const char *value)
     kv_view_close(view);
 }
 
-/* An entry that is flushed in parts changes rows whose published change is in memory, too. */
-Test(kv_rows, a_part_of_an_entry_hides_no_published_row)
+/* A partly applied entry changes rows whose published version is in the same memtable. */
+Test(kv_rows, partly_applied_entry_hides_no_published_row)
 {
     static const char *const nexts[] = { "next", NULL };
     for (int i = 0; i < 2; i++) {
@@ -297,11 +298,11 @@ Test(kv_rows, a_part_of_an_entry_hides_no_published_row)
         applied++;
         flush();
         row_expect(nexts[i]);
-        cr_assert_eq(tree_rows(), nexts[i] != NULL, "what was superseded is gone");
+        cr_assert_eq(tree_rows(), nexts[i] != NULL, "superseded rows must be deleted");
     }
 }
 
-Test(kv_rows, a_hold_keeps_what_it_may_still_read)
+Test(kv_rows, hold_keeps_the_rows_it_may_still_read)
 {
     applied = 1;
     for (int i = 0; i < 100; i++)
@@ -341,7 +342,7 @@ Test(kv_rows, a_hold_keeps_what_it_may_still_read)
     cr_assert_eq(tree_rows(), live_rows());
 }
 
-/* Walks over all rows in slices, and returns the number of slices. */
+/* Scans all rows in slices, and returns the number of slices. */
 static int slices_of_walk(uint64_t steps, size_t expected_rows)
 {
     struct kv_view *view;
@@ -376,7 +377,7 @@ static void all_rows_write(struct slice value, bool tombstone)
     }
 }
 
-Test(kv_rows, a_walk_is_charged_by_bytes)
+Test(kv_rows, scan_is_charged_by_bytes)
 {
     static const uint8_t value[64 << 10];
     all_rows_write(slice_of(value, 1), false);
@@ -387,7 +388,7 @@ Test(kv_rows, a_walk_is_charged_by_bytes)
     cr_assert_eq(slices_of_walk(KEYS / 2, KEYS), KEYS);
 }
 
-Test(kv_rows, a_walk_is_charged_for_removed_rows)
+Test(kv_rows, scan_is_charged_for_tombstones)
 {
     all_rows_write(slice_of_text("v"), false);
     flush();
@@ -401,7 +402,7 @@ Test(kv_rows, a_walk_is_charged_for_removed_rows)
     store_hold_end(rig.store, &hold);
 }
 
-Test(kv_rows, a_row_with_many_changes_is_one_step)
+Test(kv_rows, row_with_many_versions_costs_one_step)
 {
     for (int i = 0; i < 20; i++)
         all_rows_write(slice_of_text("v"), false);

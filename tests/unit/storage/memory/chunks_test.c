@@ -5,7 +5,7 @@
 
 enum { MIB = 1 << 20, SPARE_MAX = 2 * MIB };
 
-/* Each allocation is filled with its number: overlaps would show. */
+/* Fills each allocation with its number, to detect overlaps. */
 static void fill(struct chunks *c, size_t size, size_t count)
 {
     uint8_t *last = NULL;
@@ -20,7 +20,7 @@ static void fill(struct chunks *c, size_t size, size_t count)
     }
 }
 
-Test(chunks, a_small_user_stays_small_and_a_large_one_wastes_little)
+Test(chunks, overhead_is_low_for_small_and_large_users)
 {
     struct chunks c;
     chunks_init(&c, NULL);
@@ -31,13 +31,14 @@ Test(chunks, a_small_user_stays_small_and_a_large_one_wastes_little)
     cr_assert_leq(c.total_bytes, (size_t)104 * 200 * 1000 + 2 * MIB);
     size_t before = c.total_bytes;
     fill(&c, 3 * MIB, 1);
-    cr_assert_leq(c.total_bytes, before + 3 * MIB + 64, "alone, and not rounded up");
+    cr_assert_leq(c.total_bytes, before + 3 * MIB + 64,
+                  "a large allocation gets an exactly sized chunk");
     fill(&c, 1, 9);
     chunks_done(&c);
     cr_assert_eq(c.total_bytes, 0);
 }
 
-Test(chunks, a_pool_hands_them_on)
+Test(chunks, pool_reuses_chunks)
 {
     struct chunk_pool pool;
     struct chunks a;
@@ -51,18 +52,18 @@ Test(chunks, a_pool_hands_them_on)
     size_t held = pool.bytes;
     cr_assert_geq(held, 8000 * 1000);
     fill(&b, 1000, 8000);
-    cr_assert_leq(pool.bytes, held - 6 * MIB, "they were taken from there");
+    cr_assert_leq(pool.bytes, held - 6 * MIB, "the chunks must come from the pool");
     chunks_done(&b);
     chunk_pool_done(&pool);
     cr_assert_eq(pool.bytes, 0);
 }
 
-Test(chunks, a_pool_lets_go_a_chunk_at_a_time)
+Test(chunks, pool_is_trimmed_one_chunk_at_a_time)
 {
     struct chunk_pool pool;
     struct chunks c;
     chunk_pool_init(&pool, SPARE_MAX);
-    cr_assert_not(chunk_pool_trim(&pool), "it is empty");
+    cr_assert_not(chunk_pool_trim(&pool), "the pool is empty");
     chunks_init(&c, &pool);
     fill(&c, 1000, 6000);
     fill(&c, 5 * MIB, 1);
@@ -77,12 +78,12 @@ Test(chunks, a_pool_lets_go_a_chunk_at_a_time)
     cr_assert_gt(steps, 4);
     cr_assert_eq(pool.bytes, SPARE_MAX);
     cr_assert_not(chunk_pool_trim(&pool));
-    cr_assert_eq(pool.bytes, SPARE_MAX, "what is kept is kept");
+    cr_assert_eq(pool.bytes, SPARE_MAX, "the spare chunks are kept");
     chunk_pool_done(&pool);
 }
 
-/* Nobody trims: the next user does it by taking. */
-Test(chunks, a_pool_shrinks_while_it_is_used)
+/* Even without trimming, the pool shrinks as the next user allocates from it. */
+Test(chunks, pool_shrinks_while_in_use)
 {
     struct chunk_pool pool;
     struct chunks c;

@@ -7,9 +7,8 @@
 #include "storage/memory/chunks.h"
 #include "storage/memory/memtable_index.h"
 
-/* Of the index's own: of a hash the uppermost 21 bits count. The directory may look at 12 of them,
- * and the others name the place in a segment of 512, which is split when it has half as many keys.
- */
+/* Mirrors the index's internals. It uses the top 21 bits of a hash: up to 12 for the directory, and
+ * the rest for the home slot in a 512-slot segment, which splits when it is half full. */
 enum {
     HASH_BITS = 21,
     DEPTH_MAX = 12,
@@ -19,13 +18,13 @@ enum {
     KEYS_MAX = 1 << 20
 };
 
-/* An index beside a memtable that has the nodes. */
+/* An index, and a separate memtable that owns the nodes. */
 struct rig {
     struct memtable *nodes;
     struct chunks memory;
     struct memtable_index index;
     int64_t revision;
-    uint64_t next; /* number of a key that was not drawn yet */
+    uint64_t next; /* the next unused key number */
 };
 
 static void rig_init(struct rig *r)
@@ -53,22 +52,22 @@ static uint64_t hash_bits(uint64_t number, uint32_t bits)
     return hash_bytes(hash_seed_fixed(1), key_of(number, bytes)) >> (64 - bits);
 }
 
-/* In its segment, whichever that is: the last two bits are the place's upper ones. */
-static uint64_t place_of(uint64_t number)
+/* Returns the key's home slot in any segment. The last two hash bits are the slot's top bits. */
+static uint64_t home_of(uint64_t number)
 {
     uint64_t hash = hash_bits(number, HASH_BITS);
     return (hash & 3) << 7 | (hash >> 2 & 127);
 }
 
-/* The number of a new key that has this place. */
-static uint64_t key_at(struct rig *r, uint64_t place)
+/* Returns the number of a new key with this home slot. */
+static uint64_t key_at(struct rig *r, uint64_t home)
 {
-    while (place_of(r->next) != place)
+    while (home_of(r->next) != home)
         r->next++;
     return r->next++;
 }
 
-/* The number of a new key whose hash begins with these bits. */
+/* Returns the number of a new key whose hash starts with these bits. */
 static uint64_t key_in(struct rig *r, uint64_t upper, uint32_t bits)
 {
     while (hash_bits(r->next, bits) != upper)
@@ -76,17 +75,17 @@ static uint64_t key_in(struct rig *r, uint64_t upper, uint32_t bits)
     return r->next++;
 }
 
-/* Both: in the first half of the first segment. */
-static uint64_t key_left_at(struct rig *r, uint64_t place)
+/* Like key_at, for a key that goes to the left half when the first segment splits. */
+static uint64_t key_left_at(struct rig *r, uint64_t home)
 {
     uint64_t number;
     do
-        number = key_at(r, place);
+        number = key_at(r, home);
     while (hash_bits(number, 1) != 0);
     return number;
 }
 
-/* Into the memtable alone. */
+/* Inserts the key into the memtable only. */
 static const struct memtable_node *insert(struct rig *r, uint64_t number)
 {
     uint8_t bytes[8];
@@ -102,7 +101,7 @@ static const struct memtable_node *put(struct rig *r, uint64_t number)
     return node;
 }
 
-static bool has_given_up(const struct rig *r)
+static bool is_disabled(const struct rig *r)
 {
     const struct memtable_node *node;
     return !memtable_index_get(&r->index, slice_of(NULL, 0), &node);
@@ -116,28 +115,28 @@ static const struct memtable_node *get(const struct rig *r, uint64_t number)
     return node;
 }
 
-/* Every node of the rig, whose keys differ, is found in the index or, once that has given up, all
- * the same in the memtable, which has one of its own. */
-static void all_are_found(const struct rig *r)
+/* Checks that every node is found in the memtable, which has its own index, and in the rig's index
+ * unless that is disabled. The keys must be distinct. */
+static void expect_all_found(const struct rig *r)
 {
     const struct memtable_node *node = NULL;
     while ((node = memtable_next_inserted(r->nodes, node))) {
         struct slice key = memtable_key(node);
         cr_assert_eq(memtable_get(r->nodes, key, INT64_MAX), node);
         cr_assert_null(memtable_get(r->nodes, key, memtable_revision(node) - 1));
-        if (!has_given_up(r))
+        if (!is_disabled(r))
             cr_assert_eq(get(r, get_be64(key.data)), node);
     }
 }
 
-Test(memtable_index, leads_to_the_newest_node_of_each_key)
+Test(memtable_index, finds_the_newest_node_of_each_key)
 {
     struct rig r;
     rig_init(&r);
     enum { KEYS = 5000 };
     static const struct memtable_node *newest[KEYS];
     for (uint64_t i = 0; i < 4 * KEYS; i++) {
-        uint64_t number = i * 7919 % KEYS; /* each comes four times */
+        uint64_t number = i * 7919 % KEYS; /* each key occurs four times */
         cr_assert_eq(get(&r, number), newest[number]);
         newest[number] = put(&r, number);
         cr_assert_eq(get(&r, number), newest[number]);
@@ -161,7 +160,7 @@ static int hashed_compare(const void *a, const void *b)
     return (x->hash > y->hash) - (x->hash < y->hash);
 }
 
-Test(memtable_index, tells_keys_of_one_hash_apart)
+Test(memtable_index, distinguishes_keys_with_the_same_hash)
 {
     struct rig r;
     rig_init(&r);
@@ -185,49 +184,49 @@ Test(memtable_index, tells_keys_of_one_hash_apart)
     rig_done(&r);
 }
 
-/* As many as may stand behind one place, over the end of the segment: none is lost, after splits
- * neither. */
-Test(memtable_index, a_crowd_goes_on_at_the_start_of_the_segment)
+/* Builds the longest allowed probe chain across the end of the segment. No key may be lost, even
+ * after splits. */
+Test(memtable_index, probe_chain_wraps_around_the_segment)
 {
     struct rig r;
     rig_init(&r);
     uint64_t last = SEGMENT_SLOTS - 1;
     for (int i = 0; i < INDEX_PROBES_MAX; i++)
         put(&r, key_at(&r, last));
-    cr_assert_not(has_given_up(&r));
-    cr_assert_null(get(&r, key_at(&r, last)), "there is no empty slot near, and it is not there");
+    cr_assert_not(is_disabled(&r));
+    cr_assert_null(get(&r, key_at(&r, last)), "a lookup in a full chain must miss");
     for (uint64_t i = 0; i < 4 * SEGMENT_SLOTS; i++) {
         if (i == 100)
-            all_are_found(&r);
+            expect_all_found(&r);
         put(&r, key_at(&r, 150 + i * 7 % 340));
     }
-    cr_assert_not(has_given_up(&r));
-    all_are_found(&r);
+    cr_assert_not(is_disabled(&r));
+    expect_all_found(&r);
     rig_done(&r);
 }
 
-Test(memtable_index, gives_up_where_a_key_has_no_room)
+Test(memtable_index, is_disabled_when_a_probe_chain_overflows)
 {
     struct rig r;
     rig_init(&r);
     for (int i = 0; i < INDEX_PROBES_MAX; i++)
         put(&r, key_at(&r, 77));
-    cr_assert_not(has_given_up(&r));
+    cr_assert_not(is_disabled(&r));
     put(&r, key_at(&r, 77));
-    cr_assert(has_given_up(&r));
+    cr_assert(is_disabled(&r));
     for (uint64_t i = 0; i < 4 * SEGMENT_SLOTS; i++)
         put(&r, key_at(&r, i % SEGMENT_SLOTS));
-    cr_assert(has_given_up(&r), "for good");
-    all_are_found(&r);
+    cr_assert(is_disabled(&r), "it stays disabled");
+    expect_all_found(&r);
     uint8_t bytes[8];
     cr_assert_null(memtable_get(r.nodes, key_of(key_at(&r, 77), bytes), INT64_MAX));
     rig_done(&r);
 }
 
-/* 100 keys of place 480 fill the end of the segment and its start, 48 of place 500 come behind
- * them, as far as 127 slots from there. All go into one half. Taken from the segment's start on,
- * the 48 would be in front of a part of the hundred, and some of those have no room. */
-Test(memtable_index, a_split_moves_no_key_away_from_its_place)
+/* 100 keys with home slot 480 wrap around the end of the segment, and 48 with home slot 500 follow
+ * them, up to 127 slots from home. All go to the same half. If the split reinserted them from the
+ * start of the segment, the 48 would displace some of the 100 beyond the probe limit. */
+Test(memtable_index, split_keeps_keys_within_the_probe_limit)
 {
     struct rig r;
     rig_init(&r);
@@ -237,26 +236,26 @@ Test(memtable_index, a_split_moves_no_key_away_from_its_place)
         put(&r, key_left_at(&r, 500));
     for (uint64_t i = 148; i < SPLIT_KEYS; i++)
         put(&r, key_left_at(&r, 148 + i));
-    cr_assert_not(has_given_up(&r));
-    all_are_found(&r);
+    cr_assert_not(is_disabled(&r));
+    expect_all_found(&r);
     put(&r, key_left_at(&r, 140));
-    cr_assert_not(has_given_up(&r));
-    all_are_found(&r);
+    cr_assert_not(is_disabled(&r));
+    expect_all_found(&r);
     rig_done(&r);
 }
 
-/* What was taken of the chunks, with what was left over at their ends. */
+/* Returns the bytes allocated from the chunks, including the waste at their ends. */
 static size_t bytes_taken(const struct rig *r)
 {
     return r->memory.total_bytes - r->memory.available_bytes;
 }
 
-/* Two segments and a directory: the largest of those has 2^DEPTH_MAX entries. A chunk whose rest is
- * too small for one of them is left with that rest. */
+/* Two segments and a directory of up to 2^DEPTH_MAX entries, plus the wasted end of a chunk that is
+ * too small for one of them. */
 enum { PUT_BYTES_MAX = 3 * (SEGMENT_SLOTS * 8 + 64) + (8 << DEPTH_MAX) + 64 };
 
-/* All share the bits that the directory may look at, so one half of each split has them all. */
-Test(memtable_index, slow_gives_up_where_a_segment_cannot_be_split_any_more)
+/* All keys share their directory bits, so every split moves them all to the same half. */
+Test(memtable_index, slow_is_disabled_when_a_segment_cannot_split_further)
 {
     struct rig r;
     rig_init(&r);
@@ -265,17 +264,17 @@ Test(memtable_index, slow_gives_up_where_a_segment_cannot_be_split_any_more)
         size_t taken = bytes_taken(&r);
         put(&r, key_in(&r, 0xa5c, DEPTH_MAX));
         cr_assert_leq(bytes_taken(&r) - taken, PUT_BYTES_MAX);
-        cr_assert_not(has_given_up(&r), "key %d", i);
+        cr_assert_not(is_disabled(&r), "key %d", i);
     }
-    all_are_found(&r);
-    for (uint64_t i = 0; i < 4000; i++) /* beside them, where many entries share a segment */
+    expect_all_found(&r);
+    for (uint64_t i = 0; i < 4000; i++) /* neighbours, whose entries share segments */
         put(&r, key_in(&r, 0xa5c ^ 1 << (i % DEPTH_MAX), DEPTH_MAX));
-    cr_assert_not(has_given_up(&r));
-    all_are_found(&r);
+    cr_assert_not(is_disabled(&r));
+    expect_all_found(&r);
     cr_assert_leq(bytes_taken(&r) - before, 2 * DEPTH_MAX * PUT_BYTES_MAX);
     put(&r, key_in(&r, 0xa5c, DEPTH_MAX));
-    cr_assert(has_given_up(&r));
-    all_are_found(&r);
+    cr_assert(is_disabled(&r));
+    expect_all_found(&r);
     uint8_t bytes[8];
     uint64_t absent = key_in(&r, 0xa5c, DEPTH_MAX);
     cr_assert_null(memtable_get(r.nodes, key_of(absent, bytes), INT64_MAX));
@@ -300,43 +299,43 @@ Test(memtable_index, slow_grows_in_small_steps)
     }
     cr_assert_leq(largest, PUT_BYTES_MAX);
     cr_assert_leq(bytes_taken(&r), KEYS * 64);
-    cr_assert_not(has_given_up(&r));
-    all_are_found(&r);
+    cr_assert_not(is_disabled(&r));
+    expect_all_found(&r);
     for (uint64_t i = KEYS; i < 2 * KEYS; i++)
         cr_assert_null(get(&r, i));
     rig_done(&r);
 }
 
-Test(memtable_index, slow_gives_up_above_a_million_keys)
+Test(memtable_index, slow_is_disabled_above_a_million_keys)
 {
     struct rig r;
     rig_init(&r);
     for (uint64_t i = 0; i < KEYS_MAX; i++)
         put(&r, i);
-    cr_assert_not(has_given_up(&r));
+    cr_assert_not(is_disabled(&r));
     for (uint64_t i = 0; i < KEYS_MAX; i += 97)
         cr_assert_eq((uint64_t)memtable_revision(get(&r, i)), i + 1);
     put(&r, KEYS_MAX);
-    cr_assert(has_given_up(&r));
+    cr_assert(is_disabled(&r));
     uint8_t bytes[8];
     cr_assert_not_null(memtable_get(r.nodes, key_of(KEYS_MAX, bytes), INT64_MAX));
     cr_assert_null(memtable_get(r.nodes, key_of(KEYS_MAX + 1, bytes), INT64_MAX));
     rig_done(&r);
 }
 
-/* ---- readers beside the writer ---- */
+/* ---- concurrent readers ---- */
 
-enum { RACE_KEYS = 200000, READERS = 3, READS_AT_ONCE = 200 };
+enum { RACE_KEYS = 200000, READERS = 3, READS_PER_ROUND = 200 };
 
-/* The nodes are there before: so the writer does nothing but split and put. */
+/* The nodes are created in advance, so the writer does nothing but split and put. */
 struct race {
     struct rig rig;
     const struct memtable_node *nodes[RACE_KEYS];
-    atomic_uint_fast64_t complete; /* keys below it are put */
+    atomic_uint_fast64_t complete; /* keys below this are in the index */
     atomic_int failures;
 };
 
-static bool race_key_is_sound(struct race *race, uint64_t number)
+static bool race_lookup_is_correct(struct race *race, uint64_t number)
 {
     uint8_t bytes[8];
     const struct memtable_node *node = NULL;
@@ -351,18 +350,18 @@ static void *race_reader_run(void *arg)
     uint64_t complete;
     do {
         complete = atomic_load_explicit(&race->complete, memory_order_acquire);
-        for (int i = 0; i < READS_AT_ONCE && complete > 0; i++) {
-            /* The last ones are where it is split. */
+        for (int i = 0; i < READS_PER_ROUND && complete > 0; i++) {
+            /* Favour the newest keys, whose segments are being split. */
             uint64_t back = prng_below(&p, i % 2 == 0 || complete < 64 ? complete : 64);
-            if (!race_key_is_sound(race, complete - 1 - back) ||
-                !race_key_is_sound(race, RACE_KEYS + back))
+            if (!race_lookup_is_correct(race, complete - 1 - back) ||
+                !race_lookup_is_correct(race, RACE_KEYS + back))
                 atomic_fetch_add(&race->failures, 1);
         }
     } while (complete < RACE_KEYS);
     return NULL;
 }
 
-Test(memtable_index, slow_readers_on_other_threads_miss_nothing_while_it_splits)
+Test(memtable_index, slow_concurrent_readers_miss_nothing_during_splits)
 {
     static struct race race;
     rig_init(&race.rig);

@@ -10,7 +10,7 @@
 
 enum { RECORDS = 3000, KEY_BYTES_MAX = 24 };
 
-/* What a memtable should hold, in order of insertion. */
+/* The expected contents of a memtable, in insertion order. */
 struct model_record {
     uint8_t key[KEY_BYTES_MAX];
     size_t key_bytes;
@@ -28,8 +28,8 @@ static int model_compare(const void *a, const void *b)
     return order != 0 ? order : (x->mod.main < y->mod.main) - (x->mod.main > y->mod.main);
 }
 
-/* Few letters, zeros and high bytes among them, so that keys meet, and are prefixes of each
- * other on both sides of the 8 bytes that nodes hold as a number. */
+/* Draws a key from a small alphabet that includes 0x00 and 0xff, so that keys collide and are
+ * prefixes of each other, both within and beyond the 8-byte prefix that nodes store as a number. */
 static size_t key_draw(struct prng *p, uint8_t *ret_key)
 {
     static const uint8_t letters[] = { 0x00, 0x01, 'a', 0xff };
@@ -81,7 +81,7 @@ static void assert_same(const struct memtable_node *node, const struct kv_record
     cr_assert_eq(got.sum, want->sum);
 }
 
-Test(memtable, walks_by_key_and_by_insertion_as_a_sorted_array_does)
+Test(memtable, key_and_insertion_order_match_the_model)
 {
     for (uint64_t seed = 1; seed <= 5; seed++) {
         struct memtable *m = filled(seed);
@@ -100,7 +100,7 @@ Test(memtable, walks_by_key_and_by_insertion_as_a_sorted_array_does)
     }
 }
 
-Test(memtable, seek_finds_what_a_scan_of_the_array_finds)
+Test(memtable, seek_matches_a_linear_search)
 {
     struct memtable *m = filled(9);
     struct prng p = prng_seeded(10);
@@ -123,17 +123,17 @@ Test(memtable, seek_finds_what_a_scan_of_the_array_finds)
     memtable_unref(m);
 }
 
-/* ---- one key ---- */
+/* ---- point lookups ---- */
 
-/* What memtable_get should find, by the order of keys. */
-static const struct memtable_node *sought(const struct memtable *m, struct slice key,
-                                          int64_t revision)
+/* Returns what memtable_get should find, using a seek. */
+static const struct memtable_node *seek_exact(const struct memtable *m, struct slice key,
+                                              int64_t revision)
 {
     const struct memtable_node *node = memtable_seek(m, key, revision);
     return node && slice_equal(memtable_key(node), key) ? node : NULL;
 }
 
-Test(memtable, get_finds_what_seek_finds_of_the_key)
+Test(memtable, get_matches_seek)
 {
     for (uint64_t seed = 1; seed <= 5; seed++) {
         struct memtable *m = filled(seed);
@@ -144,7 +144,7 @@ Test(memtable, get_finds_what_seek_finds_of_the_key)
             struct slice probe = slice_of(key, key_draw(&p, key));
             int64_t revision = (int64_t)prng_below(&p, RECORDS + 4);
             const struct memtable_node *node = memtable_get(m, probe, revision);
-            cr_assert_eq(node, sought(m, probe, revision));
+            cr_assert_eq(node, seek_exact(m, probe, revision));
             found += node != NULL;
         }
         cr_assert_gt(found, 1000);
@@ -169,15 +169,15 @@ static void insert_text(struct memtable *m, const char *key, int64_t main, bool 
     cr_assert(memtable_insert(m, &r));
 }
 
-/* The main of what is found; 0: nothing. */
+/* Returns the revision of the node found, or 0 if there is none. */
 static int64_t got(const struct memtable *m, const char *key, int64_t revision)
 {
     const struct memtable_node *node = memtable_get(m, slice_of_text(key), revision);
     return node ? memtable_revision(node) : 0;
 }
 
-/* Versions of "k" at 150, 250, ..., every third a tombstone, among neighbours. */
-Test(memtable, get_steps_to_the_version_of_a_revision)
+/* Versions of "k" at 150, 250, ..., every third one a tombstone, between neighbouring keys. */
+Test(memtable, get_finds_the_version_at_a_revision)
 {
     struct memtable *m = memtable_new(hash_seed_fixed(1));
     cr_assert_eq(got(m, "", INT64_MAX), 0);
@@ -199,8 +199,8 @@ Test(memtable, get_steps_to_the_version_of_a_revision)
             cr_assert_eq(r.tombstone, i % 3 == 0);
         }
     }
-    cr_assert_eq(got(m, "jj", INT64_MAX), 0, "between two that are there");
-    cr_assert_eq(got(m, "kkk", INT64_MAX), 0, "behind all");
+    cr_assert_eq(got(m, "jj", INT64_MAX), 0, "between two existing keys");
+    cr_assert_eq(got(m, "kkk", INT64_MAX), 0, "after all keys");
     memtable_unref(m);
 }
 
@@ -224,7 +224,7 @@ Test(memtable, get_finds_each_of_very_many_keys)
     memtable_unref(m);
 }
 
-/* A prefetch is of no consequence but for time: that it ends, whatever the keys are. */
+/* Prefetching affects only timing, so this just checks that it is harmless for any keys. */
 Test(memtable, prefetch_changes_nothing)
 {
     struct memtable *empty = memtable_new(hash_seed_fixed(1));
@@ -243,14 +243,14 @@ Test(memtable, prefetch_changes_nothing)
     memtable_unref(empty);
 }
 
-/* The writer's finger is exact only directly behind the last insert. */
+/* The writer's finger is exact only for a key directly after the last insert. */
 Test(memtable, interleaved_runs_stay_in_order)
 {
     struct memtable *m = memtable_new(hash_seed_fixed(1));
     uint8_t key[8];
     enum { STEPS = 4000 };
     for (uint64_t i = 0; i < STEPS; i++) {
-        /* Up from 0, down from the middle, the same key again, up from far behind. */
+        /* Four runs: ascending, descending, a repeated key, and ascending at the far end. */
         uint64_t number[] = { i, 1000000 - i, 2000000, 3000000 + i / 2 };
         struct kv_record r = numbered(key, number[i % 4], (int64_t)i + 2);
         cr_assert(memtable_insert(m, &r));
@@ -267,7 +267,7 @@ Test(memtable, interleaved_runs_stay_in_order)
     memtable_unref(m);
 }
 
-Test(memtable, is_small_when_idle_and_takes_large_records)
+Test(memtable, is_small_when_idle_and_accepts_large_records)
 {
     struct memtable *m = memtable_new(hash_seed_fixed(1));
     uint8_t key[8];
@@ -291,19 +291,19 @@ Test(memtable, is_small_when_idle_and_takes_large_records)
     memtable_unref(m);
 }
 
-Test(memtable, bytes_cover_what_is_held)
+Test(memtable, byte_count_covers_the_records)
 {
     struct memtable *m = filled(3);
     cr_assert_geq(memtable_bytes(m), RECORDS * 64);
     cr_assert_leq(memtable_bytes(m), RECORDS * 200);
     struct memtable *second = memtable_ref(m);
     memtable_unref(m);
-    cr_assert_eq(memtable_count(second), RECORDS, "a reference keeps it");
+    cr_assert_eq(memtable_count(second), RECORDS, "a reference keeps it alive");
     memtable_unref(second);
     memtable_unref(NULL);
 }
 
-Test(memtable, refuses_a_revision_that_does_not_ascend, .signal = SIGABRT)
+Test(memtable, aborts_if_revisions_do_not_increase, .signal = SIGABRT)
 {
     struct memtable *m = memtable_new(hash_seed_fixed(1));
     uint8_t key[8];
@@ -313,46 +313,46 @@ Test(memtable, refuses_a_revision_that_does_not_ascend, .signal = SIGABRT)
         cr_assert_fail();
 }
 
-/* ---- readers beside the writer ---- */
+/* ---- concurrent readers ---- */
 
 enum { WRITES = 60000, READERS = 3 };
 
 struct shared {
-    uint64_t (*key_of)(int64_t main); /* which key each write is of */
-    /* What a reader sees of a write that is complete, as all up to `complete` are. */
-    bool (*is_sound)(struct shared *s, int64_t main, int64_t complete);
-    bool walks; /* readers look at all of it, too: each key is written once */
+    uint64_t (*key_of)(int64_t main); /* the key of each write */
+    /* Checks what a reader sees of one write. All writes up to `complete` have finished. */
+    bool (*is_valid)(struct shared *s, int64_t main, int64_t complete);
+    bool walks; /* readers also scan everything; each key must be written only once */
     struct memtable *m;
     atomic_int_fast64_t complete; /* everything up to this revision is inserted */
     atomic_int failures;
 };
 
-/* A permutation of the keys: neighbours in time are far apart in order. */
+/* A permutation of the keys, so that consecutive writes are far apart in key order. */
 static uint64_t key_of_write(int64_t main)
 {
     return ((uint64_t)main * 7919) % WRITES;
 }
 
-static bool node_is_sound(const struct memtable_node *node)
+static bool node_is_valid(const struct memtable_node *node)
 {
     struct kv_record r = memtable_record(node);
     return r.key.size == 8 && get_be64(r.key.data) == key_of_write(r.mod.main) &&
            r.value.size == 8 && get_le64(r.value.data) == (uint64_t)r.mod.main;
 }
 
-/* All that was complete before the walk began is met, in order, and whole. */
-static bool walk_is_sound(struct shared *s)
+/* Checks that a scan sees every write completed before it started, in order and intact. */
+static bool walk_is_valid(struct shared *s)
 {
     int64_t complete = atomic_load_explicit(&s->complete, memory_order_acquire);
-    int64_t met = 0;
+    int64_t seen = 0;
     struct slice last = { 0 };
     for (const struct memtable_node *n = memtable_seek(s->m, last, INT64_MAX); n;
          n = memtable_next(n)) {
         struct kv_record r = memtable_record(n);
-        if (!node_is_sound(n) || (last.size > 0 && slice_compare(last, r.key) >= 0))
+        if (!node_is_valid(n) || (last.size > 0 && slice_compare(last, r.key) >= 0))
             return false;
         last = r.key;
-        met += r.mod.main <= complete;
+        seen += r.mod.main <= complete;
     }
     int64_t in_order = 0;
     for (const struct memtable_node *n = memtable_next_inserted(s->m, NULL); n;
@@ -360,7 +360,7 @@ static bool walk_is_sound(struct shared *s)
         if (memtable_record(n).mod.main != ++in_order)
             return false;
     }
-    return met == complete && in_order >= complete;
+    return seen == complete && in_order >= complete;
 }
 
 static void *reader_run(void *arg)
@@ -372,16 +372,16 @@ static void *reader_run(void *arg)
         complete = atomic_load_explicit(&s->complete, memory_order_acquire);
         for (int i = 0; i < 300 && complete > 0; i++) {
             int64_t main = 1 + (int64_t)prng_below(&p, (uint64_t)complete);
-            if (!s->is_sound(s, main, complete))
+            if (!s->is_valid(s, main, complete))
                 atomic_fetch_add(&s->failures, 1);
         }
-        if (s->walks && !walk_is_sound(s))
+        if (s->walks && !walk_is_valid(s))
             atomic_fetch_add(&s->failures, 1);
     } while (complete < WRITES);
     return NULL;
 }
 
-static void write_beside_readers(struct shared *s)
+static void write_with_readers(struct shared *s)
 {
     pthread_t readers[READERS];
     s->m = memtable_new(hash_seed_fixed(1));
@@ -408,47 +408,48 @@ static bool write_is_found(struct shared *s, int64_t main, int64_t complete)
     uint8_t key[8];
     put_be64(key, key_of_write(main));
     const struct memtable_node *n = memtable_seek(s->m, slice_of(key, 8), main);
-    return n && node_is_sound(n) && memtable_record(n).mod.main == main &&
+    return n && node_is_valid(n) && memtable_record(n).mod.main == main &&
            memtable_get(s->m, slice_of(key, 8), main) == n &&
            !memtable_get(s->m, slice_of(key, 8), main - 1);
 }
 
-Test(memtable, slow_readers_on_other_threads_see_all_that_was_inserted)
+Test(memtable, slow_concurrent_readers_see_every_insert)
 {
-    struct shared s = { .key_of = key_of_write, .is_sound = write_is_found, .walks = true };
-    write_beside_readers(&s);
+    struct shared s = { .key_of = key_of_write, .is_valid = write_is_found, .walks = true };
+    write_with_readers(&s);
 }
 
-/* Every second write is of key 0, the others of more keys in turn. */
-enum { TURN_KEYS = 4000 };
+/* Every other write is to key 0; the rest cycle through the other keys. */
+enum { CYCLE_KEYS = 4000 };
 
-static uint64_t turn_key(int64_t main)
+static uint64_t cycle_key(int64_t main)
 {
-    return main % 2 != 0 ? 0 : 1 + (uint64_t)main / 2 % TURN_KEYS;
+    return main % 2 != 0 ? 0 : 1 + (uint64_t)main / 2 % CYCLE_KEYS;
 }
 
-static bool turn_is_got(struct shared *s, int64_t main, int64_t revision)
+static bool cycle_is_found(struct shared *s, int64_t main, int64_t revision)
 {
     uint8_t key[8];
-    put_be64(key, turn_key(main));
+    put_be64(key, cycle_key(main));
     const struct memtable_node *node = memtable_get(s->m, slice_of(key, 8), revision);
     return node && memtable_revision(node) == main;
 }
 
-/* It is got at its own revision, and until the key's next. */
-static bool turn_is_sound(struct shared *s, int64_t main, int64_t complete)
+/* Checks that a write is visible from its own revision until the key's next write. */
+static bool cycle_is_valid(struct shared *s, int64_t main, int64_t complete)
 {
-    int64_t next = main % 2 != 0 ? main + 2 : main + 2 * TURN_KEYS;
+    int64_t next = main % 2 != 0 ? main + 2 : main + 2 * CYCLE_KEYS;
     uint8_t absent[8];
-    put_be64(absent, 1 + TURN_KEYS + (uint64_t)main);
-    return turn_is_got(s, main, main) && turn_is_got(s, main, next <= complete ? next - 1 : main) &&
+    put_be64(absent, 1 + CYCLE_KEYS + (uint64_t)main);
+    return cycle_is_found(s, main, main) &&
+           cycle_is_found(s, main, next <= complete ? next - 1 : main) &&
            !memtable_get(s->m, slice_of(absent, 8), INT64_MAX);
 }
 
-Test(memtable, readers_on_other_threads_get_every_version)
+Test(memtable, concurrent_readers_find_every_version)
 {
-    struct shared s = { .key_of = turn_key, .is_sound = turn_is_sound };
-    write_beside_readers(&s);
+    struct shared s = { .key_of = cycle_key, .is_valid = cycle_is_valid };
+    write_with_readers(&s);
 }
 
 /* ---- live keys ---- */
@@ -461,7 +462,8 @@ static struct slice live_key(uint32_t i, uint8_t *bytes)
     return slice_of(bytes, 4);
 }
 
-/* Puts and deletions as they can be; now and then many keys in order. */
+/* Applies a random put or delete that is valid for the key. Returns true if its liveness
+ * changed. */
 static bool live_change(struct memtable *m, struct prng *p, uint32_t i, int64_t main, bool *lives)
 {
     uint8_t bytes[4];
@@ -494,7 +496,7 @@ static void live_check(const struct memtable *m, struct prng *p, const bool *bef
     cr_assert_eq(memtable_live_change(m, &keys), want);
 }
 
-Test(memtable, sums_up_what_becomes_of_the_live_keys_of_any_interval)
+Test(memtable, sums_the_live_key_change_over_any_interval)
 {
     for (uint64_t seed = 1; seed <= 4; seed++) {
         struct prng p = prng_seeded(seed);

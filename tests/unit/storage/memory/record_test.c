@@ -2,7 +2,7 @@
 
 #include "storage/memory/record.h"
 
-/* A record with something in every field. */
+/* Returns a record with every field set. */
 static struct kv_record full(void)
 {
     return (struct kv_record){ .key = slice_of("k\0ey", 4),
@@ -14,8 +14,9 @@ static struct kv_record full(void)
                                .value_bytes = 5 };
 }
 
-/* The sum is on disk and in HashKV. These were computed by another program, from the layout. */
-Test(record, sum_is_the_golden_one)
+/* The checksum is stored on disk and feeds HashKV. These values were computed independently from
+ * the documented layout. */
+Test(record, sum_matches_golden_values)
 {
     struct kv_record put = full();
     cr_assert_eq(kv_record_sum(&put), UINT64_C(0x6542a0bc058d9a32));
@@ -49,11 +50,11 @@ Test(record, sum_depends_on_every_field)
     }
 }
 
-Test(record, sum_is_not_part_of_itself)
+Test(record, sum_ignores_derived_fields)
 {
     struct kv_record a = full();
     struct kv_record b = full();
     b.sum = 1;
-    b.value_bytes = 0; /* the value itself is there: its size counts */
+    b.value_bytes = 0; /* the size of the value itself is used */
     cr_assert_eq(kv_record_sum(&a), kv_record_sum(&b));
 }

@@ -30,24 +30,24 @@ static void teardown(void)
 
 TestSuite(bolt, .init = setup, .fini = teardown);
 
-/* Rows that follow from a seed and their number alone. */
+/* Rows derived deterministically from a seed and their number. */
 struct rows {
     uint64_t seed;
-    uint32_t counts[NAME_COUNT]; /* of each bucket */
+    uint32_t counts[NAME_COUNT]; /* per bucket */
     uint32_t value_bytes_max;
 };
 
 static const char *const names[NAME_COUNT] = { "alarm", "key", "lease", "meta" };
 static uint8_t value_bytes[VALUE_BYTES_MAX];
 
-static void row_make(const struct rows *rows, uint32_t bucket, uint32_t i, uint8_t key[17],
-                     struct slice *ret_key, struct slice *ret_value)
+static void row_generate(const struct rows *rows, uint32_t bucket, uint32_t i, uint8_t key[17],
+                         struct slice *ret_key, struct slice *ret_value)
 {
-    struct prng chance = prng_seeded(rows->seed ^ ((uint64_t)bucket << 32 | i));
+    struct prng prng = prng_seeded(rows->seed ^ ((uint64_t)bucket << 32 | i));
     memset(key, (int)bucket, 17);
     put_be64(key, i + 1);
-    *ret_key = slice_of(key, 8 + (size_t)prng_below(&chance, 10));
-    size_t size = (size_t)prng_below(&chance, rows->value_bytes_max + 1);
+    *ret_key = slice_of(key, 8 + (size_t)prng_below(&prng, 10));
+    size_t size = (size_t)prng_below(&prng, rows->value_bytes_max + 1);
     for (size_t at = 0; at < size; at++)
         value_bytes[at] = (uint8_t)(i + at);
     *ret_value = slice_of(value_bytes, size);
@@ -73,7 +73,7 @@ static uint64_t rows_write(const struct rows *rows, uint64_t page_count)
             uint8_t bytes[17];
             struct slice key;
             struct slice value;
-            row_make(rows, bucket, i, bytes, &key, &value);
+            row_generate(rows, bucket, i, bytes, &key, &value);
             cr_assert(bolt_writer_put(w, key, value));
             offset = output_store(w, offset);
         }
@@ -99,7 +99,7 @@ static void rows_expect(struct bolt_file *file, const struct rows *rows)
             struct slice value;
             struct slice read_key;
             struct slice read_value;
-            row_make(rows, bucket, i, bytes, &key, &value);
+            row_generate(rows, bucket, i, bytes, &key, &value);
             cr_assert_eq(bolt_walk_next(&walk, &read_key, &read_value, &found), BOLT_OK, "%s",
                          file->error.message);
             cr_assert(found);
@@ -114,7 +114,7 @@ static void rows_expect(struct bolt_file *file, const struct rows *rows)
     }
 }
 
-Test(bolt, reads_what_it_wrote)
+Test(bolt, round_trip)
 {
     static const struct rows cases[] = {
         { .seed = 1, .counts = { 0, 0, 0, 0 }, .value_bytes_max = 0 },
@@ -132,8 +132,8 @@ Test(bolt, reads_what_it_wrote)
     }
 }
 
-/* The rows changed between measuring and writing: the first pages would lie about the rest. */
-Test(bolt, notices_other_rows_than_were_measured)
+/* If the rows change between the measuring and writing passes, the meta pages would be wrong. */
+Test(bolt, detects_rows_that_changed_after_measuring)
 {
     struct bolt_writer *w = bolt_writer_new(20);
     cr_assert(bolt_writer_bucket(w, "key"));
@@ -142,7 +142,7 @@ Test(bolt, notices_other_rows_than_were_measured)
     bolt_writer_free(w);
 }
 
-/* Walks all there is; what it answers does not matter, that it ends does. */
+/* Walks the whole file. It may fail, but it must terminate. */
 static enum bolt_err file_walk(uint64_t file_bytes)
 {
     struct bolt_file file;
@@ -161,30 +161,30 @@ static enum bolt_err file_walk(uint64_t file_bytes)
     return err;
 }
 
-Test(bolt, slow_believes_no_byte)
+Test(bolt, slow_survives_bit_flips_and_truncation)
 {
     const struct rows rows = { .seed = 6, .counts = { 2, 300, 20, 5 }, .value_bytes_max = 200 };
     uint64_t pages = rows_write(&rows, 0);
     rows_write(&rows, pages);
     uint64_t size = pages * BOLT_PAGE_BYTES;
     cr_assert_eq(file_walk(size), BOLT_OK);
-    struct prng chance = prng_seeded(7);
-    uint32_t noticed = 0;
+    struct prng prng = prng_seeded(7);
+    uint32_t detected = 0;
     for (uint32_t round = 0; round < 20000; round++) {
-        /* Mostly headers and elements: a value's bytes are anybody's. */
-        uint64_t offset = prng_below(&chance, pages) * BOLT_PAGE_BYTES + prng_below(&chance, 256);
-        uint8_t mask = (uint8_t)(1u << prng_below(&chance, 8));
+        /* Mostly hit headers and elements, since any bytes are valid in a value. */
+        uint64_t offset = prng_below(&prng, pages) * BOLT_PAGE_BYTES + prng_below(&prng, 256);
+        uint8_t mask = (uint8_t)(1u << prng_below(&prng, 8));
         fake_disk_flip(fake_io_disk(fake), "db", offset, mask);
-        noticed += file_walk(size) != BOLT_OK;
+        detected += file_walk(size) != BOLT_OK;
         fake_disk_flip(fake_io_disk(fake), "db", offset, mask);
     }
-    cr_assert_gt(noticed, 5000);
+    cr_assert_gt(detected, 5000);
     for (uint64_t cut = 0; cut < size; cut += 512)
         cr_assert_neq(file_walk(cut), BOLT_OK);
 }
 
-/* A branch that refers to itself, or to a leaf twice. */
-Test(bolt, ends_where_pages_refer_in_circles)
+/* A branch that refers to itself, to the same leaf twice, or to an invalid page. */
+Test(bolt, detects_page_cycles)
 {
     const struct rows rows = { .seed = 8, .counts = { 0, 2000, 0, 0 }, .value_bytes_max = 100 };
     uint64_t pages = rows_write(&rows, 0);
@@ -205,10 +205,9 @@ Test(bolt, ends_where_pages_refer_in_circles)
     }
 }
 
-/* Branches that all lead to the same empty leaf. There is no key whose order would be wrong, so
- * only the number of pages ends the walk. That number is odd and all pages are two long, so it is
- * never met exactly. */
-Test(bolt, ends_where_long_pages_lead_to_no_key, .timeout = 600)
+/* All branches lead to the same empty leaf. With no key to be out of order, only the page count can
+ * stop the walk. That count is odd and every page spans two, so it is never reached exactly. */
+Test(bolt, terminates_on_overflow_pages_without_keys, .timeout = 600)
 {
     enum { LEVELS = 8, CHILDREN = 400, PAGES = 3 + 2 * LEVELS };
     static uint8_t bytes[PAGES * BOLT_PAGE_BYTES];
@@ -235,15 +234,15 @@ Test(bolt, ends_where_long_pages_lead_to_no_key, .timeout = 600)
     cr_assert_eq(file_walk(sizeof bytes), BOLT_E_DAMAGED);
 }
 
-Test(bolt, tells_foreign_files)
+Test(bolt, reports_foreign_files)
 {
     cr_assert_eq(io->ops->file_write_now(io, fd, slice_of(value_bytes, 20000), 0), 0);
     cr_assert_eq(file_walk(20000), BOLT_E_FOREIGN);
     cr_assert_eq(file_walk(100), BOLT_E_FOREIGN);
 }
 
-/* bbolt's format, version 2: what the Go library reads. */
-Test(bolt, has_the_layout_of_bbolt)
+/* Version 2 of bbolt's format, as read by the Go library. */
+Test(bolt, matches_the_bbolt_layout)
 {
     const struct rows rows = { .seed = 1, .counts = { 0, 0, 0, 0 }, .value_bytes_max = 0 };
     uint64_t pages = rows_write(&rows, 0);

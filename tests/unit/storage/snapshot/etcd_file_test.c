@@ -1,5 +1,4 @@
-/* Snapshots that `etcdctl snapshot save` of etcd 3.4.23 and 3.7.1 made: tests/fixtures/README.md.
- */
+/* Reads snapshots saved by etcd 3.4.23 and 3.7.1; see tests/fixtures/README.md. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,7 +36,7 @@ static uint64_t fixture_load(const char *path)
 {
     static uint8_t bytes[FIXTURE_BYTES_MAX];
     FILE *file = fopen(path, "rb");
-    cr_assert_not_null(file, "%s: run tests from the project's directory", path);
+    cr_assert_not_null(file, "%s: run the tests from the repository root", path);
     size_t size = fread(bytes, 1, sizeof bytes, file);
     fclose(file);
     cr_assert_eq(io->ops->file_write_now(io, fd, slice_of(bytes, size), 0), 0);
@@ -90,7 +89,7 @@ static void rows_expect(struct etcd_file *file)
     etcd_walk_close(&walk);
 }
 
-Test(etcd_file, reads_what_each_version_writes)
+Test(etcd_file, reads_files_from_each_etcd_version)
 {
     static const struct {
         const char *path;
@@ -113,14 +112,14 @@ Test(etcd_file, reads_what_each_version_writes)
         cr_assert_eq(file.applied_term > 0, files[i].has_term);
         cr_assert_str_eq(file.storage_version, files[i].storage_version);
         rows_expect(&file);
-        /* The other one may be shorter: what is behind it would count. */
+        /* Start with a new file, because the next fixture may be shorter. */
         teardown();
         setup();
     }
 }
 
-/* The numbers that etcdutl 3.7.1 prints. */
-Test(etcd_file, has_the_hashes_that_etcdutl_tells)
+/* The expected values are those that etcdutl 3.7.1 prints. */
+Test(etcd_file, hashes_match_etcdutl)
 {
     static const struct {
         const char *path;
@@ -151,7 +150,7 @@ Test(etcd_file, has_the_hashes_that_etcdutl_tells)
     }
 }
 
-/* Whatever a file says, reading it ends, and nothing of it trips an assertion. */
+/* Imports the file. Whatever it contains, this must terminate without failing an assertion. */
 static void file_read(void)
 {
     struct etcd_file file;
@@ -172,10 +171,10 @@ static void file_read(void)
 Test(etcd_file, slow_survives_any_flipped_bit)
 {
     uint64_t size = fixture_load("tests/fixtures/etcd-3.7.db");
-    struct prng chance = prng_seeded(9);
+    struct prng prng = prng_seeded(9);
     for (int round = 0; round < 3000; round++) {
-        uint64_t at = prng_below(&chance, size);
-        uint8_t mask = (uint8_t)(1u << prng_below(&chance, 8));
+        uint64_t at = prng_below(&prng, size);
+        uint8_t mask = (uint8_t)(1u << prng_below(&prng, 8));
         fake_disk_flip(fake_io_disk(fake), "db", at, mask);
         file_read();
         struct error error;
@@ -214,7 +213,7 @@ static void forge(const struct kv_record *records, size_t count, struct etcd_fil
     cr_assert_eq(etcd_file_open(ret_file, io, fd), BOLT_OK);
 }
 
-Test(etcd_file, refuses_two_changes_with_one_revision)
+Test(etcd_file, rejects_two_changes_with_the_same_revision)
 {
     const struct kv_record records[] = {
         { .key = slice_of_text("k"), .mod = { 5, 0 }, .create_revision = 5, .version = 1 },
@@ -231,8 +230,8 @@ Test(etcd_file, refuses_two_changes_with_one_revision)
     etcd_walk_close(&walk);
 }
 
-/* A cluster that began there could not take a write. */
-Test(etcd_file, refuses_a_revision_without_room_for_more)
+/* A cluster restored at this revision could not accept a write. */
+Test(etcd_file, rejects_a_revision_that_would_overflow)
 {
     const struct kv_record last = {
         .key = slice_of_text("k"), .mod = { INT64_MAX, 0 }, .create_revision = 5, .version = 1

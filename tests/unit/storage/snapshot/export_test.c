@@ -1,4 +1,4 @@
-/* From a store to a file of etcd's format, and from there to another store. */
+/* Exports a store to a file in etcd's format, and imports that into another store. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 
 enum { CHANGES = 400 };
 
-static const struct etcd_table no_parts[] = { { NULL, 0, NULL } };
+static const struct etcd_table no_tables[] = { { NULL, 0, NULL } };
 
 static struct store_rig from;
 static struct store_rig to;
@@ -79,7 +79,7 @@ static void read_next(struct snapshot_export *e, struct snapshot_export_read *re
     cr_assert(is_done);
 }
 
-/* Into the file, from `offset` on; returns its size. */
+/* Writes the export to the file, starting at `offset`, and returns the file's size. */
 static uint64_t file_write(struct snapshot_export *e, uint64_t offset)
 {
     snapshot_export_seek(e, offset);
@@ -98,11 +98,11 @@ static uint64_t file_write(struct snapshot_export *e, uint64_t offset)
 static struct snapshot_export *export_open(void)
 {
     struct snapshot_export *e = NULL;
-    cr_assert_eq(snapshot_export_open(&e, from.store, no_parts, UINT64_MAX), SNAPSHOT_OK);
+    cr_assert_eq(snapshot_export_open(&e, from.store, no_tables, UINT64_MAX), SNAPSHOT_OK);
     return e;
 }
 
-static void file_make(void)
+static void file_export(void)
 {
     struct snapshot_export *e = export_open();
     uint64_t size = file_write(e, 0);
@@ -110,7 +110,7 @@ static void file_make(void)
     snapshot_export_close(e);
 }
 
-/* Into `to`. */
+/* Imports the file into `to`. */
 static void file_import(uint64_t bump_revisions)
 {
     struct etcd_file file;
@@ -141,13 +141,13 @@ static void file_import(uint64_t bump_revisions)
     cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.error.message);
 }
 
-Test(snapshot_export, comes_back_as_it_was)
+Test(snapshot_export, round_trip)
 {
     model.value_bytes_max = 20000;
     flush(CHANGES, 0, 1);
     store_model_compact(&model, model.revision - 50);
     flush(0, model.revision - 50, 2);
-    file_make();
+    file_export();
     file_import(0);
     cr_assert_eq(to.state.revision, model.revision);
     cr_assert_eq(to.state.compact_revision, model.revision - 50);
@@ -157,18 +157,18 @@ Test(snapshot_export, comes_back_as_it_was)
     store_model_expect(&model, &to);
 }
 
-Test(snapshot_export, begins_higher_with_all_history_compacted)
+Test(snapshot_export, revision_bump_compacts_all_history)
 {
     flush(CHANGES, 0, 1);
-    file_make();
+    file_export();
     file_import(1000000000);
     cr_assert_eq(to.state.revision, model.revision + 1000000000);
     cr_assert_eq(to.state.compact_revision, to.state.revision);
     cr_assert_eq(to.state.compacted_revision, 0);
 }
 
-/* What was given out last time is not asked for again, at any offset. */
-Test(snapshot_export, goes_on_where_it_broke_off)
+/* A download can resume at any offset without resending earlier bytes. */
+Test(snapshot_export, resumes_at_any_offset)
 {
     model.value_bytes_max = 5000;
     flush(CHANGES, 0, 1);
@@ -193,11 +193,11 @@ Test(snapshot_export, goes_on_where_it_broke_off)
     snapshot_export_close(e);
 }
 
-Test(snapshot_export, holds_compaction_up_until_its_deadline)
+Test(snapshot_export, holds_back_compaction_until_its_deadline)
 {
     flush(CHANGES, 0, 1);
     struct snapshot_export *e = NULL;
-    cr_assert_eq(snapshot_export_open(&e, from.store, no_parts, 1000), SNAPSHOT_OK);
+    cr_assert_eq(snapshot_export_open(&e, from.store, no_tables, 1000), SNAPSHOT_OK);
     flush(1, model.revision, 2);
     cr_assert_eq(store_published(from.store)->compacted_revision, 0);
     struct snapshot_export_read read;
@@ -217,11 +217,11 @@ static enum seal_verdict check(struct error *error)
     return seal_check(io, fd, (uint64_t)io->ops->file_size(io, fd), NULL, NULL, error);
 }
 
-Test(snapshot_export, says_where_a_file_is_damaged)
+Test(snapshot_export, reports_where_a_file_is_damaged)
 {
     model.value_bytes_max = 50000;
     flush(CHANGES, 0, 1);
-    file_make();
+    file_export();
     struct error error;
     cr_assert_eq(check(&error), SEAL_INTACT);
     uint64_t size = (uint64_t)io->ops->file_size(io, fd);

@@ -31,7 +31,7 @@ static const struct snapshot_meta meta = {
     .bytes_estimate = 4096,
 };
 
-static struct kv_record record_make(void)
+static struct kv_record sample_record(void)
 {
     return (struct kv_record){
         .key = { .data = (const uint8_t *)"key", .size = 3 },
@@ -47,7 +47,7 @@ static struct kv_record record_make(void)
 
 enum { META_BYTES = 46, ROW_BYTES = SNAPSHOT_ROW_HEADER_BYTES + 8 };
 
-/* A change here is a new format: count SNAPSHOT_FORMAT up. */
+/* Any change to these bytes requires incrementing SNAPSHOT_FORMAT. */
 static const uint8_t golden_chunk[SNAPSHOT_HEADER_BYTES + META_BYTES + ROW_BYTES] = {
     0x83, 0x72, 0xe6, 0x45, 0xd5, 0x4e, 0x09, 0xb5, 0x48, 0x46, 0x53, 0x4e, 0x41, 0x50, 0x43, 0x48,
     0x03, 0x00, 0x00, 0x00, 0x03, 0x00, 0x00, 0x00, 0x58, 0x57, 0x56, 0x55, 0x54, 0x53, 0x52, 0x51,
@@ -63,13 +63,13 @@ static const uint8_t golden_chunk[SNAPSHOT_HEADER_BYTES + META_BYTES + ROW_BYTES
     0x46, 0x45, 0x44, 0x43, 0x42, 0x41, 0x6b, 0x65, 0x79, 0x76, 0x61, 0x6c, 0x75, 0x65,
 };
 
-/* One chunk, which is the first and the last. */
-static struct slice chunk_make(void)
+/* Builds a single chunk that is both first and last. */
+static struct slice chunk_build(void)
 {
     uint8_t *to = arena_zalloc(&arena, SNAPSHOT_CHUNK_BYTES_MAX);
     struct slice encoded;
     cr_assert(snapshot_meta_encode(&meta, &arena, &encoded));
-    struct kv_record record = record_make();
+    struct kv_record record = sample_record();
     uint8_t *row = to + SNAPSHOT_HEADER_BYTES + encoded.size;
     memcpy(to + SNAPSHOT_HEADER_BYTES, encoded.data, encoded.size);
     snapshot_row_encode(row, &record);
@@ -88,14 +88,14 @@ static struct slice chunk_make(void)
 
 Test(snapshot_format, golden_bytes)
 {
-    struct slice chunk = chunk_make();
+    struct slice chunk = chunk_build();
     cr_assert_eq(chunk.size, sizeof golden_chunk);
     for (size_t i = 0; i < chunk.size; i++)
         cr_assert_eq(chunk.data[i], golden_chunk[i], "byte %zu: %02x, not %02x", i, chunk.data[i],
                      golden_chunk[i]);
 }
 
-Test(snapshot_format, what_is_written_is_read)
+Test(snapshot_format, decodes_the_golden_chunk)
 {
     struct slice chunk = slice_of(golden_chunk, sizeof golden_chunk);
     struct snapshot_chunk_header header;
@@ -121,24 +121,24 @@ Test(snapshot_format, what_is_written_is_read)
     cr_assert_eq(read.state.state_hash, meta.state.state_hash);
     cr_assert_eq(read.state.feature_level, 1);
     cr_assert(slice_equal(read.state.membership, meta.state.membership));
-    cr_assert_eq(read.state.log_start.index, 300, "the log begins there");
+    cr_assert_eq(read.state.log_start.index, 300, "the log starts at the snapshot");
     cr_assert_eq(read.state.log_start.term, 3);
     cr_assert_eq(read.state.term_start_count, 0);
     cr_assert_eq(read.bytes_estimate, 4096);
 
     struct kv_record record;
-    struct kv_record wanted = record_make();
+    struct kv_record expected = sample_record();
     cr_assert_eq(rows.size, ROW_BYTES);
     cr_assert_eq(snapshot_row_decode(rows.data, &record), SNAPSHOT_OK);
     cr_assert_eq(record.key.size, 3);
     cr_assert_eq(record.value.size, 5);
     cr_assert_eq(record.value_bytes, 5);
-    cr_assert_eq(record.mod.main, wanted.mod.main);
-    cr_assert_eq(record.mod.sub, wanted.mod.sub);
+    cr_assert_eq(record.mod.main, expected.mod.main);
+    cr_assert_eq(record.mod.sub, expected.mod.sub);
     cr_assert_eq(record.create_revision, 7);
     cr_assert_eq(record.version, 2);
     cr_assert_eq(record.lease, 9);
-    cr_assert_eq(record.sum, wanted.sum);
+    cr_assert_eq(record.sum, expected.sum);
     cr_assert_not(record.tombstone);
 }
 
@@ -150,9 +150,9 @@ static enum snapshot_err decode(struct slice chunk)
     return snapshot_chunk_decode(chunk, &header, &meta_bytes, &rows);
 }
 
-Test(snapshot_format, every_flip_and_every_cut_shows)
+Test(snapshot_format, detects_every_bit_flip_and_truncation)
 {
-    struct slice chunk = chunk_make();
+    struct slice chunk = chunk_build();
     uint8_t bytes[sizeof golden_chunk];
     memcpy(bytes, chunk.data, chunk.size);
     for (size_t bit = 0; bit < chunk.size * 8; bit++) {
@@ -173,7 +173,7 @@ static enum snapshot_err decode_resealed(uint8_t *bytes, size_t size)
     return decode(slice_of(bytes, size));
 }
 
-Test(snapshot_format, tells_another_version_from_damage)
+Test(snapshot_format, distinguishes_other_versions_from_damage)
 {
     uint8_t bytes[sizeof golden_chunk];
     memcpy(bytes, golden_chunk, sizeof bytes);
@@ -183,23 +183,23 @@ Test(snapshot_format, tells_another_version_from_damage)
     cr_assert_eq(decode_resealed(bytes, sizeof bytes), SNAPSHOT_E_VERSION);
 }
 
-/* Fields that verify and contradict each other. */
-Test(snapshot_format, refuses_headers_that_make_no_sense)
+/* The checksum is valid, but the fields are inconsistent. */
+Test(snapshot_format, rejects_inconsistent_headers)
 {
     static const struct {
         size_t at;
         uint32_t value;
     } cases[] = {
         { 20, 4 | 3 },          /* an unknown flag */
-        { 20, SNAPSHOT_LAST },  /* seq 0 is not the first */
-        { 32, 1 },              /* the first is not seq 0 */
-        { 40, 0 },              /* the first without meta */
+        { 20, SNAPSHOT_LAST },  /* seq 0 without FIRST */
+        { 32, 1 },              /* FIRST with a nonzero seq */
+        { 40, 0 },              /* FIRST without meta */
         { 40, META_BYTES + 1 }, /* sizes that do not add up */
         { 44, ROW_BYTES - 1 },  /* likewise */
-        { 44, UINT32_MAX },     /* nor fit */
+        { 44, UINT32_MAX },     /* sizes that are too large */
         { 40, UINT32_MAX },     /* likewise */
-        { 56, ROW_BYTES - 1 },  /* less in all than in this one */
-        { 72, 1 },              /* not zero */
+        { 56, ROW_BYTES - 1 },  /* a total below this chunk's size */
+        { 72, 1 },              /* a nonzero reserved field */
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         uint8_t bytes[sizeof golden_chunk];
@@ -209,7 +209,7 @@ Test(snapshot_format, refuses_headers_that_make_no_sense)
     }
 }
 
-Test(snapshot_format, refuses_rows_that_make_no_sense)
+Test(snapshot_format, rejects_invalid_rows)
 {
     static const struct {
         size_t at;
@@ -220,7 +220,7 @@ Test(snapshot_format, refuses_rows_that_make_no_sense)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         uint8_t header[SNAPSHOT_ROW_HEADER_BYTES];
-        struct kv_record record = record_make();
+        struct kv_record record = sample_record();
         snapshot_row_encode(header, &record);
         header[cases[i].at] = cases[i].byte;
         cr_assert_eq(snapshot_row_decode(header, &record), SNAPSHOT_E_BAD, "case %zu", i);
@@ -230,38 +230,38 @@ Test(snapshot_format, refuses_rows_that_make_no_sense)
     cr_assert_eq(snapshot_row_decode(zeros, &record), SNAPSHOT_E_BAD);
 }
 
-Test(snapshot_format, refuses_a_meta_that_makes_no_sense)
+Test(snapshot_format, rejects_invalid_meta)
 {
-    struct snapshot_meta odd[9];
+    struct snapshot_meta invalid[9];
     for (size_t i = 0; i < 9; i++)
-        odd[i] = meta;
-    odd[0].state.applied.index = 0;
-    odd[1].state.applied.term = 0;
-    odd[2].state.revision = 0;
-    odd[3].state.revision = -1;
-    odd[4].state.compact_revision = 1001;
-    odd[5].state.compacted_revision = 21;
-    odd[6].state.compacted_revision = -1;
-    odd[7].state.compact_revision = -1;
+        invalid[i] = meta;
+    invalid[0].state.applied.index = 0;
+    invalid[1].state.applied.term = 0;
+    invalid[2].state.revision = 0;
+    invalid[3].state.revision = -1;
+    invalid[4].state.compact_revision = 1001;
+    invalid[5].state.compacted_revision = 21;
+    invalid[6].state.compacted_revision = -1;
+    invalid[7].state.compact_revision = -1;
     uint8_t *large = arena_zalloc(&arena, STORE_MEMBERSHIP_BYTES_MAX + 1);
-    odd[8].state.membership = slice_of(large, STORE_MEMBERSHIP_BYTES_MAX + 1);
+    invalid[8].state.membership = slice_of(large, STORE_MEMBERSHIP_BYTES_MAX + 1);
     for (size_t i = 0; i < 9; i++) {
         struct slice bytes;
         struct snapshot_meta read;
-        cr_assert(snapshot_meta_encode(&odd[i], &arena, &bytes));
+        cr_assert(snapshot_meta_encode(&invalid[i], &arena, &bytes));
         cr_assert_eq(snapshot_meta_decode(bytes, &arena, &read), SNAPSHOT_E_BAD, "case %zu", i);
     }
     struct slice bytes;
-    odd[8].state.membership =
+    invalid[8].state.membership =
         slice_of(arena_zalloc(&arena, SNAPSHOT_META_BYTES_MAX), SNAPSHOT_META_BYTES_MAX);
-    cr_assert_not(snapshot_meta_encode(&odd[8], &arena, &bytes));
+    cr_assert_not(snapshot_meta_encode(&invalid[8], &arena, &bytes));
     struct snapshot_meta read;
     cr_assert_eq(snapshot_meta_decode(slice_of((const uint8_t *)"\xff\xff", 2), &arena, &read),
                  SNAPSHOT_E_BAD);
 }
 
-/* What a newer sender adds is skipped. */
-Test(snapshot_format, skips_fields_of_the_meta_that_it_does_not_know)
+/* Fields added by a newer sender are skipped. */
+Test(snapshot_format, skips_unknown_meta_fields)
 {
     struct slice bytes;
     cr_assert(snapshot_meta_encode(&meta, &arena, &bytes));
@@ -273,7 +273,7 @@ Test(snapshot_format, skips_fields_of_the_meta_that_it_does_not_know)
     cr_assert_eq(read.state.revision, 1000);
 }
 
-Test(snapshot_format, says_every_error)
+Test(snapshot_format, errors_have_messages_and_map_from_store_errors)
 {
     for (int err = SNAPSHOT_OK; err <= SNAPSHOT_E_SEQ; err++)
         cr_assert_str_neq(snapshot_strerror((enum snapshot_err)err), "unknown error");
@@ -283,7 +283,7 @@ Test(snapshot_format, says_every_error)
     cr_assert_eq(snapshot_err_of_store(STORE_E_IO), SNAPSHOT_E_IO);
 }
 
-Test(snapshot_format, a_row_beside_the_keys_is_these_bytes)
+Test(snapshot_format, golden_table_row)
 {
     struct kv_record row = { .key = slice_of_text("\1k"),
                              .value = slice_of_text("val"),
@@ -298,7 +298,7 @@ Test(snapshot_format, a_row_beside_the_keys_is_these_bytes)
     cr_assert_eq(row.mod.main, 0);
     cr_assert_eq(row.key.size, 2);
     cr_assert_eq(row.value.size, 3);
-    for (size_t at = 0; at < 48; at++) { /* any other number, a flag, a size past the bounds */
+    for (size_t at = 0; at < 48; at++) { /* any other field, flag or excessive size */
         if (at >= 4 && at < 12 && at % 4 < 2)
             continue;
         memcpy(bytes, golden, sizeof golden);

@@ -2,7 +2,7 @@
 
 #include "storage/snapshot/seal.h"
 
-/* Format 1. A change here is a new format: count SEAL_FORMAT up. */
+/* Format 1. Any change to these bytes requires incrementing SEAL_FORMAT. */
 static const uint8_t golden_sum[8] = { 0x69, 0x04, 0x27, 0xfd, 0xe7, 0x2a, 0xc2, 0x19 };
 static const uint8_t golden_footer[SEAL_FOOTER_BYTES + SEAL_HASH_BYTES] = {
     0x6f, 0x3e, 0x35, 0xb7, 0x6b, 0x28, 0x52, 0x93, 0x48, 0x46, 0x53, 0x45, 0x41, 0x4c, 0x00, 0x00,
@@ -13,19 +13,19 @@ static const uint8_t golden_footer[SEAL_FOOTER_BYTES + SEAL_HASH_BYTES] = {
     0x0c, 0xe8, 0xa2, 0x66, 0xd9, 0xa5, 0x44, 0x29, 0xdb, 0xe0, 0x1f, 0x9e, 0xa8, 0x92, 0x45, 0x89,
 };
 
-Test(seal, has_this_layout)
+Test(seal, golden_bytes)
 {
     static uint8_t pages[SEAL_BLOCK_BYTES + SEAL_PAGE_BYTES];
     for (size_t i = 0; i < sizeof pages; i++)
         pages[i] = (uint8_t)(i * 7 + i / 1000);
     struct seal_writer *w = seal_writer_new(sizeof pages);
-    /* However the pages come. */
+    /* The result does not depend on how the pages are split. */
     seal_writer_add(w, slice_of(pages, 3 * SEAL_PAGE_BYTES));
     seal_writer_add(w, slice_of(pages + 3 * SEAL_PAGE_BYTES, sizeof pages - 3 * SEAL_PAGE_BYTES));
     struct slice seal = seal_writer_end(w);
     cr_assert_eq(seal.size, seal_bytes(sizeof pages));
     cr_assert_eq(seal.size, SEAL_PAGE_BYTES + SEAL_HASH_BYTES);
-    cr_assert_arr_eq(seal.data + 8, golden_sum, sizeof golden_sum); /* of the second block */
+    cr_assert_arr_eq(seal.data + 8, golden_sum, sizeof golden_sum); /* the second block's */
     cr_assert_arr_eq(seal.data + seal.size - sizeof golden_footer, golden_footer,
                      sizeof golden_footer);
     seal_writer_free(w);

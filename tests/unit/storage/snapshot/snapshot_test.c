@@ -25,7 +25,7 @@ static void setup(void)
 {
     store_rig_init(&from);
     store_rig_init(&to);
-    to.options.keys = &store_rig_keys; /* a member may encrypt what the sender does not */
+    to.options.keys = &store_rig_keys; /* the receiver encrypts; the sender does not */
     store_model_init(&model, 7);
     entry_count = 0;
     compact_revision = 0;
@@ -47,7 +47,7 @@ static void teardown(void)
 
 TestSuite(snapshot, .init = setup, .fini = teardown);
 
-/* One entry, this many changes, and whatever compaction may do now. */
+/* Flushes one entry with this many changes, and compacts as far as allowed. */
 static void flush(int changes)
 {
     struct memtable *memtable = memtable_new(hash_seed_fixed(1));
@@ -68,8 +68,9 @@ static void flush(int changes)
     memtable_unref(memtable);
 }
 
-/* What arrived is at the position, says of itself what the sender did, and holds the model's. */
-static void install_and_expect(const struct store_model *wanted, const struct store_state *state)
+/* Installs the received snapshot, and checks its state against the sender's and its contents
+ * against the model. */
+static void install_and_expect(const struct store_model *expected, const struct store_state *state)
 {
     cr_assert_eq(store_switch(snapshot_rig_dir(&to)), STORE_OK);
     cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.error.message);
@@ -83,10 +84,10 @@ static void install_and_expect(const struct store_model *wanted, const struct st
     cr_assert_eq(to.state.state_hash, state->state_hash);
     cr_assert_eq(to.state.feature_level, state->feature_level);
     cr_assert(slice_equal(to.state.membership, slice_of((const uint8_t *)"members", 7)));
-    store_model_expect(wanted, &to);
+    store_model_expect(expected, &to);
 }
 
-Test(snapshot, slow_arrives_whole_whatever_the_sizes)
+Test(snapshot, slow_transfers_with_any_chunk_and_batch_size)
 {
     static const uint32_t row_bytes[] = { SNAPSHOT_ROW_BYTES_MIN, 4096, 100000,
                                           SNAPSHOT_ROW_BYTES_MAX };
@@ -105,7 +106,7 @@ Test(snapshot, slow_arrives_whole_whatever_the_sizes)
     }
 }
 
-Test(snapshot, slow_values_of_many_chunks_arrive)
+Test(snapshot, slow_transfers_values_that_span_many_chunks)
 {
     model.value_bytes_max = 3 << 20;
     for (int i = 0; i < 4; i++)
@@ -116,7 +117,7 @@ Test(snapshot, slow_values_of_many_chunks_arrive)
     install_and_expect(&model, &state);
 }
 
-Test(snapshot, a_store_without_keys_arrives)
+Test(snapshot, transfers_an_empty_store)
 {
     flush(0);
     struct store_state state = *store_published(from.store);
@@ -125,8 +126,8 @@ Test(snapshot, a_store_without_keys_arrives)
     install_and_expect(&model, &state);
 }
 
-/* What is flushed meanwhile is not part of it; what arrived can be flushed to, and log on. */
-Test(snapshot, stays_where_it_was_opened)
+/* Later flushes are not part of the snapshot, and the installed store accepts further entries. */
+Test(snapshot, is_unaffected_by_later_flushes)
 {
     flush(50);
     struct store_state state = *store_published(from.store);
@@ -165,32 +166,32 @@ Test(snapshot, stays_where_it_was_opened)
     cr_assert_eq(to.state.log_start.index, 1);
 }
 
-/* ---- compaction meanwhile ---- */
+/* ---- concurrent compaction ---- */
 
-/* The receiver compacts what it got as far as clients had been told; then it holds what a
- * compaction of the model leaves: nothing too little, and no key that was deleted. */
+/* Compacts the received store and checks that it matches the compacted model: nothing is missing,
+ * and no deleted key has reappeared. */
 static void compacted_expect(const struct store_model *snapshot, int64_t compacted)
 {
-    struct store_model wanted = *snapshot;
-    store_model_compact(&wanted, compacted);
+    struct store_model expected = *snapshot;
+    store_model_compact(&expected, compacted);
     struct store_flush f = store_rig_flush_of(&to, NULL, NULL, 0);
     f.state.compact_revision = compacted;
     cr_assert_eq(store_rig_flush(&to, &f), STORE_OK);
     cr_assert_not(f.compaction_pending);
-    store_model_expect(&wanted, &to);
+    store_model_expect(&expected, &to);
 }
 
-static void stream_under_compaction(struct prng *chance)
+static void stream_under_compaction(struct prng *prng)
 {
     struct snapshot_source *source =
-        snapshot_rig_source(&from, SNAPSHOT_ROW_BYTES_MIN + (uint32_t)prng_below(chance, 4000));
-    struct snapshot_sink *sink = snapshot_rig_sink(&to, prng_below(chance, 1 << 20));
+        snapshot_rig_source(&from, SNAPSHOT_ROW_BYTES_MIN + (uint32_t)prng_below(prng, 4000));
+    struct snapshot_sink *sink = snapshot_rig_sink(&to, prng_below(prng, 1 << 20));
     static uint64_t sums[20000];
     uint64_t read_to = 0;
     uint64_t last_seq = UINT64_MAX;
     uint64_t next_seq = 0;
     while (next_seq <= last_seq) {
-        uint64_t seq = next_seq + prng_below(chance, read_to + 1 - next_seq);
+        uint64_t seq = next_seq + prng_below(prng, read_to + 1 - next_seq);
         if (!snapshot_source_may_read(source, seq))
             seq = next_seq;
         struct snapshot_read read = snapshot_rig_read(source, seq);
@@ -206,16 +207,16 @@ static void stream_under_compaction(struct prng *chance)
         cr_assert_eq(add.err, seq == next_seq ? SNAPSHOT_OK : SNAPSHOT_E_SEQ);
         next_seq = add.next_seq;
         block_unref(read.block);
-        if (prng_below(chance, 2) == 0)
+        if (prng_below(prng, 2) == 0)
             cr_assert(snapshot_source_ack(source, next_seq));
-        else if (read_to - next_seq > 20 || prng_below(chance, 20) == 0)
+        else if (read_to - next_seq > 20 || prng_below(prng, 20) == 0)
             cr_assert(snapshot_source_ack(source, next_seq));
         if (!snapshot_source_may_read(source, next_seq) && next_seq <= last_seq)
             cr_assert(snapshot_source_ack(source, next_seq));
-        if (entry_count + 2 < ENTRIES_MAX && prng_below(chance, 3) == 0) {
+        if (entry_count + 2 < ENTRIES_MAX && prng_below(prng, 3) == 0) {
             compact_revision +=
-                (int64_t)prng_below(chance, (uint64_t)(model.revision - compact_revision) + 1);
-            flush((int)prng_below(chance, 4));
+                (int64_t)prng_below(prng, (uint64_t)(model.revision - compact_revision) + 1);
+            flush((int)prng_below(prng, 4));
         }
     }
     snapshot_source_close(source);
@@ -224,27 +225,27 @@ static void stream_under_compaction(struct prng *chance)
 
 static void compaction_run(uint64_t seed)
 {
-    struct prng chance = prng_seeded(seed);
+    struct prng prng = prng_seeded(seed);
     for (int i = 0; i < 4; i++)
         flush(25);
-    compact_revision = 1 + (int64_t)prng_below(&chance, (uint64_t)model.revision);
+    compact_revision = 1 + (int64_t)prng_below(&prng, (uint64_t)model.revision);
     flush(5);
     struct store_model snapshot = model;
     struct store_state state = *store_published(from.store);
-    stream_under_compaction(&chance);
+    stream_under_compaction(&prng);
     cr_assert_eq(store_switch(snapshot_rig_dir(&to)), STORE_OK);
     cr_assert_eq(store_rig_open(&to), STORE_OK, "%s", to.error.message);
     cr_assert_eq(to.state.revision, state.revision);
-    /* At the compact revision that the snapshot names, and at its own. */
+    /* Check at the snapshot's compact revision, then at its latest revision. */
     compacted_expect(&snapshot, state.compact_revision);
     compacted_expect(&snapshot, state.revision);
     compact_revision = model.revision;
     flush(0);
     cr_assert_eq(store_published(from.store)->compacted_revision, compact_revision,
-                 "without a hold compaction gets there");
+                 "compaction must finish once the hold ends");
 }
 
-Test(snapshot, slow_is_whole_whatever_is_compacted_meanwhile)
+Test(snapshot, slow_is_complete_despite_concurrent_compaction)
 {
     teardown();
     for (uint64_t seed = 1; seed <= 60; seed++) {
@@ -255,7 +256,7 @@ Test(snapshot, slow_is_whole_whatever_is_compacted_meanwhile)
     setup();
 }
 
-Test(snapshot, compaction_waits_and_follows)
+Test(snapshot, compaction_advances_with_acks)
 {
     flush(50);
     struct snapshot_source *source = snapshot_rig_source(&from, 2000);
@@ -296,10 +297,10 @@ static void on_held_back(struct snapshot_read *read)
     *(bool *)read->owner = true;
 }
 
-/* 1. a chunk is read again for a receiver that seems to lack it; 2. before the job has run it is
- * acknowledged with all that follow, and compaction may go on; 3. the job finds its rows all the
- * same. */
-Test(snapshot, an_acknowledgement_takes_no_rows_from_under_a_job)
+/* 1. A chunk is reread for a receiver that appears to lack it.
+ * 2. Before the job runs, that chunk and later ones are acknowledged, and a compaction is due.
+ * 3. The job must still find its rows. */
+Test(snapshot, ack_does_not_release_rows_that_a_job_still_needs)
 {
     flush(80);
     struct snapshot_source *source = snapshot_rig_source(&from, SNAPSHOT_ROW_BYTES_MIN);
@@ -327,12 +328,13 @@ Test(snapshot, an_acknowledgement_takes_no_rows_from_under_a_job)
     block_unref(again.block);
     int64_t before = store_published(from.store)->compacted_revision;
     flush(1);
-    cr_assert_gt(store_published(from.store)->compacted_revision, before, "and goes on then");
+    cr_assert_gt(store_published(from.store)->compacted_revision, before,
+                 "compaction must then resume");
     snapshot_source_close(source);
 }
 
-/* A receiver that went away does not hold compaction up for ever. */
-Test(snapshot, a_hold_ends_at_its_deadline)
+/* An unreachable receiver must not block compaction forever. */
+Test(snapshot, hold_expires_at_its_deadline)
 {
     flush(50);
     struct snapshot_source *source = snapshot_rig_source(&from, 2000);
@@ -346,10 +348,10 @@ Test(snapshot, a_hold_ends_at_its_deadline)
     cr_assert(snapshot_source_hold(source, 2 * SNAPSHOT_RIG_HOLD_MS));
     from.io.now_us = SNAPSHOT_RIG_HOLD_MS * 1000;
     flush(1);
-    cr_assert_eq(store_published(from.store)->compacted_revision, 0, "it was moved");
+    cr_assert_eq(store_published(from.store)->compacted_revision, 0, "the deadline was extended");
     from.io.now_us = 2 * SNAPSHOT_RIG_HOLD_MS * 1000;
     read = snapshot_rig_read(source, 1);
-    cr_assert_eq(read.err, SNAPSHOT_OK, "nothing was compacted yet");
+    cr_assert_eq(read.err, SNAPSHOT_OK, "nothing has been compacted yet");
     block_unref(read.block);
     cr_assert(store_may_compact(from.store, compact_revision));
     flush(1);
@@ -361,12 +363,12 @@ Test(snapshot, a_hold_ends_at_its_deadline)
     snapshot_source_close(source);
 }
 
-Test(snapshot, opens_not_while_a_flush_runs_nor_without_end)
+Test(snapshot, open_is_refused_during_a_flush_or_at_the_hold_limit)
 {
     flush(1);
     struct snapshot_source_options options = { .id = 1, .row_bytes_max = 4096 };
     struct snapshot_source *sources[STORE_HOLDS_MAX + 1];
-    from.store->busy = true; /* as while a job is running */
+    from.store->busy = true; /* as if a flush were running */
     cr_assert_eq(snapshot_source_open(&sources[0], from.store, &options), SNAPSHOT_E_BUSY);
     from.store->busy = false;
     for (size_t i = 0; i < STORE_HOLDS_MAX; i++)
@@ -379,7 +381,7 @@ Test(snapshot, opens_not_while_a_flush_runs_nor_without_end)
     snapshot_source_close(sources[0]);
 }
 
-Test(snapshot, the_window_has_an_end)
+Test(snapshot, send_window_is_bounded)
 {
     flush(60);
     struct snapshot_source *source = snapshot_rig_source(&from, SNAPSHOT_ROW_BYTES_MIN);
@@ -395,14 +397,14 @@ Test(snapshot, the_window_has_an_end)
     cr_assert_not(snapshot_source_may_read(source, 2));
     cr_assert(snapshot_source_may_read(source, 3));
     cr_assert(snapshot_source_may_read(source, seq + 0));
-    cr_assert(snapshot_source_ack(source, 1), "an old one changes nothing");
+    cr_assert(snapshot_source_ack(source, 1), "a stale ack changes nothing");
     cr_assert_not(snapshot_source_may_read(source, 1));
     snapshot_source_close(source);
 }
 
 /* ---- damage ---- */
 
-/* Flips a byte of a row of the rev tree, in its own transaction. */
+/* Flips a bit in a row of the rev tree, in its own transaction. */
 static void row_damage(struct store_rig *rig, int nth, size_t at)
 {
     MDB_txn *txn;
@@ -424,7 +426,7 @@ static void row_damage(struct store_rig *rig, int nth, size_t at)
     cr_assert_eq(mdb_txn_commit(txn), 0);
 }
 
-Test(snapshot, a_damaged_row_ends_it)
+Test(snapshot, damaged_row_fails_the_read)
 {
     flush(40);
     for (size_t at = 0; at < 60; at++) {
@@ -446,7 +448,7 @@ static uint8_t *chunk_copy(struct slice chunk)
     return copy;
 }
 
-/* A sink that has taken `count` chunks of what `from` holds; the next one is in *ret_read. */
+/* Returns a sink that has received `count` chunks from `from`, with the next chunk in *ret_read. */
 static struct snapshot_sink *sink_after(uint64_t count, struct snapshot_source **ret_source,
                                         struct snapshot_read *ret_read)
 {
@@ -462,29 +464,31 @@ static struct snapshot_sink *sink_after(uint64_t count, struct snapshot_source *
     return sink;
 }
 
-Test(snapshot, a_sink_refuses_what_does_not_verify_and_stays_so)
+Test(snapshot, sink_fails_permanently_on_a_damaged_chunk)
 {
     flush(60);
-    struct prng chance = prng_seeded(5);
+    struct prng prng = prng_seeded(5);
     for (int i = 0; i < 100; i++) {
         struct snapshot_source *source;
         struct snapshot_read read;
-        struct snapshot_sink *sink = sink_after(prng_below(&chance, 3), &source, &read);
+        struct snapshot_sink *sink = sink_after(prng_below(&prng, 3), &source, &read);
         uint8_t *bad = chunk_copy(read.chunk);
-        bad[prng_below(&chance, read.chunk.size)] ^= (uint8_t)(1u << prng_below(&chance, 8));
-        size_t size = i % 5 == 0 ? prng_below(&chance, read.chunk.size) : read.chunk.size;
+        bad[prng_below(&prng, read.chunk.size)] ^= (uint8_t)(1u << prng_below(&prng, 8));
+        size_t size = i % 5 == 0 ? prng_below(&prng, read.chunk.size) : read.chunk.size;
         cr_assert_eq(snapshot_rig_add(sink, slice_of(bad, size)).err, SNAPSHOT_E_BAD);
-        cr_assert_eq(snapshot_rig_add(sink, read.chunk).err, SNAPSHOT_E_BAD, "it is final");
+        cr_assert_eq(snapshot_rig_add(sink, read.chunk).err, SNAPSHOT_E_BAD,
+                     "the error is permanent");
         free(bad);
         block_unref(read.block);
         snapshot_source_close(source);
         snapshot_rig_end(sink, true);
-        cr_assert_not(snapshot_rig_has(&to, STORE_DIR_NEW), "what is not complete is removed");
+        cr_assert_not(snapshot_rig_has(&to, STORE_DIR_NEW),
+                      "an incomplete snapshot must be removed");
     }
 }
 
-/* Each chunk verifies by itself; that it follows those before it only the chain says. */
-Test(snapshot, a_sink_refuses_a_chunk_that_follows_others)
+/* Each chunk is valid on its own; only the chain checksum ties it to the previous ones. */
+Test(snapshot, sink_rejects_a_chunk_with_the_wrong_chain)
 {
     flush(60);
     struct snapshot_source *source;
@@ -514,8 +518,8 @@ static bool child_adds(const struct snapshot_read *reads, size_t count)
     return true;
 }
 
-/* Its rows are on the disk as they came; what they make is published with the last of them. */
-Test(snapshot, one_that_a_kill_cut_short_publishes_nothing)
+/* Rows are written as they arrive, but the state is published only with the last chunk. */
+Test(snapshot, sink_killed_midway_publishes_nothing)
 {
     flush(60);
     struct snapshot_source *source = snapshot_rig_source(&from, 3000);
@@ -542,7 +546,7 @@ Test(snapshot, one_that_a_kill_cut_short_publishes_nothing)
     snapshot_source_close(source);
 }
 
-Test(snapshot, a_sink_waits_for_the_chunk_that_comes_next)
+Test(snapshot, sink_accepts_chunks_only_in_order)
 {
     flush(60);
     struct snapshot_source *source;
@@ -553,7 +557,7 @@ Test(snapshot, a_sink_waits_for_the_chunk_that_comes_next)
     cr_assert(add.err == SNAPSHOT_E_SEQ && add.next_seq == 0);
     cr_assert_eq(snapshot_rig_add(sink, first.chunk).err, SNAPSHOT_OK);
     add = snapshot_rig_add(sink, first.chunk);
-    cr_assert(add.err == SNAPSHOT_E_SEQ && add.next_seq == 1, "once is enough");
+    cr_assert(add.err == SNAPSHOT_E_SEQ && add.next_seq == 1, "a duplicate is rejected");
     cr_assert_eq(snapshot_rig_add(sink, second.chunk).err, SNAPSHOT_OK);
     cr_assert(snapshot_rig_has(&to, STORE_DIR_NEW));
     block_unref(first.block);
@@ -563,7 +567,7 @@ Test(snapshot, a_sink_waits_for_the_chunk_that_comes_next)
     cr_assert_not(snapshot_rig_has(&to, STORE_DIR_NEW));
 }
 
-Test(snapshot, a_sink_refuses_another_snapshots_or_clusters_chunks)
+Test(snapshot, sink_rejects_chunks_of_another_snapshot_or_cluster)
 {
     flush(60);
     struct snapshot_source *source;
@@ -583,7 +587,7 @@ Test(snapshot, a_sink_refuses_another_snapshots_or_clusters_chunks)
     snapshot_source_close(source);
 }
 
-/* Chunks that verify, made by somebody who makes mistakes. */
+/* Adds a chunk with a valid checksum, as a buggy sender might build it. */
 static enum snapshot_err forged_add(const struct kv_record *records, size_t count, size_t cut_bytes,
                                     uint64_t rows_total)
 {
@@ -591,11 +595,11 @@ static enum snapshot_err forged_add(const struct kv_record *records, size_t coun
     struct arena arena;
     arena_init(&arena, 1 << 20);
     struct slice meta;
-    const struct snapshot_meta says = {
+    const struct snapshot_meta claimed = {
         .cluster_id = STORE_RIG_CLUSTER,
         .state = { .applied = { .term = 1, .index = 9 }, .revision = 50, .feature_level = 1 },
     };
-    cr_assert(snapshot_meta_encode(&says, &arena, &meta));
+    cr_assert(snapshot_meta_encode(&claimed, &arena, &meta));
     memcpy(chunk + SNAPSHOT_HEADER_BYTES, meta.data, meta.size);
     uint8_t *at = chunk + SNAPSHOT_HEADER_BYTES + meta.size;
     uint8_t *rows = at;
@@ -626,24 +630,24 @@ static enum snapshot_err forged_add(const struct kv_record *records, size_t coun
     return add.err;
 }
 
-Test(snapshot, a_sink_refuses_rows_that_cannot_be)
+Test(snapshot, sink_rejects_impossible_rows)
 {
     struct slice key = slice_of((const uint8_t *)"k", 1);
     struct slice value = slice_of((const uint8_t *)"v", 1);
     struct kv_record good = store_rig_record(key, value, (struct kv_revision){ 7, 0 });
     struct kv_record pair[2] = { good, good };
     cr_assert_eq(forged_add(&good, 1, 0, 1), SNAPSHOT_OK);
-    cr_assert_eq(forged_add(&good, 1, 0, 2), SNAPSHOT_E_BAD, "totals that lie");
-    cr_assert_eq(forged_add(&good, 1, 1, 1), SNAPSHOT_E_BAD, "it ends within a row");
+    cr_assert_eq(forged_add(&good, 1, 0, 2), SNAPSHOT_E_BAD, "wrong row total");
+    cr_assert_eq(forged_add(&good, 1, 1, 1), SNAPSHOT_E_BAD, "truncated row");
     cr_assert_eq(forged_add(&good, 1, SNAPSHOT_ROW_HEADER_BYTES, 0), SNAPSHOT_E_BAD, "likewise");
-    cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "the same again");
+    cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "duplicate revision");
     pair[1] = store_rig_record(key, value, (struct kv_revision){ 6, 9 });
-    cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "revisions fall");
+    cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "decreasing revisions");
     pair[1] = store_rig_record(key, value, (struct kv_revision){ 51, 0 });
     cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "past the snapshot's revision");
     pair[1] = store_rig_record(key, value, (struct kv_revision){ 8, 0 });
     pair[1].sum++;
-    cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "a sum that does not hold");
+    cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "wrong record checksum");
     pair[1] = store_rig_tombstone(key, (struct kv_revision){ 8, 0 });
     cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_OK);
     pair[1].value = value;
@@ -652,7 +656,7 @@ Test(snapshot, a_sink_refuses_rows_that_cannot_be)
     cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "a tombstone with a value");
 }
 
-Test(snapshot, a_complete_one_that_nobody_wants_is_removed)
+Test(snapshot, discarded_complete_snapshot_is_removed)
 {
     flush(10);
     struct snapshot_source *source = snapshot_rig_source(&from, SNAPSHOT_ROW_BYTES_MAX);

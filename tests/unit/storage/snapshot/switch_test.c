@@ -1,5 +1,5 @@
-/* What a start makes of each state that an install can leave; and a kill before each call to the
- * file system on the way. The functions below stand before the C library's. */
+/* Tests startup recovery from each state that a snapshot install can leave, and a kill before each
+ * filesystem call. The functions below override those of the C library. */
 #include <criterion/criterion.h>
 #include <dirent.h>
 #include <errno.h>
@@ -16,52 +16,53 @@
 #include "tests/support/journal_lab.h"
 #include "tests/support/snapshot_rig.h"
 
-static bool counts;
-static uint64_t calls_left; /* until it strikes */
-static int fault_errno;     /* 0: it kills */
+static bool is_armed;
+static uint64_t calls_left; /* until the fault fires */
+static int fault_errno;     /* 0: kill the process */
 
-static bool strikes(void)
+static bool fault_fires(void)
 {
-    if (!counts || calls_left-- > 0)
+    if (!is_armed || calls_left-- > 0)
         return false;
     if (fault_errno == 0)
         raise(SIGKILL);
-    counts = false;
+    is_armed = false;
     errno = fault_errno;
     return true;
 }
 
-/* Names that changed since the last sync; whether one changed before the one before was durable. */
-static bool names_are_loose;
-static bool names_overtook;
+/* Whether a name has changed since the last sync, and whether any name changed before the previous
+ * change was durable. */
+static bool names_are_unsynced;
+static bool changed_before_sync;
 
 static void name_changes(void)
 {
-    names_overtook = names_overtook || names_are_loose;
-    names_are_loose = true;
+    changed_before_sync = changed_before_sync || names_are_unsynced;
+    names_are_unsynced = true;
 }
 
 int rename(const char *from, const char *to)
 {
     name_changes();
-    return strikes() ? -1 : (int)syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0);
+    return fault_fires() ? -1 : (int)syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0);
 }
 
 int rmdir(const char *path)
 {
     name_changes();
-    return strikes() ? -1 : (int)syscall(SYS_unlinkat, AT_FDCWD, path, AT_REMOVEDIR);
+    return fault_fires() ? -1 : (int)syscall(SYS_unlinkat, AT_FDCWD, path, AT_REMOVEDIR);
 }
 
 int unlinkat(int dir_fd, const char *name, int flags)
 {
-    return strikes() ? -1 : (int)syscall(SYS_unlinkat, dir_fd, name, flags);
+    return fault_fires() ? -1 : (int)syscall(SYS_unlinkat, dir_fd, name, flags);
 }
 
 int fsync(int fd)
 {
-    names_are_loose = false;
-    return strikes() ? -1 : (int)syscall(SYS_fsync, fd);
+    names_are_unsynced = false;
+    return fault_fires() ? -1 : (int)syscall(SYS_fsync, fd);
 }
 
 static struct store_rig rig;
@@ -71,7 +72,7 @@ static const struct raft_pos snapshot_pos = { .term = 1, .index = 9 };
 
 static void setup(void)
 {
-    counts = false;
+    is_armed = false;
     store_rig_init(&rig);
     memcpy(store_path, rig.path, sizeof store_path);
     lab = lab_new(1);
@@ -86,8 +87,8 @@ static void teardown(void)
 
 TestSuite(store_switch, .init = setup, .fini = teardown);
 
-/* An environment of this name that publishes this many entries. */
-static void environment_make(const char *name, uint64_t applied)
+/* Creates an environment with this name and this many published entries. */
+static void environment_create(const char *name, uint64_t applied)
 {
     int size = snprintf(rig.path, sizeof rig.path, "%s/%s", snapshot_rig_dir(&rig), name);
     cr_assert(size > 0 && (size_t)size < sizeof rig.path);
@@ -104,8 +105,8 @@ static void environment_make(const char *name, uint64_t applied)
     memcpy(rig.path, store_path, sizeof rig.path);
 }
 
-/* The journal's newest reset is this one; index 0: it has none. */
-static void journal_make(struct raft_pos reset)
+/* Creates a journal whose newest reset is `reset`, or that has none if its index is 0. */
+static void journal_create(struct raft_pos reset)
 {
     cr_assert_eq(lab_open(lab), JOURNAL_OK);
     lab_append(lab, 3, 100);
@@ -125,7 +126,7 @@ static enum store_err recover(enum store_switch_outcome *ret_outcome)
     return store_switch_recover(snapshot_rig_dir(&rig), &options, &lab->options, ret_outcome);
 }
 
-/* The store publishes `applied`, and nothing stands beside it. */
+/* Checks that the store publishes `applied`, and that no new or old store remains. */
 static void store_expect(uint64_t applied)
 {
     cr_assert_not(snapshot_rig_has(&rig, STORE_DIR_NEW));
@@ -137,65 +138,72 @@ static void store_expect(uint64_t applied)
 
 enum { NONE = -1 };
 
-Test(store_switch, a_start_after_each_step)
+Test(store_switch, recovers_from_each_intermediate_state)
 {
     static const struct {
         const char *what;
-        int store, fresh, old; /* what each publishes; NONE: it is not there */
+        int store, fresh, old; /* applied index of each; NONE: absent */
         struct raft_pos reset;
         enum store_switch_outcome outcome;
         uint64_t applied;
     } cases[] = {
-        { "nothing ever", NONE, NONE, NONE, { 0 }, STORE_SWITCH_NONE, 0 },
+        { "empty directory", NONE, NONE, NONE, { 0 }, STORE_SWITCH_NONE, 0 },
         { "no snapshot", 3, NONE, NONE, { 0 }, STORE_SWITCH_NONE, 3 },
-        { "a half one", 3, 0, NONE, { 0 }, STORE_SWITCH_DISCARDED, 3 },
+        { "incomplete snapshot", 3, 0, NONE, { 0 }, STORE_SWITCH_DISCARDED, 3 },
         { "before the reset", 3, 9, NONE, { 0 }, STORE_SWITCH_DISCARDED, 3 },
         { "after the reset", 3, 9, NONE, { 1, 9 }, STORE_SWITCH_FINISHED, 9 },
-        { "a half one after an old reset", 3, 0, NONE, { 1, 2 }, STORE_SWITCH_DISCARDED, 3 },
+        { "incomplete snapshot after an old reset",
+          3,
+          0,
+          NONE,
+          { 1, 2 },
+          STORE_SWITCH_DISCARDED,
+          3 },
         { "before its own reset", 3, 9, NONE, { 1, 8 }, STORE_SWITCH_DISCARDED, 3 },
-        { "another term", 3, 9, NONE, { 2, 9 }, STORE_SWITCH_DISCARDED, 3 },
-        { "within the switch", NONE, 9, 3, { 1, 9 }, STORE_SWITCH_FINISHED, 9 },
-        { "the old one comes back", NONE, 9, 3, { 0 }, STORE_SWITCH_DISCARDED, 3 },
-        { "the old one is left", 9, NONE, 3, { 1, 9 }, STORE_SWITCH_NONE, 9 },
+        { "reset with a different term", 3, 9, NONE, { 2, 9 }, STORE_SWITCH_DISCARDED, 3 },
+        { "during the switch", NONE, 9, 3, { 1, 9 }, STORE_SWITCH_FINISHED, 9 },
+        { "old store is restored", NONE, 9, 3, { 0 }, STORE_SWITCH_DISCARDED, 3 },
+        { "old store is left over", 9, NONE, 3, { 1, 9 }, STORE_SWITCH_NONE, 9 },
         { "done", 9, NONE, NONE, { 1, 9 }, STORE_SWITCH_NONE, 9 },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         teardown();
         setup();
         if (cases[i].store != NONE)
-            environment_make(STORE_DIR, (uint64_t)cases[i].store);
+            environment_create(STORE_DIR, (uint64_t)cases[i].store);
         if (cases[i].fresh != NONE)
-            environment_make(STORE_DIR_NEW, (uint64_t)cases[i].fresh);
+            environment_create(STORE_DIR_NEW, (uint64_t)cases[i].fresh);
         if (cases[i].old != NONE)
-            environment_make(STORE_DIR_OLD, (uint64_t)cases[i].old);
-        journal_make(cases[i].reset);
+            environment_create(STORE_DIR_OLD, (uint64_t)cases[i].old);
+        journal_create(cases[i].reset);
         enum store_switch_outcome outcome;
         cr_assert_eq(recover(&outcome), STORE_OK, "%s", cases[i].what);
         cr_assert_eq(outcome, cases[i].outcome, "%s: %d", cases[i].what, outcome);
         store_expect(cases[i].applied);
         cr_assert_eq(recover(&outcome), STORE_OK);
-        cr_assert_eq(outcome, STORE_SWITCH_NONE, "%s: once is enough", cases[i].what);
+        cr_assert_eq(outcome, STORE_SWITCH_NONE, "%s: a second recovery must do nothing",
+                     cases[i].what);
     }
 }
 
-static void install_make(void)
+static void install_prepare(void)
 {
     teardown();
     setup();
-    environment_make(STORE_DIR, 3);
-    environment_make(STORE_DIR_NEW, 9);
-    journal_make(snapshot_pos);
+    environment_create(STORE_DIR, 3);
+    environment_create(STORE_DIR_NEW, 9);
+    journal_create(snapshot_pos);
 }
 
-/* Killed before each of its calls; the start is killed before each of its own, too. */
-Test(store_switch, a_kill_anywhere_ends_in_the_new_store)
+/* Kills the switch before each of its calls, and then kills recovery in the same way. */
+Test(store_switch, kill_at_any_call_ends_with_the_new_store)
 {
     uint64_t kills = 0;
     for (uint64_t call = 0;; call++) {
-        install_make();
+        install_prepare();
         pid_t child = fork();
         if (child == 0) {
-            counts = true;
+            is_armed = true;
             calls_left = call;
             _exit(store_switch(snapshot_rig_dir(&rig)) == STORE_OK ? 0 : 1);
         }
@@ -206,7 +214,7 @@ Test(store_switch, a_kill_anywhere_ends_in_the_new_store)
         enum store_switch_outcome outcome;
         child = fork();
         if (child == 0) {
-            counts = true;
+            is_armed = true;
             calls_left = call;
             _exit(recover(&outcome) == STORE_OK ? 0 : 1);
         }
@@ -220,27 +228,27 @@ Test(store_switch, a_kill_anywhere_ends_in_the_new_store)
     cr_assert_geq(kills, 6);
 }
 
-/* A power cut may take any name that was not synced, and not those after it. */
-Test(store_switch, each_name_is_durable_before_the_next)
+/* A power cut could lose an unsynced rename but keep a later one. */
+Test(store_switch, each_rename_is_durable_before_the_next)
 {
-    install_make();
-    names_are_loose = names_overtook = false;
+    install_prepare();
+    names_are_unsynced = changed_before_sync = false;
     cr_assert_eq(store_switch(snapshot_rig_dir(&rig)), STORE_OK);
-    cr_assert_not(names_overtook);
-    cr_assert_not(names_are_loose);
+    cr_assert_not(changed_before_sync);
+    cr_assert_not(names_are_unsynced);
     store_expect(9);
 }
 
-Test(store_switch, failures_are_told)
+Test(store_switch, reports_io_errors)
 {
     for (uint64_t call = 0; call < 6; call++) {
-        install_make();
-        counts = true;
+        install_prepare();
+        is_armed = true;
         calls_left = call;
         fault_errno = call % 2 ? ENOSPC : EIO;
         enum store_err err = store_switch(snapshot_rig_dir(&rig));
         cr_assert_eq(err, call % 2 ? STORE_E_NOSPACE : STORE_E_IO, "call %lu", call);
-        counts = false;
+        is_armed = false;
         fault_errno = 0;
         enum store_switch_outcome outcome;
         cr_assert_eq(recover(&outcome), STORE_OK);
@@ -248,11 +256,11 @@ Test(store_switch, failures_are_told)
     }
 }
 
-/* A snapshot that was damaged after its reset: the old store stays, and the journal says that it
- * lacks what the reset speaks of. */
-Test(store_switch, a_snapshot_that_is_damaged_is_discarded)
+/* If the snapshot is damaged after its reset, the old store stays, and the journal reports
+ * corruption because the reset's snapshot is missing. */
+Test(store_switch, damaged_snapshot_is_discarded)
 {
-    install_make();
+    install_prepare();
     char path[2 * STORE_RIG_PATH_BYTES];
     IGNORE(snprintf(path, sizeof path, "%s/store.new/data.mdb", snapshot_rig_dir(&rig)) < 0,
            "fits");
@@ -270,10 +278,10 @@ Test(store_switch, a_snapshot_that_is_damaged_is_discarded)
     cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
 }
 
-/* Whoever opens the journal is told why; until then nothing is thrown away. */
-Test(store_switch, leaves_all_as_it_is_beside_a_journal_of_a_newer_version)
+/* Opening the journal will report the problem. Until then, nothing is discarded. */
+Test(store_switch, changes_nothing_if_the_journal_is_foreign_or_unreadable)
 {
-    install_make();
+    install_prepare();
     lab->options.cluster_id++;
     enum store_switch_outcome outcome;
     cr_assert_eq(recover(&outcome), STORE_OK);
@@ -287,30 +295,31 @@ Test(store_switch, leaves_all_as_it_is_beside_a_journal_of_a_newer_version)
     store_expect(9);
 }
 
-/* The first is the one that had everything: it stays until the repair is over. */
-Test(store_switch, a_lost_store_is_set_aside_once)
+/* The first copy is the complete one, so it is kept until the repair is finished. */
+Test(store_switch, only_the_first_lost_store_is_kept)
 {
-    install_make();
+    install_prepare();
     cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK);
     cr_assert(snapshot_rig_has(&rig, STORE_DIR_LOST));
     cr_assert_not(snapshot_rig_has(&rig, STORE_DIR_NEW));
-    environment_make(STORE_DIR, 7);
-    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK, "lost once more");
+    environment_create(STORE_DIR, 7);
+    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK, "discarded a second time");
     cr_assert_not(snapshot_rig_has(&rig, STORE_DIR));
     cr_assert_eq(store_dir_rename(snapshot_rig_dir(&rig), STORE_DIR_LOST, STORE_DIR), STORE_OK);
     store_expect(3);
     cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK);
     cr_assert_eq(store_lost_remove(snapshot_rig_dir(&rig)), STORE_OK);
     cr_assert_not(snapshot_rig_has(&rig, STORE_DIR_LOST));
-    cr_assert_eq(store_lost_remove(snapshot_rig_dir(&rig)), STORE_OK, "none there is fine");
+    cr_assert_eq(store_lost_remove(snapshot_rig_dir(&rig)), STORE_OK,
+                 "removing a missing store succeeds");
 }
 
-Test(store_switch, a_lost_store_can_be_used_again)
+Test(store_switch, lost_store_can_be_restored)
 {
-    install_make();
+    install_prepare();
     bool restored;
     cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK);
-    environment_make(STORE_DIR, 7);
+    environment_create(STORE_DIR, 7);
     cr_assert_eq(store_lost_restore(snapshot_rig_dir(&rig), &restored), STORE_OK);
     cr_assert(restored);
     store_expect(3);
@@ -319,12 +328,12 @@ Test(store_switch, a_lost_store_can_be_used_again)
     store_expect(3);
 }
 
-/* A removal that was interrupted has taken LMDB's file first. */
-Test(store_switch, what_is_left_of_a_lost_store_is_none)
+/* An interrupted removal has deleted LMDB's file but not the directory. */
+Test(store_switch, partly_removed_lost_store_is_not_restored)
 {
-    install_make();
+    install_prepare();
     cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK);
-    environment_make(STORE_DIR, 7);
+    environment_create(STORE_DIR, 7);
     char path[2 * STORE_RIG_PATH_BYTES];
     IGNORE(snprintf(path, sizeof path, "%s/store.lost/data.mdb", snapshot_rig_dir(&rig)) < 0,
            "fits");
@@ -336,12 +345,13 @@ Test(store_switch, what_is_left_of_a_lost_store_is_none)
     store_expect(7);
 }
 
-Test(store_switch, a_lost_store_is_removed_whole)
+Test(store_switch, discard_leaves_no_store_behind)
 {
-    install_make();
-    environment_make(STORE_DIR_OLD, 1);
+    install_prepare();
+    environment_create(STORE_DIR_OLD, 1);
     cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK);
     cr_assert_not(snapshot_rig_has(&rig, STORE_DIR));
-    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK, "none there is fine");
+    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK,
+                 "discarding a missing store succeeds");
     store_expect(0);
 }

@@ -25,7 +25,7 @@ static void teardown(void)
 
 TestSuite(store_compact, .init = setup, .fini = teardown);
 
-/* Flushes the memtable, then compacts; returns whether more is to be done. */
+/* Flushes the memtable and compacts. Returns true if compaction is still pending. */
 static bool flush(int64_t compact_revision, uint64_t rows_max)
 {
     struct store_flush f = store_rig_flush_of(&rig, memtable, NULL, 0);
@@ -60,15 +60,15 @@ static void random_compactions_expect(void)
             store_rig_reopen(&rig);
     }
     compact(model.revision);
-    compact(model.revision); /* once more changes nothing */
+    compact(model.revision); /* repeating it changes nothing */
 }
 
-Test(store_compact, agrees_with_the_model)
+Test(store_compact, matches_the_model)
 {
     random_compactions_expect();
 }
 
-Test(store_compact, agrees_with_the_model_in_many_transactions)
+Test(store_compact, matches_the_model_with_small_transactions)
 {
     store_rig_close(&rig);
     rig.options.dirty_bytes_max = 64 << 10;
@@ -76,8 +76,9 @@ Test(store_compact, agrees_with_the_model_in_many_transactions)
     random_compactions_expect();
 }
 
-/* etcd issues 18089, 19179: who watches from the compact revision still sees the delete. */
-Test(store_compact, keeps_a_tombstone_at_its_very_revision)
+/* etcd issues 18089 and 19179: a watcher that starts at the compact revision must see the
+ * delete. */
+Test(store_compact, keeps_a_tombstone_at_the_compact_revision)
 {
     struct slice key = model.keys[0];
     store_model_put(&model, memtable, key);    /* revision 2 */
@@ -95,13 +96,13 @@ Test(store_compact, keeps_a_tombstone_at_its_very_revision)
     }
 }
 
-/* Each flush goes on where the last one stopped, until all is done. */
-Test(store_compact, goes_on_in_pieces)
+/* Each flush continues where the previous one stopped. */
+Test(store_compact, proceeds_incrementally)
 {
     for (int i = 0; i < 300; i++)
         store_model_change(&model, memtable);
     int64_t end = model.revision - 20;
-    int pieces = 1;
+    int rounds = 1;
     int64_t before = 0;
     while (flush(end, 10)) {
         const struct store_state *state = store_published(rig.store);
@@ -109,10 +110,10 @@ Test(store_compact, goes_on_in_pieces)
         cr_assert_lt(state->compacted_revision, end);
         cr_assert_eq(state->compact_revision, end);
         before = state->compacted_revision;
-        pieces++;
+        rounds++;
     }
-    cr_assert_gt(before, 0, "what is done counts before the end");
-    cr_assert_gt(pieces, 25);
+    cr_assert_gt(before, 0, "partial progress must be published");
+    cr_assert_gt(rounds, 25);
     cr_assert_eq(store_published(rig.store)->compacted_revision, end);
     store_model_compact(&model, end);
     store_model_expect(&model, &rig);
@@ -136,14 +137,14 @@ Test(store_compact, counts_a_long_key_as_many_rows)
     cr_assert_eq(store_published(rig.store)->compacted_revision, model.revision);
 }
 
-/* Whatever has been removed when a sweep is given up, the next one finds the rest. */
-static void interrupted_expect(int pieces, void (*interrupt)(int64_t end))
+/* Checks that after a sweep is interrupted at any point, the next one removes the rest. */
+static void interrupted_expect(int rounds, void (*interrupt)(int64_t end))
 {
     for (int i = 0; i < 40; i++)
         store_model_change(&model, memtable);
     int64_t end = model.revision - 5;
     bool pending = true;
-    for (int i = 0; i < pieces && pending; i++)
+    for (int i = 0; i < rounds && pending; i++)
         pending = flush(end, 6);
     interrupt(end);
     compact(end);
@@ -155,13 +156,13 @@ static void restart(int64_t end)
     store_rig_reopen(&rig);
 }
 
-Test(store_compact, begins_anew_after_a_restart)
+Test(store_compact, resumes_after_a_restart)
 {
-    for (int pieces = 1; pieces < 30; pieces++)
-        interrupted_expect(pieces, restart);
+    for (int rounds = 1; rounds < 30; rounds++)
+        interrupted_expect(rounds, restart);
 }
 
-/* Compacts up to a revision in the middle of the sweep, as far as the snapshot lets it. */
+/* Holds compaction at a revision in the middle of the sweep, as a snapshot would. */
 static void hold_half(int64_t end)
 {
     int64_t compacted = store_published(rig.store)->compacted_revision;
@@ -175,15 +176,15 @@ static void hold_half(int64_t end)
     store_hold_end(rig.store, &hold);
 }
 
-Test(store_compact, begins_anew_when_a_snapshot_begins)
+Test(store_compact, resumes_after_a_snapshot_hold)
 {
-    for (int pieces = 1; pieces < 30; pieces++)
-        interrupted_expect(pieces, hold_half);
+    for (int rounds = 1; rounds < 30; rounds++)
+        interrupted_expect(rounds, hold_half);
 }
 
-/* The first compaction leaves the deletion at its very revision to the second one, which comes
+/* The first compaction leaves the tombstone at its own revision to the second, which may start
  * after any number of steps. */
-Test(store_compact, may_be_asked_for_again_in_the_middle)
+Test(store_compact, can_be_extended_midway)
 {
     for (int steps = 1; steps < 20; steps++) {
         store_model_put(&model, memtable, model.keys[0]);
@@ -196,8 +197,9 @@ Test(store_compact, may_be_asked_for_again_in_the_middle)
     }
 }
 
-/* Sweeps may be smaller than a revision, which counts when all its keys are done. */
-Test(store_compact, ends_at_the_end_of_a_revision)
+/* A sweep may cover less than a revision, which counts as compacted only when all its keys are
+ * done. */
+Test(store_compact, progress_advances_by_whole_revisions)
 {
     for (int round = 0; round < 3; round++) {
         model.revision++;
@@ -223,9 +225,8 @@ Test(store_compact, ends_at_the_end_of_a_revision)
     store_model_expect(&model, &rig);
 }
 
-/* What one record stands in a piece for may be asked again after a crash: the published progress
- * is put back, the rows are not. */
-Test(store_compact, repeated_changes_nothing)
+/* A compaction may be requested again after a crash, when its rows are already deleted. */
+Test(store_compact, is_idempotent)
 {
     for (int i = 0; i < 200; i++)
         store_model_change(&model, memtable);
@@ -240,7 +241,7 @@ Test(store_compact, repeated_changes_nothing)
     cr_assert_gt(end, before.compacted_revision);
 }
 
-Test(store_compact, gives_pages_back)
+Test(store_compact, frees_pages)
 {
     for (int i = 0; i < 3000; i++)
         store_model_put(&model, memtable, model.keys[(unsigned)i % 8]);
@@ -268,7 +269,7 @@ static void rev_row_damage(int64_t main)
     cr_assert_eq(mdb_txn_commit(txn), 0);
 }
 
-/* A wrong key in the row would have another key's history removed. */
+/* A wrong key in the row would cause another key's history to be removed. */
 Test(store_compact, stops_at_a_damaged_row_and_removes_nothing)
 {
     for (int i = 0; i < 50; i++)
@@ -278,10 +279,10 @@ Test(store_compact, stops_at_a_damaged_row_and_removes_nothing)
     struct store_flush f = store_rig_flush_of(&rig, NULL, NULL, 0);
     f.state.compact_revision = 40;
     cr_assert_eq(store_rig_flush(&rig, &f), STORE_E_CORRUPT);
-    cr_assert_eq(store_rig_flush(&rig, &f), STORE_E_CORRUPT, "and writes no more");
+    cr_assert_eq(store_rig_flush(&rig, &f), STORE_E_CORRUPT, "later flushes must fail too");
     cr_assert_eq(store_published(rig.store)->compact_revision, 0);
     store_rig_reopen(&rig);
     cr_assert_eq(rig.state.compacted_revision, 0);
-    rev_row_damage(30); /* mended */
+    rev_row_damage(30); /* undo the damage */
     store_model_expect(&model, &rig);
 }

@@ -1,7 +1,7 @@
-/* Bits flip anywhere in LMDB's file. Whatever that does to its pages: a row that is given out is
- * the one that was written; a row that is not says STORE_E_CORRUPT; and where LMDB itself falls
- * over, the guard marks the store as lost. (A page whose count of rows rotted can hide rows: that
- * is for the comparison of hashes between members to find.) Each in a child of its own. */
+/* Flips bits anywhere in LMDB's file, running each case in a child process. Whatever happens to the
+ * pages, a read either returns the row that was written or fails with STORE_E_CORRUPT, and if LMDB
+ * itself crashes, the fault handler marks the store as lost. (A page with a damaged row count can
+ * hide rows; comparing state hashes between members detects that.) */
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -20,7 +20,7 @@
 #include "tests/support/snapshot_rig.h"
 #include "tests/support/store_model.h"
 
-enum { SOUND = 50, CORRUPT = 51, MARKED = 52, WRONG = 53, OTHER_ERROR = 54, OUTCOMES = 5 };
+enum { INTACT = 50, CORRUPT = 51, MARKED = 52, WRONG = 53, OTHER_ERROR = 54, OUTCOMES = 5 };
 enum { ENTRIES = 30, RUNS = 300, CPU_S_MAX = 60 };
 
 static struct store_rig rig;
@@ -86,7 +86,7 @@ static void then(enum store_fault fault)
     _exit(fault == STORE_FAULT_MARKED ? MARKED : OTHER_ERROR);
 }
 
-static void end_unless_ok(enum store_err err)
+static void exit_unless_ok(enum store_err err)
 {
     if (err != STORE_OK)
         _exit(err == STORE_E_CORRUPT || err == STORE_E_VERSION ? CORRUPT : OTHER_ERROR);
@@ -102,10 +102,10 @@ static const struct kv_record *model_find(struct kv_revision mod)
 
 static void record_check(const struct kv_record *got, bool has_value)
 {
-    const struct kv_record *wanted = model_find(got->mod);
-    if (wanted == NULL || !slice_equal(got->key, wanted->key) || got->sum != wanted->sum ||
-        got->version != wanted->version || got->tombstone != wanted->tombstone ||
-        (has_value && !slice_equal(got->value, wanted->value)))
+    const struct kv_record *expected = model_find(got->mod);
+    if (expected == NULL || !slice_equal(got->key, expected->key) || got->sum != expected->sum ||
+        got->version != expected->version || got->tombstone != expected->tombstone ||
+        (has_value && !slice_equal(got->value, expected->value)))
         _exit(WRONG);
 }
 
@@ -116,12 +116,12 @@ static void revs_walk(MDB_txn *txn, MDB_dbi dbi, struct arena *arena)
         struct kv_record record;
         bool found;
         arena_reset(arena);
-        end_unless_ok(rev_tree_next(txn, dbi, at, arena, &record, &found));
+        exit_unless_ok(rev_tree_next(txn, dbi, at, arena, &record, &found));
         if (!found)
             return;
         record_check(&record, true);
         if (record.mod.main < at.main)
-            _exit(CORRUPT); /* the order of the tree is gone */
+            _exit(CORRUPT); /* the tree is out of order */
         at = (struct kv_revision){ record.mod.main, record.mod.sub + 1 };
     }
 }
@@ -131,13 +131,13 @@ static void keys_walk(MDB_txn *txn, MDB_dbi dbi)
     struct key_tree_cursor *cursor;
     struct kv_record record;
     bool found;
-    end_unless_ok(key_tree_cursor_open(txn, dbi, model.revision, true, &cursor));
-    end_unless_ok(key_tree_cursor_seek(cursor, slice_of(NULL, 0), &record, &found));
+    exit_unless_ok(key_tree_cursor_open(txn, dbi, model.revision, true, &cursor));
+    exit_unless_ok(key_tree_cursor_seek(cursor, slice_of(NULL, 0), &record, &found));
     for (size_t i = 0; found; i++) {
         record_check(&record, false);
         if (i > 4 * model.record_count)
-            _exit(CORRUPT); /* it goes in circles */
-        end_unless_ok(key_tree_cursor_next(cursor, &record, &found));
+            _exit(CORRUPT); /* the cursor is in a cycle */
+        exit_unless_ok(key_tree_cursor_next(cursor, &record, &found));
     }
 }
 
@@ -146,7 +146,7 @@ static void log_read(void)
     struct raft_entry got[ENTRIES];
     size_t count;
     struct block *block;
-    end_unless_ok(store_log_read(rig.store, 1, UINT32_MAX, got, ENTRIES, &count, &block));
+    exit_unless_ok(store_log_read(rig.store, 1, UINT32_MAX, got, ENTRIES, &count, &block));
     for (size_t i = 0; i < count; i++)
         if (!slice_equal(got[i].bytes, entries[i].bytes))
             _exit(WRONG);
@@ -168,26 +168,26 @@ static enum store_err change_more(uint64_t log_keep_index)
 
 static _Noreturn void child(bool writes)
 {
-    IGNORE(freopen("/dev/null", "w", stderr) == NULL, "then it is noisy");
-    /* One that goes in circles uses up its processor time, however busy the machine is. */
+    IGNORE(freopen("/dev/null", "w", stderr) == NULL, "that only adds noise");
+    /* Detect infinite loops by CPU time, which does not depend on the machine's load. */
     cr_assert_eq(setrlimit(RLIMIT_CPU, &(struct rlimit){ CPU_S_MAX, CPU_S_MAX }), 0);
     int dir_fd = open(snapshot_rig_dir(&rig), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     const struct store_fault_handler_options options = { .dir_fd = dir_fd, .then = then };
     if (!store_fault_handler_install(&options))
         _exit(OTHER_ERROR);
-    end_unless_ok(store_rig_open(&rig));
+    exit_unless_ok(store_rig_open(&rig));
     MDB_txn *txn;
     struct arena arena;
     struct store_handles handles = store_handles(rig.store);
     arena_init(&arena, 1 << 28);
-    end_unless_ok(store_err_of_mdb(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn)));
+    exit_unless_ok(store_err_of_mdb(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn)));
     revs_walk(txn, handles.rev, &arena);
     keys_walk(txn, handles.key);
     log_read();
     mdb_txn_abort(txn);
     if (writes)
-        end_unless_ok(change_more(20));
-    _exit(SOUND);
+        exit_unless_ok(change_more(20));
+    _exit(INTACT);
 }
 
 /* ---- the runs ---- */
@@ -205,49 +205,50 @@ static int outcome_of(bool writes)
 
 static void runs(uint64_t seed, bool writes, bool anywhere)
 {
-    struct prng chance = prng_seeded(seed);
+    struct prng prng = prng_seeded(seed);
     size_t seen[OUTCOMES] = { 0 };
     for (int i = 0; i < RUNS; i++) {
-        /* Headers of pages decide most; or any byte. */
-        size_t page = prng_below(&chance, file_bytes / 4096);
-        size_t at = page * 4096 + prng_below(&chance, anywhere ? 4096 : 64);
-        uint8_t mask = (uint8_t)(1u << prng_below(&chance, 8));
+        /* Flip either any byte or one in a page header, where damage matters most. */
+        size_t page = prng_below(&prng, file_bytes / 4096);
+        size_t at = page * 4096 + prng_below(&prng, anywhere ? 4096 : 64);
+        uint8_t mask = (uint8_t)(1u << prng_below(&prng, 8));
         file[at] ^= mask;
         file_put();
         int outcome = outcome_of(writes);
 #ifdef __SANITIZE_ADDRESS__
         if (writes && outcome == 1)
-            outcome = MARKED; /* the sanitizer's report of memory that LMDB spoilt comes first */
+            outcome = MARKED; /* the sanitizer reports LMDB's heap corruption first */
 #endif
-        cr_assert(outcome >= SOUND && outcome < SOUND + OUTCOMES, "exit %d at %zu", outcome, at);
+        cr_assert(outcome >= INTACT && outcome < INTACT + OUTCOMES, "exit %d at %zu", outcome, at);
         cr_assert_neq(outcome, WRONG, "byte %zu, mask %02x", at, mask);
         cr_assert_neq(outcome, OTHER_ERROR, "byte %zu, mask %02x", at, mask);
-        seen[outcome - SOUND]++;
+        seen[outcome - INTACT]++;
         file[at] ^= mask;
     }
-    cr_assert_gt(seen[CORRUPT - SOUND], RUNS / 20);
+    cr_assert_gt(seen[CORRUPT - INTACT], RUNS / 20);
 }
 
-Test(store_damage, slow_nothing_wrong_is_read)
+Test(store_damage, slow_bit_flips_never_yield_wrong_data)
 {
     file_put();
-    cr_assert_eq(outcome_of(true), SOUND);
+    cr_assert_eq(outcome_of(true), INTACT);
     runs(1, false, true);
 }
 
-Test(store_damage, slow_nor_where_pages_make_no_sense)
+Test(store_damage, slow_damaged_page_headers_never_yield_wrong_data)
 {
     runs(2, false, false);
 }
 
-Test(store_damage, slow_a_write_finds_it_or_marks_it)
+Test(store_damage, slow_write_reports_damage_or_marks_the_store_lost)
 {
     runs(3, true, false);
 }
 
-/* Of LMDB 0.9's file (mdb.c: MDB_page, MDB_meta, MDB_db): the newest meta page has the root of the
- * tree of free pages, whose first row ends with the number of one. */
-static uint8_t *a_free_page(void)
+/* Returns the location of a free page number in an LMDB 0.9 file (see MDB_page, MDB_meta and MDB_db
+ * in mdb.c). The newest meta page has the root of the free list, whose first row ends with such a
+ * number. */
+static uint8_t *free_page_find(void)
 {
     enum { META_FREE_ROOT = 80, META_TXN = 144, PAGE_NODES = 16, NODE_HEADER = 8, TXN_BYTES = 8 };
     uint8_t *metas[] = { file, file + 4096 };
@@ -261,14 +262,14 @@ static uint8_t *a_free_page(void)
     return list + 8 * count;
 }
 
-Test(store_damage, a_free_page_that_no_file_has_is_damage)
+Test(store_damage, out_of_range_free_page_is_corruption)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     for (int i = 0; i < 3; i++)
         cr_assert_eq(change_more(1), STORE_OK);
     store_rig_close(&rig);
     file_get();
-    uint8_t *page = a_free_page();
+    uint8_t *page = free_page_find();
     put_le64(page, ~get_le64(page));
     file_put();
     int outcome = outcome_of(true);

@@ -9,7 +9,7 @@
 #include "base/bytes.h"
 #include "tests/support/store_model.h"
 
-/* A store whose records and log entries are encrypted. */
+/* Tests a store whose records and log entries are encrypted. */
 
 enum { FLUSHES = 6, CHANGES = 40, ENTRY_BYTES = 9000 };
 
@@ -62,7 +62,7 @@ static void log_expect(void)
     block_unref(block);
 }
 
-Test(store_encrypted, holds_what_was_written)
+Test(store_encrypted, round_trip)
 {
     for (size_t i = 0; i < FLUSHES; i++) {
         flush(i);
@@ -87,7 +87,7 @@ static uint8_t *file_read(size_t *ret_size)
     return bytes;
 }
 
-Test(store_encrypted, values_and_entries_do_not_show)
+Test(store_encrypted, values_and_entries_are_not_stored_in_plaintext)
 {
     size_t size;
     flush(0);

@@ -1,4 +1,4 @@
-/* Real faults, each in a child of its own. */
+/* Triggers real faults, each in its own child process. */
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <lmdb.h>
@@ -17,9 +17,9 @@
 #include "tests/support/snapshot_rig.h"
 #include "tests/support/store_model.h"
 
-enum { EXIT_MARKED = 42, EXIT_NOT_MARKED = 43, EXIT_BLOCKED = 44, EXIT_CAME_BACK = 45 };
+enum { EXIT_MARKED = 42, EXIT_NOT_MARKED = 43, EXIT_BLOCKED = 44, EXIT_RETURNED = 45 };
 
-static volatile char *volatile nowhere; /* NULL; the compiler does not know */
+static volatile char *volatile null_pointer; /* NULL, hidden from the optimizer */
 static struct store_rig rig;
 static struct store_model model;
 static int dir_fd;
@@ -43,7 +43,7 @@ static void setup(void)
 
 static void teardown(void)
 {
-    IGNORE(unlinkat(dir_fd, REPAIR_MARK_NAME, 0) != 0, "it may not be there");
+    IGNORE(unlinkat(dir_fd, REPAIR_MARK_NAME, 0) != 0, "it may not exist");
     close(dir_fd);
     store_model_done(&model);
     store_rig_done(&rig);
@@ -60,22 +60,22 @@ static void then(enum store_fault fault)
     _exit(fault == STORE_FAULT_MARKED ? EXIT_MARKED : EXIT_NOT_MARKED);
 }
 
-static void guard(int fd)
+static void handler_install(int fd)
 {
     const struct store_fault_handler_options options = { .dir_fd = fd, .then = then };
     if (!store_fault_handler_install(&options))
         _exit(1);
 }
 
-/* How the child ends that runs `body`. */
+/* Runs `body` in a child process and returns its wait status. */
 static int child_run(void (*body)(void))
 {
     pid_t child = fork();
     if (child == 0) {
-        /* What dies by design needs no report. */
-        IGNORE(freopen("/dev/null", "w", stderr) == NULL, "then it is noisy");
+        /* Suppress the reports of expected crashes. */
+        IGNORE(freopen("/dev/null", "w", stderr) == NULL, "that only adds noise");
         body();
-        _exit(EXIT_CAME_BACK);
+        _exit(EXIT_RETURNED);
     }
     int status;
     cr_assert_eq(waitpid(child, &status, 0), child);
@@ -85,17 +85,18 @@ static int child_run(void (*body)(void))
 static bool has_mark(void)
 {
     uint8_t got[REPAIR_MARK_BYTES + 1];
-    uint8_t wanted[REPAIR_MARK_BYTES];
+    uint8_t expected[REPAIR_MARK_BYTES];
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_FAULT };
-    repair_mark_encode(wanted, &mark);
+    repair_mark_encode(expected, &mark);
     int fd = openat(dir_fd, REPAIR_MARK_NAME, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return false;
     ssize_t size = read(fd, got, sizeof got);
     close(fd);
     cr_assert_eq(size, REPAIR_MARK_BYTES);
-    cr_assert_eq(memcmp(got, wanted, REPAIR_MARK_BYTES), 0);
-    cr_assert_neq(faccessat(dir_fd, REPAIR_MARK_NAME_NEXT, F_OK, 0), 0, "nothing is left over");
+    cr_assert_eq(memcmp(got, expected, REPAIR_MARK_BYTES), 0);
+    cr_assert_neq(faccessat(dir_fd, REPAIR_MARK_NAME_NEXT, F_OK, 0), 0,
+                  "no temporary file may remain");
     return true;
 }
 
@@ -106,18 +107,18 @@ static void expect_marked(int status)
     cr_assert(has_mark());
 }
 
-/* It died, by a signal or (with a sanitizer) by a report of it, and not as damage. */
+/* Checks that the child died from a signal or a sanitizer report, without it counting as damage. */
 static void expect_died(int status)
 {
     if (WIFEXITED(status)) {
         cr_assert_neq(WEXITSTATUS(status), EXIT_MARKED);
         cr_assert_neq(WEXITSTATUS(status), EXIT_NOT_MARKED);
-        cr_assert_neq(WEXITSTATUS(status), EXIT_CAME_BACK);
+        cr_assert_neq(WEXITSTATUS(status), EXIT_RETURNED);
     }
     cr_assert_not(has_mark());
 }
 
-static void file_cut(off_t size)
+static void file_truncate(off_t size)
 {
     char path[2 * STORE_RIG_PATH_BYTES];
     int length = snprintf(path, sizeof path, "%s/data.mdb", rig.path);
@@ -127,59 +128,59 @@ static void file_cut(off_t size)
 
 /* ---- in the map ---- */
 
-static void map_cut_read_body(void)
+static void truncated_read_body(void)
 {
     if (store_rig_open(&rig) != STORE_OK)
         _exit(1);
-    guard(dir_fd);
-    file_cut(3 * 4096);
+    handler_install(dir_fd);
+    file_truncate(3 * 4096);
     store_model_expect(&model, &rig);
 }
 
-Test(store_fault_handler, a_read_past_the_end_of_the_file_leaves_a_mark)
+Test(store_fault_handler, read_past_the_end_of_the_file_is_damage)
 {
-    expect_marked(child_run(map_cut_read_body));
+    expect_marked(child_run(truncated_read_body));
 }
 
-static void map_cut_write_body(void)
+static void truncated_write_body(void)
 {
     if (store_rig_open(&rig) != STORE_OK)
         _exit(1);
-    guard(dir_fd);
-    file_cut(2 * 4096);
+    handler_install(dir_fd);
+    file_truncate(2 * 4096);
     struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     store_model_change(&model, memtable);
     struct store_flush flush = store_rig_flush_of(&rig, memtable, NULL, 0);
     flush.state.revision = model.revision;
-    IGNORE(store_rig_flush(&rig, &flush) != STORE_OK, "it does not come back");
+    IGNORE(store_rig_flush(&rig, &flush) != STORE_OK, "it does not return");
 }
 
-Test(store_fault_handler, so_does_a_flush)
+Test(store_fault_handler, flush_past_the_end_of_the_file_is_damage)
 {
-    expect_marked(child_run(map_cut_write_body));
+    expect_marked(child_run(truncated_write_body));
 }
 
 static void not_installed_body(void)
 {
     if (store_rig_open(&rig) != STORE_OK)
         _exit(1);
-    file_cut(3 * 4096);
+    file_truncate(3 * 4096);
     store_model_expect(&model, &rig);
 }
 
-Test(store_fault_handler, without_a_guard_it_is_a_fault_like_any)
+Test(store_fault_handler, fault_is_not_handled_before_install)
 {
     expect_died(child_run(not_installed_body));
 }
 
 static void uninstalled_body(void)
 {
-    guard(dir_fd);
+    handler_install(dir_fd);
     store_fault_handler_uninstall();
     not_installed_body();
 }
 
-Test(store_fault_handler, nor_is_it_after_the_guard_is_gone)
+Test(store_fault_handler, fault_is_not_handled_after_uninstall)
 {
     expect_died(child_run(uninstalled_body));
 }
@@ -188,12 +189,12 @@ static void mark_impossible_body(void)
 {
     if (store_rig_open(&rig) != STORE_OK)
         _exit(1);
-    guard(-1);
-    file_cut(3 * 4096);
+    handler_install(-1);
+    file_truncate(3 * 4096);
     store_model_expect(&model, &rig);
 }
 
-Test(store_fault_handler, says_when_the_mark_could_not_be_written)
+Test(store_fault_handler, reports_when_the_mark_cannot_be_written)
 {
     int status = child_run(mark_impossible_body);
     cr_assert(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_NOT_MARKED);
@@ -214,11 +215,11 @@ static void elsewhere_body(void)
 {
     if (store_rig_open(&rig) != STORE_OK)
         _exit(1);
-    guard(dir_fd);
+    handler_install(dir_fd);
     *forbidden_page() = 1;
 }
 
-Test(store_fault_handler, a_fault_elsewhere_is_not_damage)
+Test(store_fault_handler, fault_outside_the_map_is_not_damage)
 {
     expect_died(child_run(elsewhere_body));
 }
@@ -227,7 +228,7 @@ static void closed_map_body(void)
 {
     if (store_rig_open(&rig) != STORE_OK)
         _exit(1);
-    guard(dir_fd);
+    handler_install(dir_fd);
     volatile const char *map;
     size_t size;
     MDB_envinfo info;
@@ -237,104 +238,104 @@ static void closed_map_body(void)
         !store_fault_handler_find_map(fd, info.me_mapsize, (const void **)&map, &size))
         _exit(1);
     store_rig_close(&rig);
-    IGNORE(*map == 0, "it does not come back");
+    IGNORE(*map == 0, "it does not return");
 }
 
-Test(store_fault_handler, nor_where_a_map_was_that_is_closed)
+Test(store_fault_handler, fault_in_a_closed_map_is_not_damage)
 {
     expect_died(child_run(closed_map_body));
 }
 
 static void section_body(void)
 {
-    guard(dir_fd);
+    handler_install(dir_fd);
     store_fault_handler_enter();
     store_fault_handler_enter();
     store_fault_handler_leave();
     *forbidden_page() = 1;
 }
 
-Test(store_fault_handler, within_a_section_any_address_is)
+Test(store_fault_handler, fault_at_any_address_in_a_section_is_damage)
 {
     expect_marked(child_run(section_body));
 }
 
 static void wild_body(void)
 {
-    guard(dir_fd);
+    handler_install(dir_fd);
     store_fault_handler_enter();
     uintptr_t wild = (uintptr_t)1 << 63 | 0x1234;
     *(volatile char *)wild = 1;
 }
 
-Test(store_fault_handler, and_one_that_no_machine_has)
+Test(store_fault_handler, non_canonical_address_in_a_section_is_damage)
 {
     expect_marked(child_run(wild_body));
 }
 
 static void after_section_body(void)
 {
-    guard(dir_fd);
+    handler_install(dir_fd);
     store_fault_handler_enter();
     store_fault_handler_leave();
     *forbidden_page() = 1;
 }
 
-Test(store_fault_handler, but_not_after_it)
+Test(store_fault_handler, fault_after_a_section_is_not_damage)
 {
     expect_died(child_run(after_section_body));
 }
 
 static void abort_body(void)
 {
-    guard(dir_fd);
+    handler_install(dir_fd);
     store_fault_handler_enter();
     abort();
 }
 
-Test(store_fault_handler, an_abort_within_a_section_is_damage)
+Test(store_fault_handler, abort_in_a_section_is_damage)
 {
     expect_marked(child_run(abort_body));
 }
 
-static void claim_body(void)
+static void own_assert_body(void)
 {
-    guard(dir_fd);
+    handler_install(dir_fd);
     store_fault_handler_enter();
-    ASSERT(nowhere != NULL);
+    ASSERT(null_pointer != NULL);
 }
 
-Test(store_fault_handler, but_not_one_of_our_own_claims)
+Test(store_fault_handler, own_assertion_in_a_section_is_not_damage)
 {
-    expect_died(child_run(claim_body));
+    expect_died(child_run(own_assert_body));
 }
 
 static void abort_after_body(void)
 {
-    guard(dir_fd);
+    handler_install(dir_fd);
     abort();
 }
 
-Test(store_fault_handler, nor_one_elsewhere)
+Test(store_fault_handler, abort_outside_a_section_is_not_damage)
 {
     expect_died(child_run(abort_after_body));
 }
 
 static void null_body(void)
 {
-    guard(dir_fd);
+    handler_install(dir_fd);
     store_fault_handler_enter();
-    *nowhere = 1;
+    *null_pointer = 1;
 }
 
-Test(store_fault_handler, nor_is_a_null_pointer_within_one)
+Test(store_fault_handler, null_dereference_in_a_section_is_not_damage)
 {
     expect_died(child_run(null_body));
 }
 
 static void sent_body(void)
 {
-    guard(dir_fd);
+    handler_install(dir_fd);
     store_fault_handler_enter();
     kill(getpid(), SIGABRT);
     kill(getpid(), SIGSEGV);
@@ -342,19 +343,19 @@ static void sent_body(void)
         pause();
 }
 
-Test(store_fault_handler, nor_a_signal_that_somebody_sent)
+Test(store_fault_handler, signal_sent_with_kill_is_not_damage)
 {
     expect_died(child_run(sent_body));
 }
 
 static void assert_body(void)
 {
-    store_fault_handler_on_assert(); /* comes back: nothing is installed */
-    guard(dir_fd);
+    store_fault_handler_on_assert(); /* returns, since no handler is installed */
+    handler_install(dir_fd);
     store_fault_handler_on_assert();
 }
 
-Test(store_fault_handler, an_assertion_of_lmdb_is_damage)
+Test(store_fault_handler, lmdb_assertion_is_damage)
 {
     expect_marked(child_run(assert_body));
 }
@@ -370,7 +371,7 @@ static void *thread_fault(void *page)
 
 static void threads_body(void)
 {
-    guard(dir_fd);
+    handler_install(dir_fd);
     void *page = (void *)(uintptr_t)forbidden_page();
     pthread_t threads[8];
     for (size_t i = 0; i < 8; i++)
@@ -380,12 +381,12 @@ static void threads_body(void)
         pause();
 }
 
-Test(store_fault_handler, of_threads_that_fault_together_one_acts)
+Test(store_fault_handler, only_one_of_several_faulting_threads_acts)
 {
     expect_marked(child_run(threads_body));
 }
 
-Test(store_fault_handler, knows_as_many_maps_as_it_says)
+Test(store_fault_handler, tolerates_more_maps_than_the_limit)
 {
     static char places[STORE_FAULT_HANDLER_MAPS_MAX + 1];
     for (size_t i = 0; i <= STORE_FAULT_HANDLER_MAPS_MAX; i++)
@@ -394,6 +395,7 @@ Test(store_fault_handler, knows_as_many_maps_as_it_says)
         store_fault_handler_remove_map(&places[i]);
     const void *address;
     size_t size;
-    cr_assert_not(store_fault_handler_find_map(dir_fd, 1, &address, &size), "a directory has none");
+    cr_assert_not(store_fault_handler_find_map(dir_fd, 1, &address, &size),
+                  "a directory has no map");
     cr_assert_not(store_fault_handler_find_map(-1, 1, &address, &size));
 }

@@ -1,6 +1,6 @@
-/* Each write and each sync that LMDB makes fails or kills the process once, and what is left is
- * opened and written again. The functions below stand before the C library's: LMDB's calls, and
- * those of no one else in this program, come by here. */
+/* Makes LMDB's writes and syncs fail or kill the process, one at a time, then reopens the store and
+ * repeats the flush. The functions below override those of the C library; nothing else in this
+ * program calls them. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <signal.h>
@@ -20,10 +20,10 @@ enum fault { FAULT_NONE, FAULT_KILL, FAULT_FAIL };
 
 static enum fault fault;
 static int fault_errno;
-static uint64_t calls_left; /* until it strikes */
+static uint64_t calls_left; /* until the fault fires */
 static uint64_t calls_made;
 
-static bool strikes(void)
+static bool fault_fires(void)
 {
     calls_made++;
     if (fault == FAULT_NONE || calls_left-- > 0)
@@ -37,22 +37,22 @@ static bool strikes(void)
 
 ssize_t pwrite(int fd, const void *bytes, size_t size, off_t offset)
 {
-    return strikes() ? -1 : (ssize_t)syscall(SYS_pwrite64, fd, bytes, size, offset);
+    return fault_fires() ? -1 : (ssize_t)syscall(SYS_pwrite64, fd, bytes, size, offset);
 }
 
-ssize_t writev(int fd, const struct iovec *parts, int count)
+ssize_t writev(int fd, const struct iovec *iov, int count)
 {
-    return strikes() ? -1 : (ssize_t)syscall(SYS_writev, fd, parts, count);
+    return fault_fires() ? -1 : (ssize_t)syscall(SYS_writev, fd, iov, count);
 }
 
 int fdatasync(int fd)
 {
-    return strikes() ? -1 : (int)syscall(SYS_fdatasync, fd);
+    return fault_fires() ? -1 : (int)syscall(SYS_fdatasync, fd);
 }
 
 static struct store_rig rig;
 static struct store_model model;
-static struct store_model compacted; /* the same, when the compaction is done */
+static struct store_model compacted; /* the model after compaction */
 static struct memtable *base;
 static struct memtable *more;
 static struct raft_entry entries[40];
@@ -89,14 +89,14 @@ static void teardown(void)
         block_unref(entries[i].block);
     memtable_unref(base);
     memtable_unref(more);
-    store_model_done(&model); /* `compacted` views the same */
+    store_model_done(&model); /* `compacted` shares its memory */
     store_rig_done(&rig);
 }
 
 TestSuite(store_fault, .init = setup, .fini = teardown);
 
-/* A new store with what stands in it before the fault. */
-static void store_make(void)
+/* Creates a store with the contents that precede the fault. */
+static void store_create(void)
 {
     store_rig_done(&rig);
     store_rig_init(&rig);
@@ -108,7 +108,7 @@ static void store_make(void)
     store_model_expect(&model, &rig);
 }
 
-/* What the fault interrupts: a flush of keys and entries, a trim, a compaction. */
+/* Runs the work that the fault interrupts: a flush of keys and entries, a trim and a compaction. */
 static enum store_err rest_write(void)
 {
     bool is_flushed = store_published(rig.store)->applied.index == ENTRIES;
@@ -137,8 +137,8 @@ static uint64_t next_layer_id(void)
     return meta.next_layer_id;
 }
 
-/* Each transaction leaves all of the old state or all of the new (I3); doing it again from there
- * ends where an undisturbed run ends. */
+/* Checks that the store has either the complete old state or the complete new one (I3). Returns
+ * true for the new one. */
 static bool old_or_new_expect(uint64_t call)
 {
     const struct store_state *state = store_published(rig.store);
@@ -168,10 +168,10 @@ static void rest_expect(uint64_t call)
     block_unref(block);
 }
 
-/* How many calls an undisturbed run makes. */
+/* Returns the number of calls in a run without faults. */
 static uint64_t calls_count(void)
 {
-    store_make();
+    store_create();
     uint64_t before = calls_made;
     cr_assert_eq(rest_write(), STORE_OK);
     return calls_made - before;
@@ -184,7 +184,7 @@ static void failures_expect(int code, enum store_err err)
     uint64_t calls = calls_count();
     cr_assert_gt(calls, 60, "many transactions");
     for (uint64_t call = 0; call < calls; call += STEP) {
-        store_make();
+        store_create();
         fault = FAULT_FAIL;
         fault_errno = code;
         calls_left = call;
@@ -192,30 +192,30 @@ static void failures_expect(int code, enum store_err err)
         cr_assert_eq(fault, FAULT_NONE);
         cr_assert_eq(store_published(rig.store)->revision, base_revision);
         uint64_t before = calls_made;
-        cr_assert_eq(rest_write(), err, "and for good");
-        cr_assert_eq(calls_made, before, "nothing is written any more (I6)");
+        cr_assert_eq(rest_write(), err, "the failure is permanent");
+        cr_assert_eq(calls_made, before, "nothing may be written after a failure (I6)");
         store_rig_reopen(&rig);
         old_or_new_expect(call);
         rest_expect(call);
     }
 }
 
-Test(store_fault, slow_a_failed_write_or_sync_is_final)
+Test(store_fault, slow_write_or_sync_failure_is_permanent)
 {
     failures_expect(EIO, STORE_E_IO);
 }
 
-Test(store_fault, slow_a_full_disk_is_final)
+Test(store_fault, slow_full_disk_failure_is_permanent)
 {
     failures_expect(ENOSPC, STORE_E_NOSPACE);
 }
 
-Test(store_fault, slow_a_killed_process_leaves_the_old_or_the_new)
+Test(store_fault, slow_kill_leaves_the_old_or_the_new_state)
 {
     uint64_t calls = calls_count();
     unsigned seen[2] = { 0 };
     for (uint64_t call = 0; call < calls; call += STEP) {
-        store_make();
+        store_create();
         store_rig_close(&rig);
         pid_t child = fork();
         if (child == 0) {
@@ -223,7 +223,7 @@ Test(store_fault, slow_a_killed_process_leaves_the_old_or_the_new)
                 _exit(1);
             fault = FAULT_KILL;
             calls_left = call;
-            IGNORE(rest_write(), "it does not come back");
+            IGNORE(rest_write(), "it does not return");
             _exit(2);
         }
         int status;
@@ -234,15 +234,15 @@ Test(store_fault, slow_a_killed_process_leaves_the_old_or_the_new)
         rest_expect(call);
     }
     cr_assert_gt(seen[false], 5);
-    cr_assert_gt(seen[true], 5, "the compaction was interrupted too");
+    cr_assert_gt(seen[true], 5, "the compaction must be interrupted too");
 }
 
-/* A snapshot that cannot be written is told, once and for all, and leaves nothing behind. */
-Test(store_fault, a_snapshot_that_cannot_be_written_is_given_up)
+/* A write error in a snapshot sink is reported, is permanent, and leaves no files behind. */
+Test(store_fault, snapshot_is_abandoned_after_a_write_error)
 {
-    store_make();
+    store_create();
     struct store_rig to;
-    uint64_t struck_count = 0;
+    uint64_t fired_count = 0;
     for (uint64_t call = 0;; call++) {
         store_rig_init(&to);
         to.options.dirty_bytes_max = 64 << 10;
@@ -258,28 +258,26 @@ Test(store_fault, a_snapshot_that_cannot_be_written_is_given_up)
             add = snapshot_rig_add(sink, read.chunk);
             block_unref(read.block);
         }
-        bool struck = fault == FAULT_NONE;
+        bool fired = fault == FAULT_NONE;
         fault = FAULT_NONE;
-        cr_assert_eq(add.err, !struck    ? SNAPSHOT_OK
-                              : call % 2 ? SNAPSHOT_E_NOSPACE
-                                         : SNAPSHOT_E_IO);
-        if (struck)
-            cr_assert_eq(snapshot_rig_add(sink, slice_of(NULL, 0)).err, add.err, "for good");
+        cr_assert_eq(add.err, !fired ? SNAPSHOT_OK : call % 2 ? SNAPSHOT_E_NOSPACE : SNAPSHOT_E_IO);
+        if (fired)
+            cr_assert_eq(snapshot_rig_add(sink, slice_of(NULL, 0)).err, add.err, "permanent");
         snapshot_source_close(source);
         snapshot_rig_end(sink, true);
-        cr_assert_eq(snapshot_rig_has(&to, "store.new"), !struck);
+        cr_assert_eq(snapshot_rig_has(&to, "store.new"), !fired);
         cr_assert_eq(store_discard(snapshot_rig_dir(&to)), STORE_OK);
         snapshot_rig_clear(&to);
         store_rig_done(&to);
-        struck_count += struck;
-        if (!struck)
+        fired_count += fired;
+        if (!fired)
             break;
     }
-    cr_assert_gt(struck_count, 5);
+    cr_assert_gt(fired_count, 5);
 }
 
-/* A new store: nothing, or all of its first transaction. */
-Test(store_fault, a_new_store_is_made_whole_or_not_at_all)
+/* A new store has either nothing or its complete first transaction. */
+Test(store_fault, store_creation_is_atomic)
 {
     for (uint64_t call = 0;; call++) {
         store_rig_done(&rig);
@@ -288,9 +286,9 @@ Test(store_fault, a_new_store_is_made_whole_or_not_at_all)
         fault_errno = EIO;
         calls_left = call;
         enum store_err err = store_rig_open(&rig);
-        bool struck = fault == FAULT_NONE;
+        bool fired = fault == FAULT_NONE;
         fault = FAULT_NONE;
-        if (!struck)
+        if (!fired)
             break;
         cr_assert_eq(err, STORE_E_IO, "call %zu", call);
         cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);

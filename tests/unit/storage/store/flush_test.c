@@ -24,7 +24,7 @@ static void teardown(void)
 
 TestSuite(store_flush, .init = setup, .fini = teardown);
 
-/* One memtable of some changes with one log entry; returns how the flush of it ended. */
+/* Flushes one memtable of random changes with one log entry, and returns the result. */
 static enum store_err changes_flush(size_t changes)
 {
     struct memtable *memtable = memtable_new(hash_seed_fixed(1));
@@ -50,7 +50,7 @@ static void dirty_bytes_max_set(uint64_t bytes)
     cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
 }
 
-static size_t transactions_made(void)
+static size_t transaction_count(void)
 {
     MDB_envinfo info;
     cr_assert_eq(mdb_env_info(store_handles(rig.store).env, &info), 0);
@@ -73,35 +73,36 @@ static void random_flushes_expect(void)
     }
 }
 
-Test(store_flush, agrees_with_the_model_in_single_transactions)
+Test(store_flush, matches_the_model_with_one_transaction_per_flush)
 {
     random_flushes_expect();
-    cr_assert_leq(transactions_made(), 1 + 25);
+    cr_assert_leq(transaction_count(), 1 + 25);
 }
 
-Test(store_flush, agrees_with_the_model_in_many_transactions)
+Test(store_flush, matches_the_model_with_small_transactions)
 {
     dirty_bytes_max_set(64 << 10);
     random_flushes_expect();
-    cr_assert_gt(transactions_made(), 3 * 25);
+    cr_assert_gt(transaction_count(), 3 * 25);
 }
 
-/* The bound is on pages; how many became dirty shows in how far the file grew. */
+/* The bound applies to dirty pages, which are estimated here from the growth of the file. */
 Test(store_flush, keeps_transactions_bounded)
 {
     enum { MAX = 256 << 10 };
     dirty_bytes_max_set(MAX);
     model.value_bytes_max = 40000;
-    size_t before = transactions_made();
+    size_t before = transaction_count();
     cr_assert_eq(changes_flush(400), STORE_OK);
     uint64_t file_bytes = store_usage(rig.store).file_bytes;
-    size_t count = transactions_made() - before;
+    size_t count = transaction_count() - before;
     cr_assert_leq(file_bytes / count, MAX, "%zu transactions", count);
-    cr_assert_leq(count, 4 + 4 * file_bytes / MAX, "and not far below the bound");
+    cr_assert_leq(count, 4 + 4 * file_bytes / MAX,
+                  "transactions must not be much smaller than the bound");
     store_model_expect(&model, &rig);
 }
 
-Test(store_flush, publishes_what_the_caller_says)
+Test(store_flush, publishes_the_callers_state)
 {
     static const char membership[] = "some members";
     struct raft_entry entry = store_rig_entry((struct raft_pos){ .term = 3, .index = 1 }, 5);
@@ -113,11 +114,11 @@ Test(store_flush, publishes_what_the_caller_says)
     flush.state.feature_level = 4;
     flush.state.state_hash = 99;
     flush.state.compact_revision = 10;
-    flush.state.compacted_revision = 11;               /* the store's own: not taken */
+    flush.state.compacted_revision = 11;               /* ignored: the store sets this */
     flush.state.log_start = (struct raft_pos){ 3, 1 }; /* likewise */
     rig.io.now_us = 100;
     cr_assert_eq(store_rig_flush(&rig, &flush), STORE_OK);
-    memset(view, 0, sizeof view); /* the caller's view ends with the flush */
+    memset(view, 0, sizeof view); /* need not outlive the flush */
     block_unref(entry.block);
     for (int again = 0; again < 2; again++) {
         const struct store_state *state = store_published(rig.store);
@@ -126,7 +127,7 @@ Test(store_flush, publishes_what_the_caller_says)
         cr_assert_eq(state->feature_level, 4);
         cr_assert_eq(state->state_hash, 99);
         cr_assert_eq(state->compact_revision, 10);
-        cr_assert_eq(state->compacted_revision, 10, "there was nothing to let go of");
+        cr_assert_eq(state->compacted_revision, 10, "there was nothing to compact");
         cr_assert_eq(state->applied.term, 3);
         cr_assert_eq(state->log_start.index, 0);
         cr_assert_eq(state->term_start_count, 1);
@@ -140,8 +141,8 @@ Test(store_flush, publishes_what_the_caller_says)
     }
 }
 
-/* Readers that began before keep what they saw. */
-Test(store_flush, is_seen_by_new_readers_at_once)
+/* A read transaction that started earlier keeps its view. */
+Test(store_flush, is_visible_to_new_readers_immediately)
 {
     struct store_handles handles = store_handles(rig.store);
     MDB_txn *before;
@@ -157,8 +158,8 @@ Test(store_flush, is_seen_by_new_readers_at_once)
     mdb_txn_abort(before);
 }
 
-/* The same flush from the same published state again, as after a crash at the last moment. */
-Test(store_flush, written_twice_changes_nothing)
+/* Repeats the same flush from the same published state, as after a crash just before publishing. */
+Test(store_flush, is_idempotent)
 {
     dirty_bytes_max_set(64 << 10);
     cr_assert_eq(changes_flush(60), STORE_OK);
@@ -176,7 +177,7 @@ Test(store_flush, written_twice_changes_nothing)
     memtable_unref(memtable);
 }
 
-Test(store_flush, ends_for_good_when_the_map_is_full)
+Test(store_flush, fails_permanently_when_the_map_is_full)
 {
     store_rig_done(&rig);
     store_rig_init(&rig);
@@ -186,11 +187,12 @@ Test(store_flush, ends_for_good_when_the_map_is_full)
     cr_assert_eq(changes_flush(20), STORE_OK);
     struct store_state state = *store_published(rig.store);
     cr_assert_eq(changes_flush(2000), STORE_E_NOSPACE);
-    size_t transactions = transactions_made();
+    size_t transactions = transaction_count();
     index_last--;
     struct store_flush flush = store_rig_flush_of(&rig, NULL, NULL, 0);
-    cr_assert_eq(store_rig_flush(&rig, &flush), STORE_E_NOSPACE, "though this one would fit");
-    cr_assert_eq(transactions_made(), transactions, "nothing is written any more");
+    cr_assert_eq(store_rig_flush(&rig, &flush), STORE_E_NOSPACE,
+                 "even though this flush would fit");
+    cr_assert_eq(transaction_count(), transactions, "nothing may be written after a failure");
     cr_assert_eq(store_published(rig.store)->revision, state.revision);
     cr_assert_eq(store_published(rig.store)->applied.index, state.applied.index);
     store_rig_reopen(&rig);
@@ -198,7 +200,7 @@ Test(store_flush, ends_for_good_when_the_map_is_full)
     store_model_expect(&model, &rig);
 }
 
-Test(store_flush, counts_what_is_in_use)
+Test(store_flush, counts_bytes_in_use)
 {
     struct store_usage before = store_usage(rig.store);
     cr_assert_eq(changes_flush(500), STORE_OK);
@@ -208,8 +210,8 @@ Test(store_flush, counts_what_is_in_use)
     cr_assert_leq(after.in_use_bytes, after.file_bytes);
 }
 
-/* No compaction frees the log: a quota that counted it could stop writes for good. */
-Test(store_flush, the_log_is_not_in_use)
+/* Compaction does not free the log, so a quota that counted it could block writes permanently. */
+Test(store_flush, log_does_not_count_as_in_use)
 {
     enum { ENTRIES = 20, ENTRY_BYTES = 20000 };
     struct raft_entry entries[ENTRIES];
@@ -225,9 +227,9 @@ Test(store_flush, the_log_is_not_in_use)
         block_unref(entries[i].block);
 }
 
-Test(store_flush, asserts_that_entries_follow, .signal = SIGABRT)
+Test(store_flush, aborts_if_entries_are_not_consecutive, .signal = SIGABRT)
 {
     struct raft_entry entry = store_rig_entry((struct raft_pos){ .term = 1, .index = 2 }, 5);
     struct store_flush flush = store_rig_flush_of(&rig, NULL, &entry, 1);
-    IGNORE(store_rig_flush(&rig, &flush), "it does not come back");
+    IGNORE(store_rig_flush(&rig, &flush), "it does not return");
 }

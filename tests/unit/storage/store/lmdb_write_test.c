@@ -5,7 +5,7 @@
 
 #include "storage/store/lmdb_write.h"
 
-enum { PIECE_BYTES = 100 << 10, PIECES = 12 };
+enum { CHUNK_BYTES = 100 << 10, CHUNKS = 12 };
 
 static int file_new(void)
 {
@@ -16,46 +16,46 @@ static int file_new(void)
     return fd;
 }
 
-static void rest(void *owner)
+static void on_step(void *owner)
 {
     ++*(int *)owner;
 }
 
-Test(lmdb_write, what_is_written_in_steps_is_there)
+Test(lmdb_write, data_written_in_steps_reads_back)
 {
     int fd = file_new();
-    uint8_t *piece = malloc(PIECE_BYTES);
-    cr_assert(piece);
-    int rests = 0;
-    lmdb_write_steps_begin(rest, &rests);
+    uint8_t *chunk = malloc(CHUNK_BYTES);
+    cr_assert(chunk);
+    int steps = 0;
+    lmdb_write_steps_begin(on_step, &steps);
     cr_assert(lmdb_write_in_steps());
-    for (int i = 0; i < PIECES; i++) {
-        off_t at = (off_t)i * PIECE_BYTES;
-        memset(piece, i, PIECE_BYTES);
-        cr_assert_eq(pwrite(fd, piece, PIECE_BYTES, at), PIECE_BYTES);
-        cr_assert(lmdb_write_step(fd, at, PIECE_BYTES));
+    for (int i = 0; i < CHUNKS; i++) {
+        off_t at = (off_t)i * CHUNK_BYTES;
+        memset(chunk, i, CHUNK_BYTES);
+        cr_assert_eq(pwrite(fd, chunk, CHUNK_BYTES, at), CHUNK_BYTES);
+        cr_assert(lmdb_write_step(fd, at, CHUNK_BYTES));
     }
-    cr_assert(lmdb_write_step(fd, 0, 4096), "the meta page, behind all others");
+    cr_assert(lmdb_write_step(fd, 0, 4096), "the meta page is written last");
     lmdb_write_steps_end();
-    cr_assert_eq(rests, PIECES / 3);
+    cr_assert_eq(steps, CHUNKS / 3);
     cr_assert_not(lmdb_write_in_steps());
-    for (int i = 0; i < PIECES; i++) {
-        cr_assert_eq(pread(fd, piece, PIECE_BYTES, (off_t)i * PIECE_BYTES), PIECE_BYTES);
-        for (int k = 0; k < PIECE_BYTES; k++)
-            cr_assert_eq(piece[k], (uint8_t)i);
+    for (int i = 0; i < CHUNKS; i++) {
+        cr_assert_eq(pread(fd, chunk, CHUNK_BYTES, (off_t)i * CHUNK_BYTES), CHUNK_BYTES);
+        for (int k = 0; k < CHUNK_BYTES; k++)
+            cr_assert_eq(chunk[k], (uint8_t)i);
     }
-    free(piece);
+    free(chunk);
     close(fd);
 }
 
-Test(lmdb_write, a_file_that_knows_no_steps_is_left_alone)
+Test(lmdb_write, tolerates_files_without_range_sync)
 {
     int fds[2];
     cr_assert_eq(pipe(fds), 0);
-    int rests = 0;
-    lmdb_write_steps_begin(rest, &rests);
-    for (int i = 0; i < PIECES; i++)
-        cr_assert(lmdb_write_step(fds[1], (off_t)i * PIECE_BYTES, PIECE_BYTES));
+    int steps = 0;
+    lmdb_write_steps_begin(on_step, &steps);
+    for (int i = 0; i < CHUNKS; i++)
+        cr_assert(lmdb_write_step(fds[1], (off_t)i * CHUNK_BYTES, CHUNK_BYTES));
     lmdb_write_steps_end();
     close(fds[0]);
     close(fds[1]);

@@ -6,7 +6,7 @@
 #include "tests/support/store_rig.h"
 
 enum { ENTRIES_MAX = 700, READ_MAX = 64 };
-enum { ROW_BYTES = 4080, HEADER_BYTES = 34 /* of entries here with 128 bytes or more */ };
+enum { ROW_BYTES = 4080, HEADER_BYTES = 34 /* for payloads of 128 bytes or more */ };
 
 /* Everything ever appended, by index. */
 static struct store_rig rig;
@@ -28,15 +28,15 @@ static void teardown(void)
 
 TestSuite(store_log, .init = setup, .fini = teardown);
 
-static void make(uint64_t term, uint32_t payload_bytes)
+static void entry_add(uint64_t term, uint32_t payload_bytes)
 {
     last_index++;
     entries[last_index] =
         store_rig_entry((struct raft_pos){ .term = term, .index = last_index }, payload_bytes);
 }
 
-/* Flushes what was made since the last flush, but of the log only what comes after `after`, and
- * keeps entries from keep_index on. */
+/* Flushes everything since the last flush, writing only the log entries after `after` and keeping
+ * those from keep_index on. */
 static void flush_after(uint64_t after, uint64_t keep_index)
 {
     struct store_flush f = store_rig_flush_of(&rig, NULL, &entries[after + 1], last_index - after);
@@ -72,7 +72,7 @@ static enum store_err read_first(uint64_t first)
     return err;
 }
 
-/* How many entries a read gives. */
+/* Reads and checks entries, and returns how many were read. */
 static size_t read_expect(uint64_t first, uint32_t bytes_max, size_t count_max)
 {
     struct raft_entry got[READ_MAX];
@@ -88,8 +88,8 @@ static size_t read_expect(uint64_t first, uint32_t bytes_max, size_t count_max)
     return count;
 }
 
-/* Payloads around the ends of a row of 4080 bytes. */
-Test(store_log, gives_back_what_was_appended)
+/* Uses payload sizes around the 4080-byte row boundary. */
+Test(store_log, round_trip)
 {
     static const uint32_t sizes[] = { 0,
                                       1,
@@ -105,7 +105,7 @@ Test(store_log, gives_back_what_was_appended)
     enum { COUNT = sizeof sizes / sizeof sizes[0] };
     for (size_t round = 0; round < 3; round++) {
         for (size_t i = 0; i < COUNT; i++)
-            make(round + 1, sizes[i]);
+            entry_add(round + 1, sizes[i]);
         cr_assert_eq(entries[last_index].bytes.size, 2000 + HEADER_BYTES);
         flush(0);
         store_rig_reopen(&rig);
@@ -116,10 +116,10 @@ Test(store_log, gives_back_what_was_appended)
     }
 }
 
-Test(store_log, reads_within_bounds_but_one_entry_at_least)
+Test(store_log, read_respects_limits_but_returns_at_least_one_entry)
 {
     for (int i = 0; i < 10; i++)
-        make(1, 1000 - HEADER_BYTES);
+        entry_add(1, 1000 - HEADER_BYTES);
     flush(0);
     static const struct {
         uint64_t first;
@@ -134,11 +134,11 @@ Test(store_log, reads_within_bounds_but_one_entry_at_least)
                      rows[i].count, "row %zu", i);
 }
 
-Test(store_log, says_what_is_gone)
+Test(store_log, reports_trimmed_entries_as_gone)
 {
-    cr_assert_eq(read_first(1), STORE_E_GONE, "of an empty log");
+    cr_assert_eq(read_first(1), STORE_E_GONE, "empty log");
     for (int i = 0; i < 20; i++)
-        make(1, 5000);
+        entry_add(1, 5000);
     flush(0);
     cr_assert_eq(read_first(0), STORE_E_GONE);
     cr_assert_eq(read_first(21), STORE_E_GONE);
@@ -151,13 +151,14 @@ Test(store_log, says_what_is_gone)
         store_rig_reopen(&rig);
     }
     flush(3);
-    cr_assert_eq(store_published(rig.store)->log_start.index, 7, "what is gone stays gone");
+    cr_assert_eq(store_published(rig.store)->log_start.index, 7, "trimmed entries stay trimmed");
     flush(UINT64_MAX);
-    cr_assert_eq(store_published(rig.store)->log_start.index, 20, "no more than there is");
+    cr_assert_eq(store_published(rig.store)->log_start.index, 20,
+                 "the trim stops at the last entry");
     cr_assert_eq(store_published(rig.store)->log_start.term, 1);
     cr_assert_eq(store_published(rig.store)->term_start_count, 0);
     cr_assert_eq(read_first(20), STORE_E_GONE);
-    make(4, 10);
+    entry_add(4, 10);
     flush(0);
     cr_assert_eq(read_expect(21, 0, 1), 1);
     cr_assert_eq(store_published(rig.store)->term_starts[0].first_index, 21);
@@ -175,14 +176,14 @@ static size_t log_rows(void)
     return stat.ms_entries;
 }
 
-/* Over several slices: 64 KiB of dirty pages are a few dozen rows. */
+/* The trim takes several slices, because 64 KiB of dirty pages is only a few dozen rows. */
 Test(store_log, trims_all_rows_in_slices)
 {
     store_rig_close(&rig);
     rig.options.dirty_bytes_max = 64 << 10;
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     for (int i = 0; i < 600; i++)
-        make(1, i % 7 == 0 ? 9000 : 700);
+        entry_add(1, i % 7 == 0 ? 9000 : 700);
     flush(0);
     cr_assert_gt(log_rows(), 600);
     flush(600);
@@ -190,7 +191,7 @@ Test(store_log, trims_all_rows_in_slices)
     cr_assert_eq(read_expect(600, 0, 1), 1);
 }
 
-/* The terms of (log_start, applied], from the entries themselves. */
+/* Checks the term starts of (log_start, applied] against the entries themselves. */
 static void term_starts_expect(const struct store_state *state)
 {
     uint32_t i = 0;
@@ -209,14 +210,14 @@ static void term_starts_expect(const struct store_state *state)
         cr_assert_eq(state->log_start.term, entries[state->log_start.index].pos.term);
 }
 
-/* A flush brings what is to be kept alone: the log that was there goes. */
-Test(store_log, begins_within_a_flush)
+/* A flush may carry only the entries to keep, in which case the existing log is dropped. */
+Test(store_log, can_start_in_the_middle_of_a_flush)
 {
     for (int i = 0; i < 5; i++)
-        make(1, 5000);
+        entry_add(1, 5000);
     flush(0);
     for (int i = 0; i < 20; i++)
-        make(2 + (uint64_t)i / 5, 100);
+        entry_add(2 + (uint64_t)i / 5, 100);
     flush_after(17, 18);
     for (int again = 0; again < 2; again++) {
         cr_assert_eq(store_published(rig.store)->log_start.index, 17);
@@ -227,19 +228,19 @@ Test(store_log, begins_within_a_flush)
         term_starts_expect(store_published(rig.store));
         store_rig_reopen(&rig);
     }
-    make(9, 100);
-    make(9, 100);
+    entry_add(9, 100);
+    entry_add(9, 100);
     flush_after(27, 28);
-    cr_assert_eq(log_rows(), 0, "none is kept");
+    cr_assert_eq(log_rows(), 0, "no entry is kept");
     cr_assert_eq(read_first(27), STORE_E_GONE);
     cr_assert_eq(store_published(rig.store)->log_start.term, 9);
-    make(9, 100);
+    entry_add(9, 100);
     flush(0);
     cr_assert_eq(read_expect(28, 1 << 20, READ_MAX), 1);
     term_starts_expect(store_published(rig.store));
 }
 
-Test(store_log, knows_the_terms_of_its_entries)
+Test(store_log, tracks_the_terms_of_its_entries)
 {
     struct prng p = prng_seeded(3);
     uint64_t term = 1;
@@ -247,7 +248,7 @@ Test(store_log, knows_the_terms_of_its_entries)
     while (last_index + 12 < ENTRIES_MAX) {
         for (uint64_t i = prng_below(&p, 12); i > 0; i--) {
             term += prng_below(&p, 4) == 0 ? 1 + prng_below(&p, 3) : 0;
-            make(term, (uint32_t)prng_below(&p, 100));
+            entry_add(term, (uint32_t)prng_below(&p, 100));
         }
         if (prng_below(&p, 3) == 0)
             keep += prng_below(&p, last_index + 2 - keep);
@@ -260,16 +261,16 @@ Test(store_log, knows_the_terms_of_its_entries)
     }
 }
 
-Test(store_log, gives_up_old_terms_at_the_cap)
+Test(store_log, drops_the_oldest_terms_at_the_cap)
 {
     for (uint64_t term = 1; term <= STORE_TERM_STARTS_MAX; term++)
         for (int i = 0; i < 2; i++)
-            make(term, 10);
+            entry_add(term, 10);
     flush(0);
     cr_assert_eq(store_published(rig.store)->term_start_count, STORE_TERM_STARTS_MAX);
     cr_assert_eq(store_published(rig.store)->log_start.index, 0);
     for (uint64_t term = 1; term <= 3; term++)
-        make(STORE_TERM_STARTS_MAX + term, 10);
+        entry_add(STORE_TERM_STARTS_MAX + term, 10);
     flush(0);
     store_rig_reopen(&rig);
     cr_assert_eq(rig.state.term_start_count, STORE_TERM_STARTS_MAX);
@@ -300,9 +301,9 @@ static MDB_val raw_key(uint64_t index, uint32_t chunk)
     return (MDB_val){ .mv_size = sizeof key, .mv_data = key };
 }
 
-Test(store_log, stands_under_these_keys)
+Test(store_log, golden_row_keys)
 {
-    make(1, 5000);
+    entry_add(1, 5000);
     flush(0);
     raw_begin();
     MDB_cursor *cursor;
@@ -334,10 +335,10 @@ static void bit_flip(uint64_t index, uint32_t chunk, size_t bit)
     cr_assert_eq(mdb_txn_commit(raw_txn), 0);
 }
 
-Test(store_log, sees_each_flipped_bit)
+Test(store_log, detects_every_bit_flip)
 {
-    make(1, 20);
-    make(1, 5000);
+    entry_add(1, 20);
+    entry_add(1, 5000);
     flush(0);
     for (size_t bit = 0; bit < entries[1].bytes.size * 8; bit++) {
         bit_flip(1, 0, bit);
@@ -347,7 +348,7 @@ Test(store_log, sees_each_flipped_bit)
     for (uint32_t chunk = 0; chunk < 2; chunk++) {
         bit_flip(2, chunk, 900 * 8);
         cr_assert_eq(read_first(2), STORE_E_CORRUPT, "chunk %u", chunk);
-        cr_assert_eq(read_expect(1, 0, 1), 1, "its neighbour is whole");
+        cr_assert_eq(read_expect(1, 0, 1), 1, "its neighbour is intact");
         bit_flip(2, chunk, 900 * 8);
     }
     cr_assert_eq(read_expect(1, UINT32_MAX, 2), 2);
@@ -361,24 +362,24 @@ static void row_remove(uint64_t index, uint32_t chunk)
     cr_assert_eq(mdb_txn_commit(raw_txn), 0);
 }
 
-Test(store_log, sees_a_missing_row)
+Test(store_log, detects_a_missing_row)
 {
     for (int i = 0; i < 4; i++)
-        make(1, 9000);
+        entry_add(1, 9000);
     flush(0);
     row_remove(4, 2);
-    cr_assert_eq(read_first(4), STORE_E_CORRUPT, "the end of the last");
+    cr_assert_eq(read_first(4), STORE_E_CORRUPT, "last chunk");
     row_remove(3, 1);
-    cr_assert_eq(read_first(3), STORE_E_CORRUPT, "a middle");
+    cr_assert_eq(read_first(3), STORE_E_CORRUPT, "middle chunk");
     row_remove(2, 0);
-    cr_assert_eq(read_first(2), STORE_E_CORRUPT, "a beginning");
+    cr_assert_eq(read_first(2), STORE_E_CORRUPT, "first chunk");
     cr_assert_eq(read_expect(1, 0, 1), 1);
 }
 
-Test(store_log, sees_an_entry_in_anothers_place)
+Test(store_log, detects_an_entry_under_the_wrong_index)
 {
-    make(1, 20);
-    make(1, 20);
+    entry_add(1, 20);
+    entry_add(1, 20);
     flush(0);
     raw_begin();
     MDB_val k = raw_key(1, 0);
@@ -389,12 +390,12 @@ Test(store_log, sees_an_entry_in_anothers_place)
     cr_assert_eq(read_first(1), STORE_E_CORRUPT);
 }
 
-/* An interrupted flush may leave rows above what is published: nobody sees them, and the next
- * flush writes over them. */
+/* An interrupted flush may leave rows above the published index. They are invisible, and the next
+ * flush overwrites them. */
 Test(store_log, hides_and_overwrites_leftovers)
 {
     for (int i = 0; i < 6; i++)
-        make(1, 6000);
+        entry_add(1, 6000);
     last_index = 3;
     flush(0);
     raw_begin();

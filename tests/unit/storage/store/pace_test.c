@@ -2,44 +2,44 @@
 
 #include "storage/store/pace.h"
 
-struct resting_io {
+struct pausing_io {
     struct io io;
-    uint64_t rests;
+    uint64_t pauses;
 };
 
-static void rest(struct io *io, uint32_t us)
+static void on_pause(struct io *io, uint32_t us)
 {
     cr_assert_gt(us, 0);
-    ((struct resting_io *)io)->rests++;
+    ((struct pausing_io *)io)->pauses++;
 }
 
-/* Only rests take time. */
+/* Time advances only during pauses. */
 static uint64_t now_us(struct io *io)
 {
-    return ((struct resting_io *)io)->rests * 1000;
+    return ((struct pausing_io *)io)->pauses * 1000;
 }
 
-static const struct io_ops resting_ops = { .pause = rest, .now_us = now_us };
+static const struct io_ops pausing_ops = { .pause = on_pause, .now_us = now_us };
 
-/* Rows of a hundred units: two of them from one rest to the next. */
+/* At 100 work units per row, there is a pause every two rows. */
 enum { ROW = 100 };
 
-static uint64_t rests_of(struct store_pace *p, uint64_t rows)
+static uint64_t pauses_of(struct store_pace *p, uint64_t rows)
 {
-    struct resting_io io = { .io = { .ops = &resting_ops } };
+    struct pausing_io io = { .io = { .ops = &pausing_ops } };
     for (uint64_t i = 0; i < rows; i++)
         store_pace_work(p, &io.io, ROW);
     cr_expect_eq(p->paused_us % 1000, 0);
-    cr_expect_geq(p->paused_us, io.rests * 1000);
-    return io.rests;
+    cr_expect_geq(p->paused_us, io.pauses * 1000);
+    return io.pauses;
 }
 
-static uint64_t rests_of_steps(struct store_pace *p, uint64_t steps)
+static uint64_t pauses_of_steps(struct store_pace *p, uint64_t steps)
 {
-    struct resting_io io = { .io = { .ops = &resting_ops } };
+    struct pausing_io io = { .io = { .ops = &pausing_ops } };
     for (uint64_t i = 0; i < steps; i++)
         store_pace_step(p, &io.io);
-    return io.rests;
+    return io.pauses;
 }
 
 static void demand_set(struct store_pace *p, uint32_t permille)
@@ -47,74 +47,75 @@ static void demand_set(struct store_pace *p, uint32_t permille)
     atomic_store(&p->demand, permille);
 }
 
-Test(store_pace, a_flush_that_nobody_hurries_rests_again_and_again)
+Test(store_pace, unhurried_flush_pauses_regularly)
 {
     struct store_pace p = { 0 };
     store_pace_begin(&p, 2000 * ROW);
-    cr_assert_eq(rests_of(&p, 2000), 1000);
+    cr_assert_eq(pauses_of(&p, 2000), 1000);
 }
 
-Test(store_pace, one_that_is_hurried_never_rests)
+Test(store_pace, hurried_flush_never_pauses)
 {
     struct store_pace p = { 0 };
     demand_set(&p, STORE_PACE_HURRY);
     store_pace_begin(&p, 2000 * ROW);
-    cr_assert_eq(rests_of(&p, 2000), 0);
+    cr_assert_eq(pauses_of(&p, 2000), 0);
 }
 
-Test(store_pace, it_rests_while_it_is_ahead_of_what_fills)
+Test(store_pace, pauses_only_while_ahead_of_demand)
 {
     struct store_pace p = { 0 };
     store_pace_begin(&p, 200 * ROW);
     demand_set(&p, 400);
-    cr_assert_eq(rests_of(&p, 100), 0, "a half is done when a half of the time is gone");
-    cr_assert_eq(rests_of(&p, 20), 10);
+    cr_assert_eq(pauses_of(&p, 100), 0, "no pause until progress catches up with demand");
+    cr_assert_eq(pauses_of(&p, 20), 10);
     demand_set(&p, 600);
-    cr_assert_eq(rests_of(&p, 20), 0);
+    cr_assert_eq(pauses_of(&p, 20), 0);
     demand_set(&p, 800);
-    cr_assert_eq(rests_of(&p, 60), 0);
+    cr_assert_eq(pauses_of(&p, 60), 0);
 }
 
-Test(store_pace, what_is_no_flush_of_a_memtable_does_not_rest)
+Test(store_pace, work_outside_a_flush_never_pauses)
 {
     struct store_pace p = { 0 };
-    cr_assert_eq(rests_of(&p, 1000), 0);
-    cr_assert_eq(rests_of_steps(&p, 10), 0, "a snapshot's rows, on their way to the disk");
+    cr_assert_eq(pauses_of(&p, 1000), 0);
+    cr_assert_eq(pauses_of_steps(&p, 10), 0, "write steps of a snapshot");
     store_pace_begin(&p, 1000 * ROW);
-    cr_assert_gt(rests_of(&p, 500), 0);
-    cr_assert_eq(rests_of_steps(&p, 10), 10);
+    cr_assert_gt(pauses_of(&p, 500), 0);
+    cr_assert_eq(pauses_of_steps(&p, 10), 10);
     store_pace_end(&p);
-    cr_assert_eq(rests_of(&p, 1000), 0);
+    cr_assert_eq(pauses_of(&p, 1000), 0);
 }
 
-/* Or the steps would come in a burst, when by the rows all seems to be done. */
-Test(store_pace, as_many_steps_are_expected_as_in_the_flush_before)
+/* Otherwise the write steps would come in a burst once the rows are done. */
+Test(store_pace, expects_as_many_steps_as_the_previous_flush)
 {
     enum { ROWS = 80, STEPS = 10 }; /* half of the work each */
     struct store_pace p = { .demand = STORE_PACE_HURRY };
     store_pace_begin(&p, (uint64_t)ROWS * ROW);
-    cr_assert_eq(rests_of(&p, ROWS), 0);
-    cr_assert_eq(rests_of_steps(&p, STEPS), 0, "hurried, though it does more than was expected");
+    cr_assert_eq(pauses_of(&p, ROWS), 0);
+    cr_assert_eq(pauses_of_steps(&p, STEPS), 0,
+                 "a hurried flush never pauses, even past its estimate");
     cr_assert_eq(atomic_load(&p.done), 1000, "more was done than expected");
     store_pace_end(&p);
     store_pace_begin(&p, (uint64_t)ROWS * ROW);
-    rests_of(&p, ROWS);
+    pauses_of(&p, ROWS);
     cr_assert_eq(atomic_load(&p.done), 500);
     demand_set(&p, 480);
-    cr_assert_eq(rests_of_steps(&p, 2), 0, "as far as it should be");
+    cr_assert_eq(pauses_of_steps(&p, 2), 0, "on schedule");
     demand_set(&p, 400);
-    cr_assert_eq(rests_of_steps(&p, STEPS - 2), STEPS - 2);
+    cr_assert_eq(pauses_of_steps(&p, STEPS - 2), STEPS - 2);
     cr_assert_eq(atomic_load(&p.done), 1000);
 }
 
-/* What the loop paces proposals by. */
-Test(store_pace, says_how_much_is_done)
+/* The loop uses this to pace proposals. */
+Test(store_pace, reports_its_progress)
 {
     struct store_pace p = { .demand = STORE_PACE_HURRY };
     store_pace_begin(&p, 20 * ROW);
-    rests_of(&p, 5);
-    cr_assert_eq(atomic_load(&p.done), 200, "as of the fourth");
-    rests_of(&p, 15);
+    pauses_of(&p, 5);
+    cr_assert_eq(atomic_load(&p.done), 200, "as of the fourth row");
+    pauses_of(&p, 15);
     cr_assert_eq(atomic_load(&p.done), 1000);
     store_pace_end(&p);
     atomic_store(&p.done, 0);

@@ -1,5 +1,5 @@
-/* Free pages go back to the filesystem, and everything else stays readable: for the next start, for
- * readers of an older state, and for the state that a crash brings back. */
+/* Tests that free pages are returned to the filesystem while everything else stays readable: after
+ * a restart, for readers of an older state, and in the state that a crash restores. */
 #include <criterion/criterion.h>
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -17,7 +17,7 @@ enum { KEYS = 400, VALUE_BYTES = 6000, LMDB_PAGE_BYTES_MAX = 32 << 10 };
 static struct store_rig rig;
 static int64_t revision = 1;
 
-/* LMDB takes the page size of a new file from sysconf. 0: that of the real kernel. */
+/* LMDB takes the page size of a new file from sysconf. 0: use the real page size. */
 static long kernel_page_bytes;
 
 long sysconf(int name)
@@ -88,7 +88,7 @@ static uint64_t rows_hash(MDB_txn *txn, MDB_dbi tree, uint64_t hash)
     return hash;
 }
 
-/* Of all rows that a transaction sees. */
+/* Hashes all rows that a transaction sees. */
 static uint64_t state_hash(MDB_txn *txn)
 {
     const struct store_trees *t = &rig.store->trees;
@@ -118,7 +118,7 @@ static uint64_t disk_bytes(void)
     return store_usage(rig.store).file_bytes;
 }
 
-/* Gives back until nothing more can be. */
+/* Reclaims until nothing is pending. */
 static void reclaim(void)
 {
     struct store_flush f;
@@ -128,7 +128,7 @@ static void reclaim(void)
     } while (f.reclaim_pending);
 }
 
-/* Overwrites all values twice and drops the old ones: two thirds of the file become free. */
+/* Overwrites all values twice and compacts, which frees two thirds of the file. */
 static void make_free_pages(void)
 {
     fill('a');
@@ -152,8 +152,8 @@ static void expect_reclaim_keeps_live_data(void)
     cr_expect_lt(disk_bytes(), before + before / 10);
 }
 
-/* Replaces the store with one that was created on a kernel with this page size. The test goes on
- * with the real kernel's, as it would after the data directory has moved to another machine. */
+/* Replaces the store with one created on a kernel with this page size. The test then continues with
+ * the real page size, as if the data directory had moved to another machine. */
 static void recreate_on_kernel(long page_bytes)
 {
     teardown();
@@ -167,25 +167,25 @@ static void recreate_on_kernel(long page_bytes)
     cr_assert_leq(stat.ms_psize, page_bytes);
 }
 
-Test(store_reclaim, the_file_shrinks_with_pages_of_4_kib)
+Test(store_reclaim, file_shrinks_with_4_kib_pages)
 {
     recreate_on_kernel(4 << 10);
     expect_reclaim_keeps_live_data();
 }
 
-Test(store_reclaim, the_file_shrinks_with_pages_of_16_kib)
+Test(store_reclaim, file_shrinks_with_16_kib_pages)
 {
     recreate_on_kernel(16 << 10);
     expect_reclaim_keeps_live_data();
 }
 
-Test(store_reclaim, the_file_shrinks_with_pages_of_64_kib)
+Test(store_reclaim, file_shrinks_with_64_kib_pages)
 {
     recreate_on_kernel(64 << 10);
     expect_reclaim_keeps_live_data();
 }
 
-Test(store_reclaim, the_smallest_transactions_work_with_large_pages)
+Test(store_reclaim, smallest_transactions_work_with_large_pages)
 {
     recreate_on_kernel(64 << 10);
     rig.options.dirty_bytes_max = STORE_DIRTY_BYTES_MIN;
@@ -194,7 +194,7 @@ Test(store_reclaim, the_smallest_transactions_work_with_large_pages)
     fill('a');
 }
 
-Test(store_reclaim, a_reader_keeps_its_state)
+Test(store_reclaim, open_reader_keeps_its_view)
 {
     fill('a');
     MDB_txn *old = reader();
@@ -208,7 +208,8 @@ Test(store_reclaim, a_reader_keeps_its_state)
     cr_expect_lt(disk_bytes(), held);
 }
 
-/* LMDB has two meta pages. Without the newer one, it opens the state before the last commit. */
+/* Overwrites the newer of LMDB's two meta pages, so that it opens the state before the last
+ * commit. */
 static void lose_last_commit(size_t page_bytes)
 {
     enum { TXN_OFFSET = 16 + 24 + 2 * 48 + 8 }; /* page header, MDB_meta up to mm_txnid */
@@ -228,7 +229,7 @@ static void lose_last_commit(size_t page_bytes)
     close(fd);
 }
 
-Test(store_reclaim, a_crash_finds_the_state_before_it)
+Test(store_reclaim, previous_commit_stays_readable_after_a_crash)
 {
     make_free_pages();
     uint64_t hash = hash_now();

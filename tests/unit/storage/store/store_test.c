@@ -30,7 +30,7 @@ static void teardown(void)
 
 TestSuite(store, .init = setup, .fini = teardown);
 
-/* ---- the environment behind the store's back ---- */
+/* ---- direct access to the environment ---- */
 
 static MDB_env *raw_env;
 static MDB_txn *raw_txn;
@@ -63,13 +63,13 @@ static MDB_val raw_meta_key(void)
     return (MDB_val){ .mv_size = 5, .mv_data = name };
 }
 
-static size_t meta_row_get(uint8_t *row, size_t room)
+static size_t meta_row_get(uint8_t *row, size_t capacity)
 {
     raw_begin();
     MDB_val k = raw_meta_key();
     MDB_val v;
     cr_assert_eq(mdb_get(raw_txn, raw_tree("meta"), &k, &v), 0);
-    cr_assert_leq(v.mv_size, room);
+    cr_assert_leq(v.mv_size, capacity);
     memcpy(row, v.mv_data, v.mv_size);
     size_t size = v.mv_size;
     raw_commit();
@@ -90,7 +90,7 @@ static void meta_row_sum(uint8_t *row, size_t size)
     put_le64(row, checksum(slice_of(row + 8, size - 8), 0));
 }
 
-static void store_make(void)
+static void store_create(void)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
     store_rig_close(&rig);
@@ -98,7 +98,7 @@ static void store_make(void)
 
 /* ---- opening ---- */
 
-Test(store, begins_at_revision_one)
+Test(store, starts_at_revision_one)
 {
     for (int again = 0; again < 2; again++) {
         cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
@@ -131,9 +131,9 @@ static void golden_state_expect(void)
     cr_assert_eq(rig.state.term_starts[1].first_index, 4);
 }
 
-Test(store, writes_this_meta_row)
+Test(store, golden_meta_row)
 {
-    store_make();
+    store_create();
     raw_begin();
     struct store_meta meta = {
         .cluster_id = 0xc1,
@@ -168,20 +168,20 @@ Test(store, writes_this_meta_row)
     cr_assert_eq(rig.state.cluster_hash, 8);
 }
 
-Test(store, refuses_another_clusters)
+Test(store, rejects_a_store_of_another_cluster)
 {
-    store_make();
+    store_create();
     rig.options.cluster_id = 0xc2;
     cr_assert_eq(store_rig_open(&rig), STORE_E_FOREIGN);
     cr_assert_not_null(strstr(rig.error.message, "cluster c1"), "%s", rig.error.message);
     cr_assert_not_null(strstr(rig.error.message, rig.path), "%s", rig.error.message);
     rig.options.cluster_id = STORE_RIG_CLUSTER;
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "and leaves it as it is");
+    cr_assert_eq(store_rig_open(&rig), STORE_OK, "the failed open must not have changed it");
 }
 
-Test(store, refuses_any_other_format)
+Test(store, rejects_any_other_format)
 {
-    store_make();
+    store_create();
     uint8_t row[256];
     size_t size = meta_row_get(row, sizeof row);
     cr_assert_eq(row[16], 0x08);
@@ -196,9 +196,9 @@ Test(store, refuses_any_other_format)
     }
 }
 
-Test(store, slow_sees_each_flipped_bit_of_its_meta_row)
+Test(store, slow_detects_every_bit_flip_in_the_meta_row)
 {
-    store_make();
+    store_create();
     uint8_t row[256];
     size_t size = meta_row_get(row, sizeof row);
     for (size_t bit = 0; bit < size * 8; bit++) {
@@ -209,13 +209,13 @@ Test(store, slow_sees_each_flipped_bit_of_its_meta_row)
     }
     for (size_t cut = 0; cut < size; cut++) {
         meta_row_set(row, cut);
-        cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "cut to %zu", cut);
+        cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "truncated to %zu", cut);
     }
     meta_row_set(row, size);
     cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
 }
 
-Test(store, sees_a_summed_row_that_makes_no_sense)
+Test(store, rejects_an_inconsistent_meta_row)
 {
     static const struct {
         const char *rule;
@@ -232,13 +232,13 @@ Test(store, sees_a_summed_row_that_makes_no_sense)
         { "terms without log",
           { .revision = 1, .term_starts = { { 1, 1 } }, .term_start_count = 1 },
           STORE_E_CORRUPT },
-        { "terms fall",
+        { "decreasing terms",
           { .revision = 1,
             .applied = { 2, 9 },
             .term_starts = { { 2, 1 }, { 1, 5 } },
             .term_start_count = 2 },
           STORE_E_CORRUPT },
-        { "starts fall",
+        { "term starts not increasing",
           { .revision = 1,
             .applied = { 2, 9 },
             .term_starts = { { 1, 5 }, { 2, 5 } },
@@ -251,7 +251,7 @@ Test(store, sees_a_summed_row_that_makes_no_sense)
             .term_start_count = 1 },
           STORE_E_CORRUPT },
     };
-    store_make();
+    store_create();
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct store_meta meta = { .cluster_id = STORE_RIG_CLUSTER,
                                    .count_seed = { 10, 11 },
@@ -264,11 +264,11 @@ Test(store, sees_a_summed_row_that_makes_no_sense)
     }
 }
 
-Test(store, sees_a_missing_row_or_tree)
+Test(store, detects_a_missing_row_or_tree)
 {
     static const char *const names[] = { "log", "rev", "key", "part" };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        store_make();
+        store_create();
         raw_begin();
         cr_assert_eq(mdb_drop(raw_txn, raw_tree(names[i]), 1), 0);
         raw_commit();
@@ -277,7 +277,7 @@ Test(store, sees_a_missing_row_or_tree)
         store_rig_done(&rig);
         store_rig_init(&rig);
     }
-    store_make();
+    store_create();
     raw_begin();
     cr_assert_eq(mdb_drop(raw_txn, raw_tree("meta"), 0), 0);
     raw_commit();
@@ -285,12 +285,13 @@ Test(store, sees_a_missing_row_or_tree)
     raw_begin();
     cr_assert_eq(mdb_drop(raw_txn, raw_tree("meta"), 1), 0);
     raw_commit();
-    cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "with other trees it is no new store");
+    cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT,
+                 "other trees exist, so it is not a new store");
 }
 
-Test(store, refuses_what_is_no_environment)
+Test(store, rejects_a_file_that_is_not_lmdb)
 {
-    store_make();
+    store_create();
     char name[STORE_RIG_PATH_BYTES + 16];
     cr_assert_lt(snprintf(name, sizeof name, "%s/data.mdb", rig.path), (int)sizeof name);
     int fd = open(name, O_WRONLY | O_CLOEXEC);
@@ -301,9 +302,9 @@ Test(store, refuses_what_is_no_environment)
     cr_assert_not_null(strstr(rig.error.message, rig.path), "%s", rig.error.message);
 }
 
-/* The file is named when it is whole: what an earlier start left unfinished is made again, and
- * one that is empty was emptied by something else. */
-Test(store, begins_again_what_was_never_whole)
+/* The file gets its final name only when complete. An unfinished file from an earlier start is
+ * recreated, whereas an empty data.mdb must have been truncated by something else. */
+Test(store, recreates_an_unfinished_file_but_not_an_empty_one)
 {
     char name[STORE_RIG_PATH_BYTES + 16];
     char next[STORE_RIG_PATH_BYTES + 16];
@@ -321,17 +322,17 @@ Test(store, begins_again_what_was_never_whole)
     cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "%s", rig.error.message);
 }
 
-/* Where the file ends the map is SIGBUS, unless the open sees to it. */
-Test(store, a_file_cut_short_is_damage)
+/* Reading the map past the end of the file would raise SIGBUS, so the open must detect this. */
+Test(store, truncated_file_is_corruption)
 {
-    store_make();
+    store_create();
     char path[STORE_RIG_PATH_BYTES + 16];
     cr_assert_gt(snprintf(path, sizeof path, "%s/data.mdb", rig.path), 0);
-    cr_assert_eq(truncate(path, 2 * 4096), 0); /* the two meta pages are left */
+    cr_assert_eq(truncate(path, 2 * 4096), 0); /* only the two meta pages remain */
     cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "%s", rig.error.message);
 }
 
-Test(store, says_which_directory_cannot_be_made)
+Test(store, reports_which_directory_cannot_be_created)
 {
     memcpy(rig.path + strlen(rig.path) - strlen("store"), "n/one", sizeof "n/one");
     cr_assert_eq(store_rig_open(&rig), STORE_E_IO);
@@ -339,8 +340,8 @@ Test(store, says_which_directory_cannot_be_made)
     cr_assert_not_null(strstr(rig.error.message, "No such file"), "%s", rig.error.message);
 }
 
-/* A child that has the store open, with a reader or without, and says so; then it waits for its
- * end, which is no later than this test's. */
+/* Forks a child that opens the store, optionally starts a read transaction, and then waits to be
+ * killed. It does not outlive this test. */
 static pid_t child_open(bool reads)
 {
     int pipe_fds[2];
@@ -372,22 +373,22 @@ static void child_kill(pid_t child)
     cr_assert(WIFSIGNALED(status));
 }
 
-/* A reader of a process that was killed pins free pages for ever. While some other process (a
- * tool that inspects) has the environment open, LMDB itself does not forget it. */
-Test(store, clears_readers_of_the_dead)
+/* A reader left by a killed process pins free pages forever. LMDB does not clear it as long as
+ * another process, such as an inspection tool, has the environment open. */
+Test(store, clears_readers_of_dead_processes)
 {
-    store_make();
+    store_create();
     pid_t inspecting = child_open(false);
     pid_t reading = child_open(true);
     child_kill(reading);
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     int dead;
     cr_assert_eq(mdb_reader_check(store_handles(rig.store).env, &dead), 0);
-    cr_assert_eq(dead, 0, "none is left to clear");
+    cr_assert_eq(dead, 0, "no stale reader may remain");
     child_kill(inspecting);
 }
 
-Test(store, knows_its_size)
+Test(store, reports_its_size)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     struct store_usage usage = store_usage(rig.store);
@@ -396,7 +397,7 @@ Test(store, knows_its_size)
     cr_assert_gt(usage.in_use_bytes, 0);
 }
 
-Test(store, maps_the_codes_of_lmdb)
+Test(store, maps_lmdb_error_codes)
 {
     static const struct {
         int code;

@@ -4,7 +4,7 @@
 
 enum { FIRST = 1000, STEPS = 10000 };
 
-Test(ahead, a_straight_walk_finds_its_pages_asked_for_once)
+Test(ahead, sequential_scan_requests_each_page_once)
 {
     for (uintptr_t stride = 1; stride <= AHEAD_STEP_PAGES; stride++) {
         struct ahead a = { 0 };
@@ -12,12 +12,12 @@ Test(ahead, a_straight_walk_finds_its_pages_asked_for_once)
         for (uintptr_t i = 0; i < STEPS; i++) {
             uintptr_t page = FIRST + i * stride;
             cr_assert(i <= AHEAD_STEPS || page < end, "stride %zu, step %zu", stride, i);
-            struct ahead_pages asked = ahead_step(&a, page);
-            cr_assert_eq(ahead_step(&a, page).count, 0, "another row of the same page");
-            if (asked.count == 0)
+            struct ahead_pages requested = ahead_step(&a, page);
+            cr_assert_eq(ahead_step(&a, page).count, 0, "another row on the same page");
+            if (requested.count == 0)
                 continue;
-            cr_assert(end == 0 || asked.first == end);
-            end = asked.first + asked.count;
+            cr_assert(end == 0 || requested.first == end);
+            end = requested.first + requested.count;
             cr_assert_leq(end, page + AHEAD_PAGES_MAX);
             calls++;
         }
@@ -25,7 +25,7 @@ Test(ahead, a_straight_walk_finds_its_pages_asked_for_once)
     }
 }
 
-Test(ahead, a_walk_that_jumps_asks_for_nothing)
+Test(ahead, non_sequential_scan_requests_nothing)
 {
     struct ahead far = { 0 }, back = { 0 }, short_runs = { 0 };
     for (uintptr_t i = 0; i < STEPS; i++) {

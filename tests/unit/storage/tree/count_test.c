@@ -12,20 +12,20 @@
 
 enum { POOL = 4000, KEY_BYTES_MAX = 1200 };
 
-/* Keys that may live, ascending. Every third or so is drawn until it is a boundary, so that there
- * are many on each level; some are as long as one can be, and longer. */
+/* A sorted pool of candidate keys. About a third are redrawn until they are boundaries, so that
+ * each level has many. Some keys have the maximum boundary length, or exceed it. */
 struct pool_key {
     size_t size;
     uint8_t bytes[KEY_BYTES_MAX];
-    int64_t version; /* 0: dead */
+    int64_t version; /* 0: not live */
 };
 
 static struct store_rig rig;
 static struct pool_key *pool[POOL];
-static struct prng chance;
+static struct prng prng;
 static int64_t revision;
 static struct memtable *memtable;
-static struct hash_seed seed; /* the one that the rig's store gets */
+static struct hash_seed seed; /* the seed that the rig's store will get */
 
 static struct slice pool_slice(size_t i)
 {
@@ -43,32 +43,33 @@ static void key_draw(struct pool_key *k)
 {
     static const size_t sizes[] = { 4, 5, 8, 12, 20, 447, 448, 449, 500, 501, 900 };
     memset(k, 0, sizeof *k);
-    k->size = sizes[prng_below(&chance, prng_below(&chance, 8) == 0 ? 11 : 5)];
-    put_be32(k->bytes, (uint32_t)prng_next(&chance));
-    if (k->size > 8) /* late differences */
-        put_be32(k->bytes + k->size - 4, (uint32_t)prng_next(&chance));
+    k->size = sizes[prng_below(&prng, prng_below(&prng, 8) == 0 ? 11 : 5)];
+    put_be32(k->bytes, (uint32_t)prng_next(&prng));
+    if (k->size > 8) /* differences near the end */
+        put_be32(k->bytes + k->size - 4, (uint32_t)prng_next(&prng));
 }
 
-static void pool_make(void)
+static void pool_fill(void)
 {
     for (size_t i = 0; i < POOL; i++) {
         pool[i] = calloc(1, sizeof **pool);
-        int wanted = i % 3 == 0 ? (int)(i / 3 % 4) - 1 : COUNT_TREE_NONE;
+        int level_min = i % 3 == 0 ? (int)(i / 3 % 4) - 1 : COUNT_TREE_NONE;
         do
             key_draw(pool[i]);
-        while (wanted >= 0 && count_tree_level_of(seed, slice_of(pool[i]->bytes, pool[i]->size)) <
-                                  (pool[i]->size > 500 ? COUNT_TREE_NONE : wanted));
+        while (level_min >= 0 &&
+               count_tree_level_of(seed, slice_of(pool[i]->bytes, pool[i]->size)) <
+                   (pool[i]->size > 500 ? COUNT_TREE_NONE : level_min));
     }
     qsort(pool, POOL, sizeof pool[0], pool_compare);
 }
 
 static void setup(void)
 {
-    chance = prng_seeded(5);
+    prng = prng_seeded(5);
     revision = 1;
     store_rig_init(&rig);
     seed = hash_seed_random(rig.options.io);
-    pool_make();
+    pool_fill();
     memtable = memtable_new(hash_seed_fixed(1));
 }
 
@@ -84,7 +85,7 @@ TestSuite(count_tree, .init = setup, .fini = teardown);
 
 /* ---- rows ---- */
 
-Test(count_tree, rows_are_these_bytes)
+Test(count_tree, golden_rows)
 {
     static const struct {
         struct count_row row;
@@ -127,8 +128,9 @@ Test(count_tree, rows_are_these_bytes)
     }
 }
 
-/* Part of the format: a store that was written with other boundaries would be miscounted. */
-Test(count_tree, boundaries_are_these_keys)
+/* The boundaries are part of the format: a store written with different ones would be
+ * miscounted. */
+Test(count_tree, golden_boundaries)
 {
     size_t counts[COUNT_TREE_LEVELS] = { 0 };
     size_t first[COUNT_TREE_LEVELS] = { 0 };
@@ -156,7 +158,7 @@ Test(count_tree, boundaries_are_these_keys)
     cr_assert_eq(count_tree_level_of(seed, slice_of(long_key, sizeof long_key)), COUNT_TREE_NONE);
 }
 
-/* ---- against the keys ---- */
+/* ---- checks against the live keys ---- */
 
 static void change(size_t i, bool lives)
 {
@@ -193,25 +195,25 @@ static uint64_t count_between(size_t from, size_t to)
     return count;
 }
 
-/* Any two keys, or what lies a little before and behind them. */
+/* Checks the count between two random keys, sometimes with an open or inclusive end. */
 static void count_check(struct count_tree_reader *r)
 {
-    size_t from = prng_below(&chance, POOL);
-    size_t to = from + prng_below(&chance, prng_below(&chance, 2) == 0 ? 40 : POOL);
-    bool is_open = to >= POOL || prng_below(&chance, 8) == 0;
+    size_t from = prng_below(&prng, POOL);
+    size_t to = from + prng_below(&prng, prng_below(&prng, 2) == 0 ? 40 : POOL);
+    bool is_open = to >= POOL || prng_below(&prng, 8) == 0;
     if (is_open)
         to = POOL;
-    if (prng_below(&chance, 8) == 0)
+    if (prng_below(&prng, 8) == 0)
         from = 0;
-    uint8_t behind[KEY_BYTES_MAX + 1] = { 0 };
+    uint8_t successor[KEY_BYTES_MAX + 1] = { 0 };
     struct key_interval keys = { .start = from == 0 && to % 2 == 0 ? (struct slice){ 0 }
                                                                    : pool_slice(from),
                                  .end_is_open = is_open };
     if (!is_open) {
         keys.end = pool_slice(to);
-        if (prng_below(&chance, 3) == 0) { /* just behind it: it is counted */
-            memcpy(behind, keys.end.data, keys.end.size);
-            keys.end = slice_of(behind, keys.end.size + 1);
+        if (prng_below(&prng, 3) == 0) { /* make the end inclusive */
+            memcpy(successor, keys.end.data, keys.end.size);
+            keys.end = slice_of(successor, keys.end.size + 1);
             to++;
         }
     }
@@ -223,7 +225,7 @@ static void count_check(struct count_tree_reader *r)
     cr_assert_eq(count_tree_count(r, &keys, &count, &known), STORE_OK);
     cr_assert(known);
     cr_assert_eq(count, count_between(from, to), "%zu to %zu: %lu", from, to, count);
-    r->steps_max = prng_below(&chance, 30);
+    r->steps_max = prng_below(&prng, 30);
     cr_assert_eq(count_tree_count(r, &keys, &count, &known), STORE_OK);
     cr_assert(!known || count == count_between(from, to));
 }
@@ -246,20 +248,20 @@ static void counts_check(int times)
 static void random_flushes(int flushes)
 {
     for (int i = 0; i < flushes; i++) {
-        uint64_t changes = prng_below(&chance, prng_below(&chance, 2) == 0 ? 30 : POOL);
-        uint64_t lives = prng_below(&chance, 4); /* more are born, or more die */
-        size_t first = prng_below(&chance, POOL);
-        size_t span = prng_below(&chance, 2) == 0 ? 200 : POOL;
+        uint64_t changes = prng_below(&prng, prng_below(&prng, 2) == 0 ? 30 : POOL);
+        uint64_t lives = prng_below(&prng, 4); /* bias towards puts or deletes */
+        size_t first = prng_below(&prng, POOL);
+        size_t span = prng_below(&prng, 2) == 0 ? 200 : POOL;
         for (uint64_t c = 0; c < changes; c++)
-            change((first + prng_below(&chance, span)) % POOL, prng_below(&chance, 4) <= lives);
-        flush(prng_below(&chance, 3) == 0 ? revision - (int64_t)prng_below(&chance, 500) : 0);
+            change((first + prng_below(&prng, span)) % POOL, prng_below(&prng, 4) <= lives);
+        flush(prng_below(&prng, 3) == 0 ? revision - (int64_t)prng_below(&prng, 500) : 0);
         counts_check(200);
         if (i % 7 == 0)
             store_rig_reopen(&rig);
     }
 }
 
-Test(count_tree, slow_counts_what_lives_whatever_is_flushed)
+Test(count_tree, slow_counts_live_keys_across_random_flushes)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     struct error error;
@@ -276,8 +278,8 @@ Test(count_tree, slow_counts_with_small_transactions)
     random_flushes(20);
 }
 
-/* All keys in order, all gone again in the other, all at once. */
-Test(count_tree, comes_and_goes)
+/* Adds all keys in ascending order, deletes them in descending order, then changes all at once. */
+Test(count_tree, counts_survive_bulk_inserts_and_deletes)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     for (size_t i = 0; i < POOL; i++) {
@@ -312,7 +314,7 @@ static uint64_t other_random(struct io *io)
     return 12345;
 }
 
-/* From now on the rig's io gives other random numbers. */
+/* Makes the rig's io return different random numbers from now on. */
 static void randomness_change(void)
 {
     static struct io_ops ops;
@@ -333,7 +335,7 @@ static size_t row_count(void)
 }
 
 /* Rewrites the meta row without a seed. */
-static void seed_forget(void)
+static void seed_clear(void)
 {
     MDB_txn *txn;
     MDB_dbi dbi;
@@ -349,14 +351,14 @@ static void seed_forget(void)
     arena_done(&arena);
 }
 
-Test(count_tree, keeps_its_seed_and_needs_one)
+Test(count_tree, seed_is_persistent_and_required)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     random_flushes(2);
     randomness_change();
     store_rig_reopen(&rig);
     cr_assert_eq(store_handles(rig.store).count_seed.k0, seed.k0);
-    seed_forget();
+    seed_clear();
     store_rig_close(&rig);
     cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT);
 }
@@ -380,9 +382,9 @@ Test(count_tree, keys_chosen_against_one_seed_form_short_blocks_under_another)
     cr_expect_gt(row_count(), KEYS / 64);
 }
 
-/* ---- records that cannot be ---- */
+/* ---- impossible records ---- */
 
-Test(count_tree, a_change_that_cannot_be_is_corruption)
+Test(count_tree, impossible_change_is_corruption)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     size_t boundary = 0;

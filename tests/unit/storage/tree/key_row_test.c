@@ -50,8 +50,8 @@ static void golden_expect(struct key_tree_place place, const struct kv_record *r
     decode_expect(&key, slice_of(row, size), record);
 }
 
-/* On disk (I12). The rows were made by another program, from the layout. */
-Test(key_tree_row, bytes_are_the_golden_ones)
+/* The on-disk format (I12). These rows were generated independently from the documented layout. */
+Test(key_tree_row, golden_bytes)
 {
     static const char put_key[] = "\0k\0ey\0\xff\xff\xff\xff\xff\xff\xff\xf8";
     static const char put_row[] =
@@ -74,20 +74,20 @@ Test(key_tree_row, bytes_are_the_golden_ones)
                   &gone, gone_key, sizeof gone_key - 1, gone_row, sizeof gone_row - 1);
 }
 
-Test(key_tree_row, golden_bytes_of_the_usual_and_of_the_longest)
+Test(key_tree_row, golden_bytes_of_a_typical_and_the_longest_row)
 {
-    static const char usual_key[] = "\0key\0\xff\xff\xff\xff\xff\xf0\xbd\xbf";
-    static const char usual_row[] =
+    static const char typical_key[] = "\0key\0\xff\xff\xff\xff\xff\xf0\xbd\xbf";
+    static const char typical_row[] =
         "\x02\0\0\x80\x02\xe8\x07\xac\x02\x08\x07\x06\x05\x04\x03\x02\x01\x40\xad\x7e\x72";
-    struct kv_record usual = { .mod = { .main = 1000000 },
-                               .create_revision = 999000,
-                               .version = 300,
-                               .value_bytes = 256,
-                               .sum = 0x0102030405060708 };
-    golden_expect((struct key_tree_place){ .segment = slice_of_text("key"),
-                                           .kind = KEY_TREE_RECORD,
-                                           .revision = 1000000 },
-                  &usual, usual_key, sizeof usual_key - 1, usual_row, sizeof usual_row - 1);
+    struct kv_record typical = { .mod = { .main = 1000000 },
+                                 .create_revision = 999000,
+                                 .version = 300,
+                                 .value_bytes = 256,
+                                 .sum = 0x0102030405060708 };
+    golden_expect(
+        (struct key_tree_place){
+            .segment = slice_of_text("key"), .kind = KEY_TREE_RECORD, .revision = 1000000 },
+        &typical, typical_key, sizeof typical_key - 1, typical_row, sizeof typical_row - 1);
 
     static const char longest_key[] = "\0k\0\xff\xff\xff\xff\xff\xff\xff\xfe";
     static const char longest_row[KEY_TREE_RECORD_ROW_BYTES_MAX + 1] =
@@ -105,7 +105,7 @@ Test(key_tree_row, golden_bytes_of_the_usual_and_of_the_longest)
         &longest, longest_key, sizeof longest_key - 1, longest_row, sizeof longest_row - 1);
 }
 
-Test(key_tree_row, a_layers_bytes_are_the_golden_ones)
+Test(key_tree_row, golden_bytes_of_a_layer)
 {
     static const char want[] = "\x01\0\0\0\x02\x01\0\0\0\0\0\0\xfc\x09\x6b\xca";
     uint8_t segment[KEY_TREE_SEGMENT_BYTES];
@@ -121,7 +121,7 @@ Test(key_tree_row, a_layers_bytes_are_the_golden_ones)
     cr_assert_eq(id, 0x0102);
 }
 
-Test(key_tree_row, decodes_what_it_encoded)
+Test(key_tree_row, round_trip)
 {
     struct key_tree_row_key key = encoded((struct key_tree_place){
         .layer = 3, .segment = slice_of("a\0", 2), .kind = KEY_TREE_RECORD, .revision = 7 });
@@ -136,7 +136,7 @@ Test(key_tree_row, decodes_what_it_encoded)
     decode_expect(&key, slice_of(row, size), &put);
 }
 
-/* In each bit of the row and of its key, and at each length. */
+/* Checks that every bit flip in the row or its key, and every truncation, is detected. */
 static void damage_expect(struct key_tree_row_key *key, const uint8_t *row, size_t size)
 {
     uint8_t bytes[KEY_TREE_RECORD_ROW_BYTES_MAX];
@@ -160,7 +160,7 @@ static void damage_expect(struct key_tree_row_key *key, const uint8_t *row, size
     cr_assert_eq(key_tree_record_decode(key_slice(key), slice_of(bytes, size), &record), STORE_OK);
 }
 
-Test(key_tree_row, every_flipped_bit_and_every_cut_is_noticed)
+Test(key_tree_row, detects_every_bit_flip_and_truncation)
 {
     struct key_tree_row_key key = encoded((struct key_tree_place){
         .segment = slice_of("k\0ey", 4), .kind = KEY_TREE_RECORD, .revision = 7 });
@@ -173,7 +173,7 @@ Test(key_tree_row, every_flipped_bit_and_every_cut_is_noticed)
     }
 }
 
-Test(key_tree_row, one_kind_of_row_in_the_place_of_the_other_is_refused)
+Test(key_tree_row, rejects_a_row_of_the_wrong_kind)
 {
     struct key_tree_row_key key = encoded((struct key_tree_place){
         .segment = slice_of_text("key"), .kind = KEY_TREE_RECORD, .revision = 7 });
@@ -188,12 +188,12 @@ Test(key_tree_row, one_kind_of_row_in_the_place_of_the_other_is_refused)
         STORE_E_CORRUPT);
 }
 
-/* A row that is whole, but of a format that came later. */
-Test(key_tree_row, a_newer_format_is_named_so)
+/* Valid rows in an unknown format. */
+Test(key_tree_row, reports_a_newer_format)
 {
     static const uint8_t key[] = { 0, 'k', 0, 255, 255, 255, 255, 255, 255, 255, 250 };
-    /* Format 3; format 1 with flag 2; format 2 with flag 4; each with its checksum, by another
-     * program. */
+    /* Format 3, format 1 with flag 2, and format 2 with flag 4, each with an independently computed
+     * checksum. */
     static const uint8_t rows[][8] = { { 0x03, 0x00, 0x00, 0x00, 0xe1, 0x15, 0x80, 0x44 },
                                        { 0x01, 0x02, 0x00, 0x00, 0x5f, 0x4d, 0x9a, 0xf3 },
                                        { 0x02, 0x04, 0x00, 0x00, 0x2b, 0x6f, 0x78, 0xf4 } };
@@ -202,14 +202,14 @@ Test(key_tree_row, a_newer_format_is_named_so)
         cr_assert_eq(key_tree_record_decode(slice_of(key, sizeof key),
                                             slice_of(rows[i], sizeof rows[i]), &record),
                      STORE_E_VERSION);
-    /* Of format 2, whole, and too short. */
+    /* Format 2 with a valid checksum, but too short. */
     static const uint8_t cut[] = { 0x02, 0x00, 0x00, 0x00, 0x89, 0x00, 0x4e, 0xca };
     cr_assert_eq(
         key_tree_record_decode(slice_of(key, sizeof key), slice_of(cut, sizeof cut), &record),
         STORE_E_CORRUPT);
 }
 
-Test(key_tree_row, refuses_keys_that_are_not_its_own)
+Test(key_tree_row, rejects_malformed_row_keys)
 {
     static const struct {
         const char *what;
@@ -219,7 +219,7 @@ Test(key_tree_row, refuses_keys_that_are_not_its_own)
         { "empty", "", 0 },
         { "no suffix", "\0abcdefgh", 9 },
         { "unknown layer tag", "\2abcdefghijklmnopqrs", 20 },
-        { "child layer cut short", "\1\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 17 },
+        { "truncated child layer", "\1\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 17 },
         { "unknown kind", "\0k\2\0\0\0\0\0\0\0\0", 11 },
         { "layer of a short segment", "\0k\1\0\0\0\0\0\0\0\0", 11 },
         { "negative revision", "\0k\0\0\0\0\0\0\0\0\0", 11 },
@@ -236,8 +236,8 @@ Test(key_tree_row, refuses_keys_that_are_not_its_own)
                  "a segment that is too long");
 }
 
-/* LMDB asks the comparator about any bytes that are in a page, damaged ones too. */
-Test(key_tree_row, the_order_is_total_over_any_bytes)
+/* LMDB calls the comparator on whatever bytes are in a page, including damaged ones. */
+Test(key_tree_row, order_is_total_over_any_bytes)
 {
     enum { COUNT = 120 };
     struct prng p = prng_seeded(4);
@@ -262,8 +262,8 @@ Test(key_tree_row, the_order_is_total_over_any_bytes)
     }
 }
 
-/* Each place stands before all that follow. */
-Test(key_tree_row, places_are_in_the_order_of_the_walk)
+/* The positions are listed in ascending order. */
+Test(key_tree_row, row_keys_sort_in_scan_order)
 {
     uint8_t long_segment[KEY_TREE_SEGMENT_BYTES] = { 'a' };
     struct slice full_segment = slice_of(long_segment, sizeof long_segment);

@@ -18,7 +18,7 @@ static struct slice key_slice(const struct key_tree_row_key *key)
     return slice_of(key->bytes, key->size);
 }
 
-/* A put, the one before it, a put with a lease, a deletion; newest first. */
+/* Newest first: two consecutive puts, a put with a lease, and a delete. */
 static const struct kv_record four[] = {
     { .mod = { 300, 0 }, .create_revision = 100, .version = 4, .value_bytes = 256, .sum = 0x11 },
     { .mod = { 299, 2 }, .create_revision = 100, .version = 3, .value_bytes = 1, .sum = 0x22 },
@@ -48,7 +48,7 @@ static void run_expect(const struct kv_record *records, size_t count)
         record_expect_numbers(&run.records[i], &records[i]);
 }
 
-Test(key_tree_run, bytes_are_the_golden_ones)
+Test(key_tree_run, golden_bytes)
 {
     struct key_tree_row_key key = key_at(98);
     uint8_t row[KEY_TREE_RUN_ROW_BYTES_MAX];
@@ -59,7 +59,7 @@ Test(key_tree_run, bytes_are_the_golden_ones)
     run_expect(four, FOUR);
 }
 
-Test(key_tree_run, one_record_has_the_row_that_it_always_had)
+Test(key_tree_run, single_record_uses_the_plain_row_format)
 {
     struct key_tree_row_key key = key_at(300);
     uint8_t row[KEY_TREE_RUN_ROW_BYTES_MAX];
@@ -70,7 +70,7 @@ Test(key_tree_run, one_record_has_the_row_that_it_always_had)
     run_expect(four, 1);
 }
 
-Test(key_tree_run, the_largest_numbers_fit)
+Test(key_tree_run, largest_numbers_fit)
 {
     struct kv_record records[KEY_TREE_RUN_MAX];
     for (int i = 0; i < KEY_TREE_RUN_MAX; i++)
@@ -103,7 +103,7 @@ static enum store_err decode(struct slice row)
     return key_tree_run_decode(key_slice(&key), row, 98, &run);
 }
 
-Test(key_tree_run, every_flipped_bit_and_every_cut_is_noticed)
+Test(key_tree_run, detects_every_bit_flip_and_truncation)
 {
     struct key_tree_row_key key = key_at(98);
     uint8_t row[KEY_TREE_RUN_ROW_BYTES_MAX];
@@ -114,12 +114,12 @@ Test(key_tree_run, every_flipped_bit_and_every_cut_is_noticed)
         row[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
     for (size_t cut = 0; cut < size; cut++)
-        cr_assert_eq(decode(slice_of(row, cut)), STORE_E_CORRUPT, "cut at %zu", cut);
+        cr_assert_eq(decode(slice_of(row, cut)), STORE_E_CORRUPT, "truncated to %zu", cut);
     cr_assert_eq(decode(slice_of(row, size)), STORE_OK);
 }
 
-/* Behind its checksum a run still has one form, and holds what its key says. */
-Test(key_tree_run, another_form_is_refused)
+/* Even with a valid checksum, a run must be canonical and must match its key. */
+Test(key_tree_run, rejects_non_canonical_encodings)
 {
     static const struct {
         size_t offset;
@@ -128,14 +128,14 @@ Test(key_tree_run, another_form_is_refused)
     } cases[] = {
         { 1, 0, "no record" },
         { 1, 1, "one record" },
-        { 1, 3, "more bytes" },
-        { 1, 5, "too few" },
-        { 1, 33, "too many" },
-        { 2, 4, "the first has none before it" },
+        { 1, 3, "trailing bytes" },
+        { 1, 5, "too few bytes" },
+        { 1, 33, "too many records" },
+        { 2, 4, "the first record has no predecessor" },
         { 2, 8, "an unknown flag" },
-        { 3, 0xcb, "does not end at the oldest" },
-        { 19, 0, "that put was the one before" },
-        { 19, 6, "its lease is the newer one's" },
+        { 3, 0xcb, "does not end at the oldest revision" },
+        { 19, 0, "consecutive put encoded in full" },
+        { 19, 6, "explicit lease on a consecutive put" },
         { 20, 0, "the same revision twice" },
     };
     struct key_tree_row_key key = key_at(98);

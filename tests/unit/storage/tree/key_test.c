@@ -9,7 +9,7 @@
 
 enum { KEYS = 70, SEGMENT = KEY_TREE_SEGMENT_BYTES, RECORDS_MAX = 4000 };
 
-/* ---- the model: what the tree should hold, by key, then newest first ---- */
+/* ---- the model: the expected records, by key and then newest first ---- */
 
 static uint8_t *key_bytes[KEYS];
 static size_t key_sizes[KEYS];
@@ -21,8 +21,9 @@ static struct slice key_of(size_t i)
     return slice_of(key_bytes[i], key_sizes[i]);
 }
 
-/* Segments that agree but for their ends, and tails of telling lengths behind up to three. */
-static void keys_make(struct prng *p)
+/* Generates keys of up to three segments that differ only in their last byte, followed by a tail of
+ * a boundary length. */
+static void keys_generate(struct prng *p)
 {
     static const size_t tails[] = { 0, 1, 2, 3, 9, SEGMENT - 1, SEGMENT };
     for (size_t i = 0; i < KEYS; i++) {
@@ -49,7 +50,7 @@ static void keys_free(void)
     model_count = 0;
 }
 
-/* The first record at or after (key, revision). */
+/* Returns the index of the first record at or after (key, revision). */
 static size_t model_seek(struct slice key, int64_t revision)
 {
     size_t i = 0;
@@ -76,7 +77,7 @@ static void model_remove(size_t at)
     memmove(&model[at], &model[at + 1], (model_count - at) * sizeof model[0]);
 }
 
-/* Of the model from `at` on, the next that a walk gives. */
+/* Returns the index of the next record, from `at` on, that a scan should return. */
 static size_t model_settle(size_t at, int64_t revision, bool every_version,
                            const struct kv_record *last)
 {
@@ -108,7 +109,7 @@ static struct kv_record record_draw(struct prng *p, struct slice key, int64_t ma
     return r;
 }
 
-/* ---- checks against it ---- */
+/* ---- checks against the model ---- */
 
 static void check_get(struct tree_env *t, struct slice key, int64_t revision)
 {
@@ -142,7 +143,7 @@ static void check_walk(struct tree_env *t, struct slice start, int64_t revision,
     key_tree_cursor_close(c);
 }
 
-/* Tells of each record before it goes: those of the model, newest first. */
+/* Called before each record is removed. The records must match the model, newest first. */
 static enum store_err on_removed(void *owner, const struct kv_record *record)
 {
     size_t *at = owner;
@@ -157,10 +158,11 @@ static void prune(struct tree_env *t, struct slice key, int64_t below, bool at)
     size_t first = model_seek(key, at ? below : below - 1);
     size_t next = first;
     cr_assert_eq(key_tree_prune(t->txn, t->dbi, key, below, at, on_removed, &next), STORE_OK);
-    cr_assert(first == model_count || !slice_equal(model[first].key, key), "some are left");
+    cr_assert(first == model_count || !slice_equal(model[first].key, key),
+              "records remain after the prune");
 }
 
-/* Changes of one key, newest first; some are the puts after each other that they mostly are. */
+/* Draws changes of one key, newest first. Most are consecutive puts, as in practice. */
 static size_t run_draw(struct prng *p, struct slice key, int64_t *main, struct kv_record *ret)
 {
     size_t count = 1 + prng_below(p, prng_below(p, 4) == 0 ? KEY_TREE_RUN_MAX : 4);
@@ -178,7 +180,7 @@ static size_t run_draw(struct prng *p, struct slice key, int64_t *main, struct k
     return count;
 }
 
-/* What an interrupted flush may have left of a run: rows of part of it, in any runs. */
+/* Writes what an interrupted flush may have left: parts of a run, split into arbitrary rows. */
 static void leftovers_put(struct prng *p, struct tree_env *t, const struct kv_record *records,
                           size_t count)
 {
@@ -205,7 +207,7 @@ static void run_seed(uint64_t seed)
     struct prng p = prng_seeded(seed);
     struct tree_env t;
     tree_env_init(&t);
-    keys_make(&p);
+    keys_generate(&p);
     int64_t main = 1;
     for (int step = 0; step < 1500; step++) {
         struct slice key = key_of(prng_below(&p, prng_below(&p, 2) == 0 ? 5 : KEYS));
@@ -226,12 +228,12 @@ static void run_seed(uint64_t seed)
     for (size_t i = 0; i < KEYS; i++)
         prune(&t, key_of(i), main, true);
     cr_assert_eq(model_count, 0);
-    cr_assert_eq(tree_env_rows(&t), 0, "layers go with their last record");
+    cr_assert_eq(tree_env_rows(&t), 0, "layers are removed with their last record");
     keys_free();
     tree_env_done(&t);
 }
 
-Test(key_tree, slow_agrees_with_a_sorted_array_over_random_steps)
+Test(key_tree, slow_matches_a_sorted_array_over_random_steps)
 {
     for (uint64_t seed = 1; seed <= 6; seed++)
         run_seed(seed);
@@ -251,7 +253,7 @@ static void put_plain(struct tree_env *t, struct slice key, int64_t main)
     model_put(&record);
 }
 
-Test(key_tree, the_same_record_again_changes_nothing)
+Test(key_tree, put_is_idempotent)
 {
     struct tree_env t;
     tree_env_init(&t);
@@ -268,7 +270,7 @@ Test(key_tree, the_same_record_again_changes_nothing)
     tree_env_done(&t);
 }
 
-/* Every prefix of one key whose length is at or beside a boundary of segments. */
+/* Uses every prefix of one key whose length is at or next to a segment boundary. */
 Test(key_tree, keys_that_are_prefixes_of_each_other_stay_in_order)
 {
     struct tree_env t;
@@ -290,9 +292,9 @@ Test(key_tree, keys_that_are_prefixes_of_each_other_stay_in_order)
     tree_env_done(&t);
 }
 
-/* 1.5 MiB is the default limit of a request: 3,511 layers. Two that differ in the last byte, one
- * that leaves them halfway, and one that follows. */
-Test(key_tree, takes_keys_of_a_megabyte_and_a_half)
+/* 1.5 MiB, the default request limit, takes 3,511 layers. Two of the keys differ in the last byte,
+ * one diverges halfway, and a short one sorts after them. */
+Test(key_tree, accepts_keys_of_the_maximum_request_size)
 {
     enum { KEY_BYTES = 3 << 19 };
     struct tree_env t;
@@ -320,13 +322,13 @@ Test(key_tree, takes_keys_of_a_megabyte_and_a_half)
         prune(&t, slice_of(key[i], KEY_BYTES), 99, true);
         prune(&t, slice_of(key[i], KEY_BYTES / 4 * 3), 99, true);
     }
-    cr_assert_eq(tree_env_rows(&t), 1, "the short key alone is left");
+    cr_assert_eq(tree_env_rows(&t), 1, "only the short key may remain");
     for (int i = 0; i < 3; i++)
         free(key[i]);
     tree_env_done(&t);
 }
 
-Test(key_tree, a_cursor_walks_again_after_a_renewal)
+Test(key_tree, cursor_can_be_reused_after_renewal)
 {
     struct tree_env t;
     tree_env_init(&t);
@@ -355,7 +357,7 @@ Test(key_tree, a_cursor_walks_again_after_a_renewal)
 
 /* ---- damage ---- */
 
-/* Changes one byte of the row of a place, checksum untouched. */
+/* Flips a bit in the row at this position without updating its checksum. */
 static void damage(struct tree_env *t, struct key_tree_place place, size_t offset)
 {
     struct key_tree_row_key key;
@@ -392,7 +394,7 @@ static enum store_err removed_anything(void *owner, const struct kv_record *reco
     return STORE_OK;
 }
 
-Test(key_tree, a_damaged_record_is_reported_by_every_way_to_it)
+Test(key_tree, every_access_path_reports_a_damaged_record)
 {
     struct tree_env t;
     tree_env_init(&t);
@@ -414,7 +416,7 @@ Test(key_tree, a_damaged_record_is_reported_by_every_way_to_it)
     tree_env_done(&t);
 }
 
-Test(key_tree, a_damaged_layer_is_reported_by_every_way_to_it)
+Test(key_tree, every_access_path_reports_a_damaged_layer)
 {
     struct tree_env t;
     tree_env_init(&t);
@@ -435,7 +437,7 @@ Test(key_tree, a_damaged_layer_is_reported_by_every_way_to_it)
     tree_env_done(&t);
 }
 
-/* Puts a whole row that names `child` as the layer of a segment in `parent`. */
+/* Writes a valid row that makes `child` the layer of a segment in `parent`. */
 static void layer_put(struct tree_env *t, uint64_t parent, struct slice segment, uint64_t child)
 {
     struct key_tree_row_key key;
@@ -447,7 +449,7 @@ static void layer_put(struct tree_env *t, uint64_t parent, struct slice segment,
     cr_assert_eq(mdb_put(t->txn, t->dbi, &k, &v, 0), 0);
 }
 
-Test(key_tree, layers_in_a_circle_and_empty_ones_are_damage)
+Test(key_tree, cyclic_and_empty_layers_are_corruption)
 {
     static uint8_t key[3 * SEGMENT];
     struct slice segment = slice_of(key, SEGMENT);
@@ -457,7 +459,7 @@ Test(key_tree, layers_in_a_circle_and_empty_ones_are_damage)
     size_t count;
     cr_assert_eq(walk(&t, &count), STORE_E_CORRUPT, "layer 4 is empty");
     layer_put(&t, 4, segment, 4);
-    cr_assert_eq(walk(&t, &count), STORE_E_CORRUPT, "layer 4 is in itself");
+    cr_assert_eq(walk(&t, &count), STORE_E_CORRUPT, "layer 4 contains itself");
     struct kv_record got;
     bool found;
     cr_assert_eq(key_tree_get(t.txn, t.dbi, slice_of(key, sizeof key), 9, &got, &found),
@@ -465,7 +467,7 @@ Test(key_tree, layers_in_a_circle_and_empty_ones_are_damage)
     tree_env_done(&t);
 }
 
-Test(key_tree, a_row_with_a_foreign_key_is_damage)
+Test(key_tree, malformed_row_key_is_corruption)
 {
     struct tree_env t;
     tree_env_init(&t);

@@ -7,7 +7,7 @@
 
 static const struct kv_record blank = { .mod = { .main = 100, .sub = 3 } };
 
-/* Of each number: small, large, negative, at the ends. */
+/* Draws a small, large, negative or boundary value. */
 static uint64_t number_draw(struct prng *p)
 {
     static const uint64_t ends[] = { 0, 1, 127, 128, INT64_MAX, (uint64_t)1 << 63, UINT64_MAX };
@@ -16,7 +16,7 @@ static uint64_t number_draw(struct prng *p)
     return prng_next(p) >> prng_below(p, 64);
 }
 
-Test(record_row, slow_any_numbers_come_back)
+Test(record_row, slow_round_trip_with_any_numbers)
 {
     struct prng p = prng_seeded(1);
     for (int i = 0; i < 100000; i++) {
@@ -30,7 +30,7 @@ Test(record_row, slow_any_numbers_come_back)
             .sum = prng_next(&p),
         };
         uint32_t number = (uint32_t)number_draw(&p);
-        uint8_t bytes[RECORD_ROW_BYTES_MAX + 8] = { 0 }; /* something may follow */
+        uint8_t bytes[RECORD_ROW_BYTES_MAX + 8] = { 0 }; /* allow for trailing bytes */
         size_t size = record_row_encode(&want, number, bytes);
         cr_assert_leq(size, RECORD_ROW_BYTES_MAX);
         struct kv_record got = { .mod = want.mod };
@@ -48,7 +48,7 @@ Test(record_row, slow_any_numbers_come_back)
     }
 }
 
-Test(record_row, is_short)
+Test(record_row, is_compact)
 {
     uint8_t bytes[RECORD_ROW_BYTES_MAX];
     struct kv_record record = blank;
@@ -60,8 +60,8 @@ Test(record_row, is_short)
     cr_assert_eq(record_row_encode(&record, 127, bytes), 22);
 }
 
-/* Each was cut from, or made longer than, what record_row_encode makes. */
-Test(record_row, refuses_what_has_another_form)
+/* Each case is a truncated, overlong or otherwise altered output of record_row_encode. */
+Test(record_row, rejects_non_canonical_encodings)
 {
     static const struct {
         const char *what;
@@ -74,14 +74,14 @@ Test(record_row, refuses_what_has_another_form)
         { "format 3", STORE_E_VERSION, 44, { 3 } },
         { "an unknown flag", STORE_E_VERSION, 14, { 2, 4 } },
         { "format 1", STORE_E_VERSION, 44, { 1 } },
-        { "a longer number", STORE_E_CORRUPT, 15, { 2, 0, 0x80, 0 } },
-        { "a longer size", STORE_E_CORRUPT, 15, { 2, 0, 0, 0x80, 0 } },
-        { "a longer age", STORE_E_CORRUPT, 15, { 2, 0, 0, 0, 0x80, 0 } },
-        { "a longer version", STORE_E_CORRUPT, 15, { 2, 0, 0, 0, 0, 0x80, 0 } },
-        { "33 bits of number", STORE_E_CORRUPT, 18, { 2, 0, 0x80, 0x80, 0x80, 0x80, 0x10 } },
-        { "33 bits of size", STORE_E_CORRUPT, 18, { 2, 0, 0, 0x80, 0x80, 0x80, 0x80, 0x10 } },
-        { "no lease with the flag", STORE_E_CORRUPT, 22, { 2, 2 } },
-        { "a lease that is cut", STORE_E_CORRUPT, 21, { 2, 2, 0, 0, 0, 0, 1 } },
+        { "overlong number", STORE_E_CORRUPT, 15, { 2, 0, 0x80, 0 } },
+        { "overlong size", STORE_E_CORRUPT, 15, { 2, 0, 0, 0x80, 0 } },
+        { "overlong age", STORE_E_CORRUPT, 15, { 2, 0, 0, 0, 0x80, 0 } },
+        { "overlong version", STORE_E_CORRUPT, 15, { 2, 0, 0, 0, 0, 0x80, 0 } },
+        { "33-bit number", STORE_E_CORRUPT, 18, { 2, 0, 0x80, 0x80, 0x80, 0x80, 0x10 } },
+        { "33-bit size", STORE_E_CORRUPT, 18, { 2, 0, 0, 0x80, 0x80, 0x80, 0x80, 0x10 } },
+        { "lease flag with a zero lease", STORE_E_CORRUPT, 22, { 2, 2 } },
+        { "truncated lease", STORE_E_CORRUPT, 21, { 2, 2, 0, 0, 0, 0, 1 } },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct kv_record record = blank;

@@ -7,7 +7,7 @@
 #include "tests/support/record_expect.h"
 #include "tests/support/store_rig.h"
 
-/* An environment with a rev tree alone, and one write transaction that is never committed. */
+/* An environment with only a rev tree, and one write transaction that is never committed. */
 static struct store_rig rig;
 static MDB_env *env;
 static MDB_txn *txn;
@@ -84,7 +84,7 @@ static void row_replace(const uint8_t key[16], struct slice row)
     cr_assert_eq(mdb_put(txn, dbi, &k, &v, 0), 0);
 }
 
-Test(rev_tree, writes_these_bytes)
+Test(rev_tree, golden_bytes)
 {
     struct kv_record record = {
         .key = slice_of_text("key"),
@@ -121,8 +121,8 @@ Test(rev_tree, writes_these_bytes)
     cr_assert(slice_equal(row_raw(key), slice_of(without, sizeof without)));
 }
 
-/* Around the ends of a row, where header, key and value are cut. */
-Test(rev_tree, gives_back_what_was_put)
+/* Uses sizes around the row boundary, where the key or value is split. */
+Test(rev_tree, round_trip)
 {
     static const struct {
         size_t key_bytes, value_bytes, rows;
@@ -148,7 +148,7 @@ Test(rev_tree, gives_back_what_was_put)
     }
 }
 
-Test(rev_tree, needs_no_memory_for_one_row)
+Test(rev_tree, single_row_needs_no_allocation)
 {
     struct kv_record want =
         store_rig_record(slice_of_text("k"), slice_of_text("v"), (struct kv_revision){ 5, 0 });
@@ -164,16 +164,16 @@ Test(rev_tree, needs_no_memory_for_one_row)
     arena_done(&none);
 }
 
-/* The comparator must agree with LMDB's own order, also for keys that are not ours. */
-Test(rev_tree, order_is_lmdbs_own)
+/* The comparator must agree with LMDB's default order, even for malformed keys. */
+Test(rev_tree, order_matches_lmdbs_default)
 {
     MDB_cursor *cursor;
-    struct prng chance = prng_seeded(3);
+    struct prng prng = prng_seeded(3);
     for (int i = 0; i < 2000; i++) {
         uint8_t key[17];
         for (size_t j = 0; j < sizeof key; j++)
-            key[j] = (uint8_t)(prng_below(&chance, 3) * 0x7f);
-        MDB_val k = { prng_below(&chance, 4) == 0 ? 1 + prng_below(&chance, 17) : 16, key };
+            key[j] = (uint8_t)(prng_below(&prng, 3) * 0x7f);
+        MDB_val k = { prng_below(&prng, 4) == 0 ? 1 + prng_below(&prng, 17) : 16, key };
         MDB_val v = { 0, key };
         cr_assert_eq(mdb_put(txn, dbi, &k, &v, 0), 0);
     }
@@ -191,7 +191,7 @@ Test(rev_tree, order_is_lmdbs_own)
     cr_assert_gt(count, 1000);
 }
 
-Test(rev_tree, walks_in_order_of_revisions)
+Test(rev_tree, scans_in_revision_order)
 {
     static const struct kv_revision mods[] = { { 2, 0 }, { 2, 1 }, { 2, 7 }, { 5, 0 }, { 300, 0 } };
     enum { COUNT = sizeof mods / sizeof mods[0] };
@@ -221,19 +221,19 @@ Test(rev_tree, removes_all_chunks_and_no_others)
         cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
     }
     size_t before = row_count();
-    for (int again = 0; again < 2; again++) { /* an absent one is fine */
+    for (int again = 0; again < 2; again++) { /* removing it again succeeds */
         cr_assert_eq(rev_tree_remove(txn, dbi, (struct kv_revision){ 2, 0 }), STORE_OK);
         cr_assert_eq(row_count(), before / 3 * 2);
     }
     struct kv_record got;
     cr_assert_eq(record_get((struct kv_revision){ 2, 0 }, &arena, &got), STORE_E_CORRUPT,
-                 "the key tree said that it is there");
+                 "callers look up only records that the key tree references");
     cr_assert_eq(record_get((struct kv_revision){ 1, 0 }, &arena, &got), STORE_OK);
     cr_assert_eq(record_get((struct kv_revision){ 3, 0 }, &arena, &got), STORE_OK);
 }
 
-/* After an interrupted flush, the same records are written again between others. */
-Test(rev_tree, writes_over_its_own_rows)
+/* After an interrupted flush, the same records are rewritten in the middle of the tree. */
+Test(rev_tree, put_is_idempotent)
 {
     static const size_t value_bytes[] = { 0,    9,    100,  1900, 1980, 2000, 2040, 4020, 4030,
                                           4040, 4060, 8000, 8105, 8120, 8130, 8140, 20000 };
@@ -258,7 +258,7 @@ Test(rev_tree, writes_over_its_own_rows)
     cr_assert_eq(row_count(), rows);
 }
 
-/* Each bit of each row, and each shorter row. */
+/* Checks that bit flips in each row, and truncations of it, are detected. */
 static void damage_expect(const struct kv_record *record, size_t rows)
 {
     uint8_t damaged[REV_TREE_CHUNK_BYTES];
@@ -282,7 +282,7 @@ static void damage_expect(const struct kv_record *record, size_t rows)
             row_replace(key, slice_of(damaged, cut));
             arena_reset(&arena);
             cr_assert_eq(record_get(record->mod, &arena, &got), STORE_E_CORRUPT,
-                         "row %zu cut to %zu", chunk, cut);
+                         "row %zu truncated to %zu", chunk, cut);
         }
         row_replace(key, slice_of(damaged, size));
     }
@@ -290,7 +290,7 @@ static void damage_expect(const struct kv_record *record, size_t rows)
     cr_assert_eq(record_get(record->mod, &arena, &whole), STORE_OK);
 }
 
-Test(rev_tree, sees_damage)
+Test(rev_tree, detects_damage)
 {
     struct kv_record small = store_rig_record(slice_of_text("key"), slice_of_text("some value"),
                                               (struct kv_revision){ 1, 0 });
@@ -310,8 +310,9 @@ Test(rev_tree, sees_damage)
     }
 }
 
-/* What follows chunk 0 stays, and that has the size which goes with the length. */
-Test(rev_tree, asks_no_memory_for_a_length_without_rows)
+/* Chunk 0 claims a huge length, and the chunk after it has the size that a last chunk would
+ * have. */
+Test(rev_tree, bogus_length_allocates_no_memory)
 {
     struct kv_record record =
         store_rig_record(slice_of_text("key"), fill(5000, 1), (struct kv_revision){ 1, 0 });

@@ -34,17 +34,17 @@ static struct kv_record row_of(const char *key, const char *value)
     return row;
 }
 
-/* value: NULL ends the row. */
+/* A NULL value writes a tombstone. */
 static void put(const char *key, int64_t index, const char *value)
 {
     struct table_tree_writer writer = { 0 };
     struct kv_record row = row_of(key, value);
     row.mod.main = index;
-    bool is_beside;
-    cr_assert_eq(table_tree_put(&writer, env.txn, dbi, &row, &is_beside), STORE_OK);
+    bool is_adjacent;
+    cr_assert_eq(table_tree_put(&writer, env.txn, dbi, &row, &is_adjacent), STORE_OK);
 }
 
-/* value: NULL for no row. */
+/* A NULL value expects the row to be absent. */
 static void get_expect(const char *key, int64_t index, const char *value)
 {
     struct kv_record row;
@@ -70,7 +70,7 @@ static void clean(int64_t limit)
         cr_assert_eq(table_tree_clean(env.txn, dbi, limit, &removed), STORE_OK);
 }
 
-Test(part_tree, a_row_is_read_as_of_an_index)
+Test(part_tree, row_is_read_as_of_an_index)
 {
     put("\1a", 5, "five");
     put("\1a", 9, "nine");
@@ -84,10 +84,10 @@ Test(part_tree, a_row_is_read_as_of_an_index)
     get_expect("\1aa", 12, NULL);
 }
 
-Test(part_tree, a_walk_shows_one_index_in_the_order_of_keys)
+Test(part_tree, scan_shows_one_index_in_key_order)
 {
     put("\1a", 5, "a5");
-    put("\1ab", 3, "ab3"); /* with LMDB's own order it could stand between two changes of "a" */
+    put("\1ab", 3, "ab3"); /* LMDB's default order could put this between two versions of "a" */
     put("\1a", 2, "a2");
     put("\1b", 4, "b4");
     put("\1b", 6, NULL);
@@ -122,7 +122,7 @@ Test(part_tree, a_walk_shows_one_index_in_the_order_of_keys)
     mdb_cursor_close(cursor);
 }
 
-Test(part_tree, cleaning_leaves_what_counts_at_the_limit_and_later)
+Test(part_tree, cleanup_keeps_versions_visible_from_the_limit_on)
 {
     put("\1a", 5, "five");
     put("\1a", 9, "nine");
@@ -130,18 +130,18 @@ Test(part_tree, cleaning_leaves_what_counts_at_the_limit_and_later)
     put("\1b", 7, "seven");
     put("\1b", 8, NULL);
     clean(4);
-    cr_assert_eq(rows(), 5 + 3, "three of them superseded another, which is noted");
+    cr_assert_eq(rows(), 5 + 3, "each of the three superseding changes adds a note");
     clean(10);
     get_expect("\1a", 10, "nine");
     get_expect("\1a", 12, "twelve");
     get_expect("\1b", 10, NULL);
-    cr_assert_eq(rows(), 2 + 1, "of b nothing is left, of a two changes and a note");
+    cr_assert_eq(rows(), 2 + 1, "b is gone; a keeps two versions and a note");
     clean(INT64_MAX);
     cr_assert_eq(rows(), 1);
     get_expect("\1a", 12, "twelve");
 }
 
-Test(part_tree, the_end_of_a_row_that_never_got_here_is_not_written)
+Test(part_tree, tombstone_of_an_absent_row_is_not_written)
 {
     put("\1a", 5, NULL);
     cr_assert_eq(rows(), 0);
@@ -153,25 +153,25 @@ Test(part_tree, the_end_of_a_row_that_never_got_here_is_not_written)
     cr_assert_eq(rows(), 0);
 }
 
-Test(part_tree, a_row_that_stands_beside_the_one_before_says_so)
+Test(part_tree, put_reports_adjacency_to_the_previous_row)
 {
     struct table_tree_writer writer = { 0 };
     static const struct {
         const char *key;
-        bool is_beside;
+        bool is_adjacent;
     } cases[] = { { "\1b", false }, { "\1c", true }, { "\1e", true }, { "\1k", false } };
     put("\1a", 1, "a");
     put("\1h", 1, "h");
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct kv_record row = row_of(cases[i].key, "x");
         row.mod.main = 2;
-        bool is_beside;
-        cr_assert_eq(table_tree_put(&writer, env.txn, dbi, &row, &is_beside), STORE_OK);
-        cr_assert_eq(is_beside, cases[i].is_beside, "%s", cases[i].key);
+        bool is_adjacent;
+        cr_assert_eq(table_tree_put(&writer, env.txn, dbi, &row, &is_adjacent), STORE_OK);
+        cr_assert_eq(is_adjacent, cases[i].is_adjacent, "%s", cases[i].key);
     }
 }
 
-Test(part_tree, writes_these_bytes)
+Test(part_tree, golden_bytes)
 {
     put("\1k", 0x102, "v");
     put("\1k", 0x103, NULL);
@@ -190,7 +190,7 @@ Test(part_tree, writes_these_bytes)
     cr_assert_eq(value.mv_size, 0);
 }
 
-Test(part_tree, a_damaged_row_is_told)
+Test(part_tree, damaged_row_is_reported)
 {
     put("\1a", 5, "five");
     static const uint8_t path[] = { 1, 'a', 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xfa };
