@@ -10,15 +10,15 @@
 
 enum {
     BLOCK_BYTES = 64 << 10,
-    /* The lines of a block, completed by chain.h; events have at least 60 bytes. */
-    PIECE_BYTES = 4 * BLOCK_BYTES,
+    /* Holds a block's lines once chain.h has added numbers and hashes. */
+    CHUNK_BYTES = 4 * BLOCK_BYTES,
     EVENT_BYTES_MIN = 60,
-    OUTCOME_BYTES = 256, /* what the end of a call adds to a line: code, error, time, revision */
+    OUTCOME_BYTES = 256, /* added to a line on completion: code, error, time, revision */
 };
-_Static_assert(BLOCK_BYTES / EVENT_BYTES_MIN * AUDIT_CHAIN_BYTES_MAX + BLOCK_BYTES <= PIECE_BYTES,
-               "the completed lines of a block fit into a piece");
+_Static_assert(BLOCK_BYTES / EVENT_BYTES_MIN * AUDIT_CHAIN_BYTES_MAX + BLOCK_BYTES <= CHUNK_BYTES,
+               "the chained lines of a block fit in a chunk");
 
-/* Events, each with a line feed. */
+/* Newline-terminated events. */
 struct block {
     struct list link;
     struct buffer text; /* in storage */
@@ -30,23 +30,23 @@ struct block {
 struct rate {
     uint64_t used_bytes;
     uint64_t drained_ms;
-    uint64_t suppressed; /* since the last event that says so */
+    uint64_t suppressed; /* since the last "suppressed" event */
 };
 
 struct audit {
     struct audit_options options;
     struct io *io;
     struct audit_counters counters;
-    struct list gathered;  /* struct block */
+    struct list queued;    /* struct block */
     size_t waiting_bytes;  /* in gathered and in writing */
-    uint64_t lost;         /* since the last event that says so */
-    size_t reserved_bytes; /* for the records of admitted calls that have not ended */
+    uint64_t lost;         /* since the last "lost" event */
+    size_t reserved_bytes; /* for the records of admitted calls in flight */
     struct rate rates[AUDIT_LIMIT_COUNT];
-    struct timer tell; /* of suppressed lines */
+    struct timer report_timer; /* reports suppressed lines */
     struct timer retry;
     bool is_draining; /* the log is closing, so a failed write is not retried */
 
-    /* The job's, while it runs. */
+    /* Owned by the job while it runs. */
     struct io_job job;
     bool is_writing;
     struct list writing;
@@ -57,7 +57,7 @@ struct audit {
     int rotate_error;
     uint64_t written_lines;
     size_t written_bytes;
-    char piece[PIECE_BYTES];
+    char chunk[CHUNK_BYTES];
 };
 
 /* ---- the job ---- */
@@ -67,11 +67,11 @@ static int write_begin(struct audit *a)
     struct audit_line line;
     char after[AUDIT_HASH_TEXT_BYTES];
     struct audit_chain chain = a->chain;
-    struct buffer piece = buffer_fixed(a->piece, sizeof a->piece);
+    struct buffer chunk = buffer_fixed(a->chunk, sizeof a->chunk);
     audit_chain_text(&chain, after);
     audit_line_of_begin(&line, a->io->ops->wall_ms(a->io), a->options.member_id, after);
-    audit_chain_add(&chain, buffer_slice(&line.text), &piece);
-    int err = audit_file_write(&a->file, buffer_slice(&piece));
+    audit_chain_add(&chain, buffer_slice(&line.text), &chunk);
+    int err = audit_file_write(&a->file, buffer_slice(&chunk));
     if (err != 0)
         return err;
     a->chain = chain;
@@ -79,7 +79,7 @@ static int write_begin(struct audit *a)
     return 0;
 }
 
-/* Each file begins with a line that says after what it goes on, and so does each process. */
+/* Each file and each process starts with a "begin" line that records the preceding hash. */
 static int begin_if_due(struct audit *a)
 {
     if (audit_file_is_due(&a->file))
@@ -91,14 +91,14 @@ static int begin_if_due(struct audit *a)
 static int write_block(struct audit *a, const struct block *b)
 {
     struct audit_chain chain = a->chain;
-    struct buffer piece = buffer_fixed(a->piece, sizeof a->piece);
+    struct buffer chunk = buffer_fixed(a->chunk, sizeof a->chunk);
     const uint8_t *block_end = b->text.data + b->text.size;
     for (const uint8_t *at = b->text.data; at < block_end;) {
         const uint8_t *end = memchr(at, '\n', (size_t)(block_end - at));
-        audit_chain_add(&chain, slice_of(at, (size_t)(end - at)), &piece);
+        audit_chain_add(&chain, slice_of(at, (size_t)(end - at)), &chunk);
         at = end + 1;
     }
-    int err = audit_file_write(&a->file, buffer_slice(&piece));
+    int err = audit_file_write(&a->file, buffer_slice(&chunk));
     if (err == 0)
         a->chain = chain;
     return err;
@@ -123,7 +123,7 @@ static void run(struct io_job *job)
     }
 }
 
-/* ---- the loop's side ---- */
+/* ---- event loop side ---- */
 
 static void note_result(struct audit *a)
 {
@@ -131,25 +131,25 @@ static void note_result(struct audit *a)
     a->counters.is_failing = a->error != 0;
     if (a->error != 0 && !was_failing)
         LOG_ERRORF(a->options.refuses_writes
-                       ? "the audit log cannot be written: calls that change something are refused"
-                       : "the audit log cannot be written: lines will be lost when 4 MiB wait",
+                       ? "cannot write the audit log; refusing requests that make changes"
+                       : "cannot write the audit log; lines will be dropped once 4 MiB are queued",
                    log_text("to", a->options.file.output), log_text("why", strerror(-a->error)));
     else if (a->error == 0 && was_failing)
-        LOG_INFOF("the audit log is written again", log_number("lines-lost", a->counters.lost));
+        LOG_INFOF("audit log writes have resumed", log_number("lines-lost", a->counters.lost));
     if (a->rotate_error != 0)
-        LOG_WARNF("the audit log's file cannot be renamed, and grows",
+        LOG_WARNF("cannot rotate the audit log; the file will keep growing",
                   log_text("file", a->options.file.output),
                   log_text("why", strerror(-a->rotate_error)));
 }
 
 static void write_more(struct audit *a)
 {
-    if (a->is_writing || (list_is_empty(&a->gathered) && list_is_empty(&a->writing)))
+    if (a->is_writing || (list_is_empty(&a->queued) && list_is_empty(&a->writing)))
         return;
-    /* What the last job could not write goes first. The rest still gathers: each attempt would
-     * otherwise leave a block that is almost empty. */
+    /* Retry the last job's leftovers first. Newer lines keep accumulating, since each retry would
+     * otherwise leave a nearly empty block. */
     if (list_is_empty(&a->writing))
-        list_splice_back(&a->writing, &a->gathered);
+        list_splice_back(&a->writing, &a->queued);
     a->is_writing = true;
     list_init(&a->job.link);
     io_offload(a->io, &a->job);
@@ -168,13 +168,13 @@ static void done(struct io_job *job)
         io_timer_cancel(a->io, &a->retry);
     else
         IGNORE(io_timer_set(a->io, &a->retry, io_now_ms(a->io) + AUDIT_RETRY_MS),
-               "the next line tries again");
+               "the next line retries");
 }
 
 static void audit_turn_end(void *self)
 {
     struct audit *a = self;
-    if (!a->counters.is_failing) /* else the timer tries again */
+    if (!a->counters.is_failing) /* otherwise the timer retries */
         write_more(a);
 }
 
@@ -185,10 +185,10 @@ static void on_retry(void *owner)
 
 /* ---- lines ---- */
 
-static struct block *block_with_room(struct audit *a, size_t size)
+static struct block *block_with_space(struct audit *a, size_t size)
 {
     struct block *b =
-        list_is_empty(&a->gathered) ? NULL : LIST_ENTRY(a->gathered.prev, struct block, link);
+        list_is_empty(&a->queued) ? NULL : LIST_ENTRY(a->queued.prev, struct block, link);
     if (b && buffer_space(&b->text) >= size)
         return b;
     b = malloc(sizeof *b);
@@ -197,7 +197,7 @@ static struct block *block_with_room(struct audit *a, size_t size)
     b->text = buffer_fixed(b->storage, sizeof b->storage);
     b->lines = 0;
     list_init(&b->link);
-    list_push_back(&a->gathered, &b->link);
+    list_push_back(&a->queued, &b->link);
     return b;
 }
 
@@ -205,7 +205,7 @@ static bool add(struct audit *a, const struct audit_line *line, size_t waiting_m
 {
     size_t size = line->text.size;
     struct block *b =
-        a->waiting_bytes + size + 1 <= waiting_max ? block_with_room(a, size + 1) : NULL;
+        a->waiting_bytes + size + 1 <= waiting_max ? block_with_space(a, size + 1) : NULL;
     if (!b)
         return false;
     buffer_add(&b->text, buffer_slice(&line->text));
@@ -215,8 +215,8 @@ static bool add(struct audit *a, const struct audit_line *line, size_t waiting_m
     return true;
 }
 
-/* Says how many lines are missing, before the next one. */
-static bool tell_loss(struct audit *a, size_t waiting_max)
+/* Records how many lines were lost, ahead of the next line. */
+static bool report_loss(struct audit *a, size_t waiting_max)
 {
     struct audit_line line;
     if (a->lost == 0)
@@ -230,7 +230,7 @@ static bool tell_loss(struct audit *a, size_t waiting_max)
 
 static void add_or_lose(struct audit *a, const struct audit_line *line, size_t waiting_max)
 {
-    if (tell_loss(a, waiting_max) && add(a, line, waiting_max))
+    if (report_loss(a, waiting_max) && add(a, line, waiting_max))
         return;
     a->lost++;
     a->counters.lost++;
@@ -238,7 +238,7 @@ static void add_or_lose(struct audit *a, const struct audit_line *line, size_t w
 
 /* ---- rate limits ---- */
 
-static void tell_suppressed(struct audit *a)
+static void report_suppressed(struct audit *a)
 {
     for (enum audit_limit limit = 0; limit < AUDIT_LIMIT_COUNT; limit++) {
         struct audit_line line;
@@ -251,13 +251,13 @@ static void tell_suppressed(struct audit *a)
     }
 }
 
-static void on_tell(void *owner)
+static void on_report_timer(void *owner)
 {
-    tell_suppressed(owner);
+    report_suppressed(owner);
     audit_turn_end(owner);
 }
 
-/* Whether the class may have another line now. If not, the line counts as suppressed. */
+/* Checks the class's rate limit. A line that exceeds it is counted as suppressed. */
 static bool rate_passes(struct audit *a, struct rate *rate)
 {
     uint64_t now_ms = io_now_ms(a->io);
@@ -268,9 +268,9 @@ static bool rate_passes(struct audit *a, struct rate *rate)
         return true;
     rate->suppressed++;
     a->counters.suppressed++;
-    if (a->tell.heap_i == 0)
-        IGNORE(io_timer_set(a->io, &a->tell, now_ms + AUDIT_SUPPRESSED_MS),
-               "the next suppressed line tries again");
+    if (a->report_timer.heap_i == 0)
+        IGNORE(io_timer_set(a->io, &a->report_timer, now_ms + AUDIT_SUPPRESSED_MS),
+               "the next suppressed line retries");
     return false;
 }
 
@@ -341,7 +341,7 @@ const struct audit_counters *audit_counters(const struct audit *a)
     return &a->counters;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 bool audit_open(struct audit **ret_audit, const struct audit_options *options, struct error *error)
 {
@@ -353,12 +353,12 @@ bool audit_open(struct audit **ret_audit, const struct audit_options *options, s
     a->options = *options;
     a->io = options->file.io;
     a->job = (struct io_job){ .run = run, .done = done, .lane = IO_LANE_COLD };
-    list_init(&a->gathered);
+    list_init(&a->queued);
     list_init(&a->writing);
     timer_init(&a->retry, on_retry, a);
-    timer_init(&a->tell, on_tell, a);
+    timer_init(&a->report_timer, on_report_timer, a);
     int err = audit_file_open(&a->file, &options->file, &a->chain);
-    if (err == 0 || err == -ENOSPC) { /* a full disk does not prevent a start; writes try again */
+    if (err == 0 || err == -ENOSPC) { /* a full disk does not prevent startup; writes retry */
         *ret_audit = a;
         return true;
     }
@@ -372,7 +372,7 @@ bool audit_open(struct audit **ret_audit, const struct audit_options *options, s
 static void audit_drain(void *self)
 {
     struct audit *a = self;
-    tell_suppressed(a);
+    report_suppressed(a);
     a->is_draining = true;
     write_more(a);
 }
@@ -387,10 +387,10 @@ static void audit_free(void *self)
 {
     struct audit *a = self;
     struct list *node;
-    while ((node = list_pop_front(&a->writing)) || (node = list_pop_front(&a->gathered)))
+    while ((node = list_pop_front(&a->writing)) || (node = list_pop_front(&a->queued)))
         free(LIST_ENTRY(node, struct block, link));
     io_timer_cancel(a->io, &a->retry);
-    io_timer_cancel(a->io, &a->tell);
+    io_timer_cancel(a->io, &a->report_timer);
     audit_file_close(&a->file);
     free(a);
 }

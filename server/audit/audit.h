@@ -1,22 +1,22 @@
-/* audit.h: the audit log: who called what, from where, with what result.
+/* audit.h: the audit log, which records each request's user, source, method and result.
  *
- * Lines gather in memory during a turn. At its end a job numbers and hashes them (chain.h) and
- * writes them (file.h). The event loop never waits for that.
+ * Lines accumulate in memory during a turn. At the end of the turn a job numbers and hashes them
+ * (chain.h) and writes them (file.h). The event loop never waits for the job.
  *
- * When they cannot be written, or arrive faster than they are written, they wait in memory. A call
- * that changes something reserves the space for its record when it is admitted, and is refused if
- * there is none. While the log cannot be written, such calls are refused with refuses_writes, and
- * otherwise admitted without a reservation. Lines without one are lost when the queue is full; they
- * are counted, and a line with their number follows when there is space again.
+ * Lines queue in memory if they cannot be written or arrive too fast. A mutating call reserves
+ * queue space for its record on admission, and is refused if there is none. While the log is
+ * unwritable, such calls are refused if refuses_writes is set, and otherwise admitted without a
+ * reservation. Unreserved lines are dropped when the queue is full; once there is space again, a
+ * line reports how many were lost.
  *
- * Records beyond the rate of their class (enum audit_limit) are suppressed, and a line with their
- * number follows within AUDIT_SUPPRESSED_MS. So callers without permission can neither fill the
+ * Records that exceed the rate limit of their class (enum audit_limit) are suppressed, and their
+ * count is logged within AUDIT_SUPPRESSED_MS. Unauthorized callers can therefore neither fill the
  * queue nor quickly rotate older records away.
  *
  * Owner:    the daemon.
  * Lifetime: from audit_open until its component is freed.
- * Thread:   the loop's; only audit_open blocks.
- * Bounds:   AUDIT_WAITING_BYTES, plus AUDIT_LATE_BYTES for the records of changes. */
+ * Thread:   the event loop; only audit_open blocks.
+ * Bounds:   AUDIT_WAITING_BYTES, plus AUDIT_LATE_BYTES for the records of mutating calls. */
 #ifndef SERVER_AUDIT_AUDIT_H
 #define SERVER_AUDIT_AUDIT_H
 
@@ -29,7 +29,7 @@ enum {
     AUDIT_WAITING_BYTES = 4 << 20,
     AUDIT_LATE_BYTES = 32 << 20,
     AUDIT_RETRY_MS = 1000,
-    /* For each class: thousands of refusals at once, then about 300 a second. The bursts of all
+    /* Per class: a burst of thousands of refusals, then about 300 per second. The bursts of all
      * classes together stay below AUDIT_WAITING_BYTES. */
     AUDIT_BURST_BYTES = 1 << 20,
     AUDIT_RATE_BYTES_PER_MS = 64,
@@ -52,23 +52,23 @@ struct audit_counters {
 
 struct audit;
 
-/* False: error says what is wrong, for the operator. */
+/* Returns false on failure, with a message for the operator in `error`. */
 bool audit_open(struct audit **ret_audit, const struct audit_options *options, struct error *error)
     MUST_USE;
 
-/* False: its rate limit has suppressed it. */
+/* Returns false if the record was suppressed by its rate limit. */
 bool audit_add(struct audit *a, const struct audit_call *call);
 
-/* Whether a call that changes something may begin. A refusal is counted. Any space that is
- * reserved for its record is added to *reserved_bytes: release that when the call ends. A record
- * that needs more than share_bytes is refused. */
+/* Decides whether a mutating call may start, and counts refusals. Space reserved for its record is
+ * added to *reserved_bytes, which the caller must release when the call ends. A call whose record
+ * needs more than share_bytes is refused. */
 bool audit_admits(struct audit *a, const struct audit_call *call, size_t share_bytes,
                   size_t *reserved_bytes);
 void audit_release(struct audit *a, size_t reserved_bytes);
 
 const struct audit_counters *audit_counters(const struct audit *a);
 
-/* Closing it writes the pending lines first. Lines that cannot be written then are lost. */
+/* Draining the component writes the pending lines. If that write fails, they are lost. */
 extern const struct component_ops audit_component;
 
 #endif

@@ -12,10 +12,10 @@ static const char line_end[] = "\"}";
 static const char begin_key[] = "\"event\":\"begin\"";
 static const char after_key[] = "\"after\":\"";
 
-/* The parts of a line, found from both ends: texts in between cannot contain a bare quote. */
+/* A line is parsed from both ends, since the strings in between cannot contain a bare quote. */
 struct parts {
     uint64_t number;
-    struct slice hashed; /* all before the hash */
+    struct slice hashed; /* everything before the hash */
     uint8_t hash[AUDIT_HASH_BYTES];
 };
 
@@ -53,8 +53,8 @@ static bool ends_with(struct slice text, const char *end)
     return text.size >= size && memcmp(text.data + text.size - size, end, size) == 0;
 }
 
-/* Parses digits at the front. */
-static bool take_number(struct slice text, uint64_t *ret_number)
+/* Parses the leading digits. */
+static bool number_parse(struct slice text, uint64_t *ret_number)
 {
     uint64_t number = 0;
     size_t i = 0;
@@ -67,13 +67,13 @@ static bool take_number(struct slice text, uint64_t *ret_number)
     return i > 0;
 }
 
-static bool take_apart(struct slice line, struct parts *ret_parts)
+static bool line_parse(struct slice line, struct parts *ret_parts)
 {
     enum { KEY = sizeof number_key - 1, DIGITS = AUDIT_HASH_TEXT_BYTES - 1 };
     struct parts p;
     if (line.size < KEY || memcmp(line.data, number_key, KEY) != 0 || !ends_with(line, line_end))
         return false;
-    if (!take_number(slice_of(line.data + KEY, line.size - KEY), &p.number))
+    if (!number_parse(slice_of(line.data + KEY, line.size - KEY), &p.number))
         return false;
     line.size -= strlen(line_end);
     if (line.size < DIGITS || !hash_parse(line.data + line.size - DIGITS, p.hash))
@@ -112,7 +112,7 @@ void audit_chain_add(struct audit_chain *chain, struct slice event, struct buffe
 bool audit_chain_resume(struct audit_chain *chain, struct slice line)
 {
     struct parts p;
-    if (!take_apart(line, &p))
+    if (!line_parse(line, &p))
         return false;
     chain->next = p.number + 1;
     memcpy(chain->hash, p.hash, sizeof p.hash);
@@ -122,7 +122,7 @@ bool audit_chain_resume(struct audit_chain *chain, struct slice line)
 bool audit_chain_is_begin(struct slice line, struct audit_chain *ret_after)
 {
     struct parts p;
-    if (!take_apart(line, &p) ||
+    if (!line_parse(line, &p) ||
         !memmem(p.hashed.data, p.hashed.size, begin_key, strlen(begin_key)))
         return false;
     const uint8_t *after = memmem(p.hashed.data, p.hashed.size, after_key, strlen(after_key));
@@ -139,7 +139,7 @@ enum audit_verdict audit_chain_check(struct audit_chain *chain, struct slice lin
 {
     struct parts p;
     uint8_t hash[AUDIT_HASH_BYTES];
-    if (!take_apart(line, &p))
+    if (!line_parse(line, &p))
         return AUDIT_LINE_UNREADABLE;
     *ret_number = p.number;
     if (p.number != chain->next)

@@ -1,12 +1,12 @@
-/* chain.h: numbers the lines of an audit log and ties each to the one before by a hash.
+/* chain.h: numbers the lines of an audit log and links them in a hash chain.
  *
  * A line is {"n":NUMBER, then the event (line.h), then ,"hash":"HASH"}. HASH is the SHA-256 of the
- * hash of the line before and of this line up to ,"hash". So a line that was changed, removed,
- * added or moved no longer fits. The first line of a file has the event "begin", with the hash
- * after which it goes on: so files can be checked alone and one after the other.
+ * previous line's hash and of this line up to ,"hash". Modifying, removing, inserting or reordering
+ * a line breaks the chain. A file starts with a "begin" event that records the preceding hash, so
+ * files can be verified individually or in sequence.
  *
- * This shows changes by somebody who has not calculated all later hashes again. Against that, keep
- * a later hash elsewhere, or send the log to another machine.
+ * The chain does not detect an attacker who recomputes all later hashes. To guard against that,
+ * store a later hash elsewhere or ship the log to another machine.
  *
  * Thread: any. */
 #ifndef SERVER_AUDIT_CHAIN_H
@@ -16,8 +16,8 @@
 
 enum {
     AUDIT_HASH_BYTES = 32,
-    AUDIT_HASH_TEXT_BYTES = 2 * AUDIT_HASH_BYTES + 1, /* with its NUL */
-    AUDIT_CHAIN_BYTES_MAX = 128,                      /* what is added to a line */
+    AUDIT_HASH_TEXT_BYTES = 2 * AUDIT_HASH_BYTES + 1, /* including the NUL */
+    AUDIT_CHAIN_BYTES_MAX = 128,                      /* overhead per line */
 };
 
 struct audit_chain {
@@ -28,25 +28,25 @@ struct audit_chain {
 void audit_chain_begin(struct audit_chain *chain);
 void audit_chain_text(const struct audit_chain *chain, char to[AUDIT_HASH_TEXT_BYTES]);
 
-/* Appends the whole line with its line feed. `out` must have space for the event and
- * AUDIT_CHAIN_BYTES_MAX more. */
+/* Appends the complete line, including its newline. `out` must have space for the event plus
+ * AUDIT_CHAIN_BYTES_MAX. */
 void audit_chain_add(struct audit_chain *chain, struct slice event, struct buffer *out);
 
-/* Goes on behind this line, without checking it. False: it is no line of an audit log. `line` does
- * not include the line feed. */
+/* Resumes the chain after `line` (given without its newline), without verifying it. Returns false
+ * if it is not an audit log line. */
 bool audit_chain_resume(struct audit_chain *chain, struct slice line);
 
-/* Whether the line begins a log or a file; *ret_after is the chain after which it comes. */
+/* Returns whether the line is a "begin" event, and sets *ret_after to the preceding chain state. */
 bool audit_chain_is_begin(struct slice line, struct audit_chain *ret_after);
 
 enum audit_verdict {
     AUDIT_LINE_GOOD,
-    AUDIT_LINE_UNREADABLE, /* it is no line of an audit log */
-    AUDIT_LINE_MISSING,    /* its number is not the next one */
-    AUDIT_LINE_CHANGED,    /* this line, or the one before it */
+    AUDIT_LINE_UNREADABLE, /* not an audit log line */
+    AUDIT_LINE_MISSING,    /* its number is out of sequence */
+    AUDIT_LINE_CHANGED,    /* this line or the previous one was modified */
 };
 
-/* Moves on behind the line if it is good. *ret_number: the line's number, if it is readable. */
+/* Verifies a line and, if it is valid, advances the chain. Sets *ret_number if the line parses. */
 enum audit_verdict audit_chain_check(struct audit_chain *chain, struct slice line,
                                      uint64_t *ret_number);
 

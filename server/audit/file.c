@@ -12,12 +12,12 @@
 
 enum { LINE_BYTES_MAX = AUDIT_LINE_BYTES_MAX + AUDIT_CHAIN_BYTES_MAX };
 
-/* ---- syslog and journald: a datagram for each line ---- */
+/* ---- syslog and journald: one datagram per line ---- */
 
 static const struct receiver {
     const char *output;
     const char *path;
-    const char *before; /* what the protocol wants in front of a line */
+    const char *before; /* the protocol's prefix for each line */
 } receivers[] = {
     /* RFC 3164: facility authpriv, severity info. Syslog adds the time. */
     { "syslog", "/dev/log", "<86>holdfast-audit: " },
@@ -35,16 +35,16 @@ static const struct receiver *receiver_of(const char *output)
     return NULL;
 }
 
-/* The receiver may be restarted, so each datagram names its address. */
+/* The receiver may restart, so the socket is left unconnected and each datagram is addressed. */
 static int socket_open(struct audit_file *f, const struct receiver *to)
 {
     f->is_socket = true;
     f->address = (struct sockaddr_un){ .sun_family = AF_UNIX };
     snprintf(f->address.sun_path, sizeof f->address.sun_path, "%s", to->path);
     f->fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    const struct timeval patience = { .tv_sec = 1 }; /* with a receiver that hangs */
+    const struct timeval timeout = { .tv_sec = 1 }; /* in case the receiver hangs */
     bool is_open =
-        f->fd >= 0 && setsockopt(f->fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience) == 0;
+        f->fd >= 0 && setsockopt(f->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) == 0;
     return is_open ? 0 : -errno;
 }
 
@@ -70,7 +70,7 @@ static int socket_write(struct audit_file *f, struct slice lines)
     return 0;
 }
 
-/* ---- a file ---- */
+/* ---- files ---- */
 
 static int file_begin(struct audit_file *f)
 {
@@ -86,7 +86,7 @@ static int file_begin(struct audit_file *f)
     return 0;
 }
 
-/* Goes on behind the last complete line. False: the file ends with something else. */
+/* Resumes the chain after the last complete line. Returns false unless the file ends with it. */
 static bool file_resume(const struct audit_file *f, struct audit_chain *chain)
 {
     uint8_t text[2 * LINE_BYTES_MAX];
@@ -132,7 +132,7 @@ static void old_path(const struct audit_file *f, uint32_t number, char *to)
     ASSERT(n > 0 && n < AUDIT_PATH_BYTES_MAX + 16);
 }
 
-static bool is_there(struct io *io, const char *path)
+static bool file_exists(struct io *io, const char *path)
 {
     int fd = io->ops->file_open(io, AT_FDCWD, path, 0);
     if (fd >= 0)
@@ -148,7 +148,7 @@ int audit_file_rotate(struct audit_file *f)
     uint32_t last = 1; /* the first free number, or the oldest file, which is replaced */
     for (; last < f->options.keep_count; last++) {
         old_path(f, last, to);
-        if (!is_there(io, to))
+        if (!file_exists(io, to))
             break;
     }
     for (; last > 0; last--) {
@@ -172,7 +172,7 @@ int audit_file_write(struct audit_file *f, struct slice lines)
     if (f->is_socket)
         return socket_write(f, lines);
     if (f->fd < 0) {
-        int begun = file_begin(f); /* no file could be begun after the last one was renamed */
+        int begun = file_begin(f); /* creating the file failed after the last rotation */
         if (begun != 0)
             return begun;
     }

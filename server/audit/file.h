@@ -1,14 +1,12 @@
-/* file.h: where the lines of an audit log go: a file that is replaced by size and age, syslog, or
- * journald.
+/* file.h: the audit log's output: syslog, journald, or a file that is rotated by size and age.
  *
- * FILE is renamed to FILE.1 when it is full or old, FILE.1 to FILE.2 and so on, and the oldest is
- * deleted. A file whose last line is incomplete, since the machine stopped while it was written, is
- * also renamed, and the next one goes on behind the line before.
+ * Rotation renames FILE to FILE.1, FILE.1 to FILE.2 and so on, and deletes the oldest. A file whose
+ * last line was torn by a crash is also rotated, and the new file continues the chain from the last
+ * complete line.
  *
  * Owner:    audit.c.
- * Thread:   one at a time; all calls block: at start, or in a job.
- * Errors:   0 or -errno. A write that failed is to be repeated with the same lines: none then comes
- *           twice. */
+ * Thread:   one at a time. All calls block, so use them at startup or in a job.
+ * Errors:   0 or -errno. Retry a failed write with the same lines; none will be duplicated. */
 #ifndef SERVER_AUDIT_FILE_H
 #define SERVER_AUDIT_FILE_H
 
@@ -24,32 +22,32 @@ struct audit_file_options {
     const char *output; /* a path, "syslog" or "journald"; borrowed */
     uint64_t rotate_bytes;
     uint64_t rotate_after_ms;
-    uint32_t keep_count; /* renamed files */
+    uint32_t keep_count; /* rotated files */
 };
 
 struct audit_file {
     struct audit_file_options options;
-    int fd; /* below 0: not open */
+    int fd; /* negative: not open */
     uint64_t size;
-    uint64_t begun_us;       /* when the file was opened or begun, on the clock of now_us */
-    uint64_t rests_until_us; /* after a failed rotation */
+    uint64_t begun_us;       /* when the file was opened or created (now_us clock) */
+    uint64_t rests_until_us; /* backoff after a failed rotation */
     bool is_socket;
-    size_t sent_bytes; /* to a socket, before a write failed: its repetition goes on there */
+    size_t sent_bytes; /* sent to the socket before a write failed; the retry skips them */
     struct sockaddr_un address;
 };
 
-/* *ret_chain: where the file's last line ends, or a new chain. */
+/* Sets *ret_chain to the state after the file's last line, or to a new chain. */
 int audit_file_open(struct audit_file *f, const struct audit_file_options *options,
                     struct audit_chain *ret_chain) MUST_USE;
 
-/* Whether the next line should begin a new file. */
+/* Returns whether the file is due for rotation. */
 bool audit_file_is_due(const struct audit_file *f);
 
-/* Renames the file and begins a new one. After an error the next write goes to the old file, or
- * begins the new one; the next rotation is due AUDIT_ROTATE_AGAIN_MS later. */
+/* Renames the file and creates a new one. After an error, the next write either goes to the old
+ * file or creates the new one, and rotation is retried AUDIT_ROTATE_AGAIN_MS later. */
 int audit_file_rotate(struct audit_file *f) MUST_USE;
 
-/* Whole lines, each with its line feed. */
+/* Writes complete, newline-terminated lines. */
 int audit_file_write(struct audit_file *f, struct slice lines) MUST_USE;
 
 void audit_file_close(struct audit_file *f);

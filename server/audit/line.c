@@ -9,26 +9,26 @@
 #include "rpc.pb-c.h"
 #include "rpc/http/json_write.h"
 
-/* Texts and bytes that may be shown. All others may be a value, a password or a token. */
+/* The string and bytes fields that may be logged. Any other may hold a value, password or token. */
 static const char *const shown[] = { "key",  "range_end", "name",      "user",
                                      "role", "peerURLs",  "peer_urls", "peer_url" };
 
 enum {
-    DEPTH_MAX = 16, /* of nested messages; deeper ones are cut */
-    /* Kept free while the request is written: for the brackets that close its objects and arrays,
-     * and for the fields that follow it. */
+    DEPTH_MAX = 16, /* of nested messages; deeper ones are omitted */
+    /* Kept free while writing the request, for its closing brackets and the fields that follow
+     * it. */
     RESERVED_BYTES = 2 * (DEPTH_MAX + 1) + 260,
 };
 
 /* A request that is being written into a line. */
 struct summary {
     struct buffer *out;
-    bool is_cut;  /* something is missing from it */
+    bool is_cut;  /* something was omitted */
     bool is_full; /* nothing more is added, except closing brackets */
 };
 
-/* Ends a piece of JSON that began at `start`. If it has reached into the reserve, it is rolled back
- * and the result is false. */
+/* Commits the JSON fragment that starts at `start`. If it extends into the reserved space, rolls it
+ * back and returns false. */
 static bool keep(struct summary *s, size_t start)
 {
     if (buffer_space(s->out) >= RESERVED_BYTES)
@@ -39,7 +39,7 @@ static bool keep(struct summary *s, size_t start)
     return false;
 }
 
-/* The comma before a member or an element, unless it is the first. */
+/* Writes a comma, unless this is the first member or element. */
 static void put_comma(struct buffer *out)
 {
     uint8_t last = out->data[out->size - 1];
@@ -60,7 +60,7 @@ static bool is_utf8(struct slice text)
     return true;
 }
 
-/* The part that is shown. A character is not divided, or the rest would no longer be UTF-8. */
+/* Returns the prefix to log. It ends on a character boundary, so that UTF-8 stays valid. */
 static struct slice shorten(struct slice text)
 {
     size_t size = text.size;
@@ -72,8 +72,8 @@ static struct slice shorten(struct slice text)
     return slice_of(text.data, size);
 }
 
-/* "key":"text", or "key_hex":"00ff" for bytes that are not UTF-8 or whose escapes would take more
- * space than the longest hexadecimal value. */
+/* Writes "key":"text", or "key_hex":"00ff" if the bytes are not UTF-8 or their escaped form would
+ * exceed the longest hexadecimal value. */
 static void put_bytes(struct buffer *out, const char *name, struct slice bytes)
 {
     char storage[2 * AUDIT_KEY_SHOWN_BYTES + 2];
@@ -158,7 +158,7 @@ static void put_number(struct buffer *out, const ProtobufCFieldDescriptor *field
         buffer_add_format(out, "\"%s\":%" PRId64, field->name, (int64_t)number);
 }
 
-/* The bytes of a text or bytes field; empty: absent, or not to be shown. */
+/* Returns the contents of a string or bytes field; empty if it is absent or must not be logged. */
 static struct slice text_at(const ProtobufCFieldDescriptor *field, const void *at)
 {
     if (!is_shown(field->name))
@@ -173,7 +173,7 @@ static struct slice text_at(const ProtobufCFieldDescriptor *field, const void *a
     return slice_of_text(text ? text : "");
 }
 
-/* Writes `"name":value` for a text or number, or nothing if it is absent, empty or secret. */
+/* Writes `"name":value` for a string or number, unless it is absent, empty or secret. */
 static void put_scalar(struct buffer *out, const ProtobufCFieldDescriptor *field, const void *at)
 {
     if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_BYTES) {
@@ -194,7 +194,7 @@ static const ProtobufCMessage *message_at(const void *at)
     return message;
 }
 
-/* The values of a field: the elements of a list, the one value, or none for an unused oneof. */
+/* Finds a field's values: all elements if it is repeated, none for an unset oneof, else one. */
 static size_t values_of(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field,
                         const uint8_t **ret_first)
 {
@@ -212,7 +212,8 @@ static size_t values_of(const ProtobufCMessage *message, const ProtobufCFieldDes
     return count;
 }
 
-/* Opens an object or array; `name` is NULL for an element of an array. False: it does not fit. */
+/* Opens an object or array; `name` is NULL for an array element. Returns false if it does not
+ * fit. */
 static bool put_open(struct summary *s, const char *name, uint8_t bracket)
 {
     size_t start = s->out->size;
@@ -226,8 +227,7 @@ static bool put_open(struct summary *s, const char *name, uint8_t bracket)
 static void put_message(struct summary *s, const char *name, const ProtobufCMessage *message,
                         unsigned depth);
 
-/* Numbers in lists are not shown. Each element is an object, texts too, so that all are written
- * alike. */
+/* Writes a repeated field, except a numeric one. For uniformity, strings are wrapped in objects. */
 static void put_list(struct summary *s, const ProtobufCFieldDescriptor *field,
                      const uint8_t *elements, size_t count, unsigned depth)
 {
@@ -285,7 +285,7 @@ static struct buffer *begin(struct audit_line *line, uint64_t wall_ms, const cha
     return &line->text;
 }
 
-/* The lines of one call, while they are written. */
+/* State for writing the lines of one call. */
 struct record {
     const struct audit_call *call;
     audit_line_fn *fn;
@@ -296,7 +296,7 @@ struct record {
     bool has_writes;        /* the array "writes" is open */
 };
 
-static void timeline_begin(struct record *r)
+static void line_begin(struct record *r)
 {
     static const char *const events[] = {
         [AUDIT_CALL] = "call",       [AUDIT_REQUEST] = "request", [AUDIT_END] = "end",
@@ -340,7 +340,7 @@ static void line_end(struct record *r, bool has_more)
     r->fn(r->owner, &r->line);
 }
 
-/* Adds a put or delete to "writes". False: the line is full. */
+/* Adds a put or delete to "writes". Returns false if the line is full. */
 static bool put_write(struct record *r, const ProtobufCMessage *op)
 {
     struct buffer *out = &r->line.text;
@@ -372,13 +372,13 @@ static void list_write(struct record *r, const ProtobufCMessage *op)
         return;
     line_end(r, true);
     r->is_continued = true;
-    timeline_begin(r);
-    bool fits = put_write(r, op); /* put_bytes bounds the user, the key and the range's end */
+    line_begin(r);
+    bool fits = put_write(r, op); /* put_bytes bounds the user, the key and the range end */
     ASSERT(fits);
 }
 
-/* Finds the puts and deletes by their type, in any message and at any depth, so that a new kind of
- * request cannot be forgotten. The decoder has bounded the recursion (PB_DEPTH_MAX). */
+/* Finds puts and deletes by type, in any message and at any depth, so that a new kind of request
+ * cannot be missed. The decoder bounds the recursion (PB_DEPTH_MAX). */
 static void list_writes(struct record *r, const ProtobufCMessage *message)
 {
     for (unsigned i = 0; message && i < message->descriptor->n_fields; i++) {
@@ -401,7 +401,7 @@ static void list_writes(struct record *r, const ProtobufCMessage *message)
 void audit_lines_of_call(const struct audit_call *call, audit_line_fn *fn, void *owner)
 {
     struct record r = { .call = call, .fn = fn, .owner = owner };
-    timeline_begin(&r);
+    line_begin(&r);
     if (!call->was_rejected)
         list_writes(&r, call->request);
     line_end(&r, false);

@@ -1,17 +1,16 @@
-/* line.h: audit events as lines of JSON, without the number and the hash that chain.h adds.
+/* line.h: formats audit events as JSON lines, without the number and hash that chain.h adds.
  *
- * "request" summarizes a request: its numbers, and the texts whose fields are named in `shown`
- * (line.c), which are keys, ranges and names. Values, passwords and tokens are not among them, and
- * a new field is left out until its name is added there. "cut":true says that the summary is
- * incomplete.
+ * "request" summarizes a request. It has the numeric fields, and the string fields listed in
+ * `shown` (line.c): keys, ranges and names. Values, passwords and tokens are never included, and a
+ * new string field is omitted until it is added to that list. "cut":true marks a truncated summary.
  *
  * The client controls the size and depth of a transaction, so it could push a put out of the
  * summary. "writes" therefore lists every nested put and delete, ahead of the summary. If they do
  * not fit, the line has "more":true and the list continues in lines with the event "writes".
  *
  * Thread: any.
- * Bounds: AUDIT_LINE_BYTES_MAX per line. The record of a rate-limited or rejected call has one
- *         line; any other is linear in the size of its request. */
+ * Bounds: AUDIT_LINE_BYTES_MAX per line. A rate-limited or rejected call produces one line; any
+ * other record is linear in the size of its request. */
 #ifndef SERVER_AUDIT_LINE_H
 #define SERVER_AUDIT_LINE_H
 
@@ -22,19 +21,19 @@
 
 enum {
     AUDIT_LINE_BYTES_MAX = 4096,
-    AUDIT_KEY_SHOWN_BYTES = 512, /* a longer key: this prefix, its size and its SHA-256 */
+    AUDIT_KEY_SHOWN_BYTES = 512, /* longer keys: this prefix, the size and the SHA-256 */
 };
 
 enum audit_event {
-    AUDIT_CALL,    /* a call with one request has ended */
-    AUDIT_REQUEST, /* a request of a stream has come */
-    AUDIT_END,     /* a stream has ended */
-    AUDIT_REFUSED, /* a request of a stream was refused, and the stream continues */
-    AUDIT_REVOKED, /* a watch was cancelled because its permission is gone */
+    AUDIT_CALL,    /* a unary call completed */
+    AUDIT_REQUEST, /* a request arrived on a stream */
+    AUDIT_END,     /* a stream ended */
+    AUDIT_REFUSED, /* a request on a stream was refused; the stream continues */
+    AUDIT_REVOKED, /* a watch was cancelled because its permission was revoked */
 };
 
-/* Calls that were not authorized cost their sender nothing, so their records are rate-limited. Each
- * class has its own budget, so that a flood of one cannot hide the others. */
+/* Unauthorized calls cost their sender nothing, so their records are rate-limited. Each class has
+ * its own budget, so that a flood in one cannot hide the others. */
 enum audit_limit {
     AUDIT_UNLIMITED,
     AUDIT_LIMIT_ANONYMOUS, /* the caller has not authenticated */
@@ -46,16 +45,16 @@ enum audit_limit {
 struct audit_call {
     enum audit_event event;
     uint64_t wall_ms;
-    struct slice user; /* empty: not known */
+    struct slice user; /* empty: unknown */
     const char *from;
     const char *method;
-    const ProtobufCMessage *request; /* NULL: none, or it could not be read */
-    enum grpc_status status;         /* not with AUDIT_REQUEST */
-    const char *error;               /* why the call was denied; NULL: it was not */
-    int64_t revision;                /* of the answer; 0: it has none */
+    const ProtobufCMessage *request; /* NULL: none, or it could not be decoded */
+    enum grpc_status status;         /* unused for AUDIT_REQUEST */
+    const char *error;               /* why the call was denied, or NULL */
+    int64_t revision;                /* of the response; 0: none */
     uint64_t took_ms;
     enum audit_limit limit;
-    bool is_change;    /* it may have changed something, and audit_admits reserved its space */
+    bool is_change;    /* a mutating call, for which audit_admits reserved space */
     bool was_rejected; /* it failed before it was proposed: one line, without "writes" */
 };
 
@@ -69,7 +68,7 @@ struct audit_line {
 typedef void audit_line_fn(void *owner, const struct audit_line *line);
 void audit_lines_of_call(const struct audit_call *call, audit_line_fn *fn, void *owner);
 
-/* Events of the log itself. `after`: the hash of the line before, in hexadecimal. */
+/* Format events about the log itself. `after` is the previous line's hash, in hexadecimal. */
 void audit_line_of_begin(struct audit_line *line, uint64_t wall_ms, uint64_t member_id,
                          const char *after);
 void audit_line_of_loss(struct audit_line *line, uint64_t wall_ms, uint64_t lines);

@@ -1,6 +1,7 @@
-/* peer.h: audit records of joins and other requests at the peer port (rpc/peer/observe.h).
+/* peer.h: audit records for joins and other requests on the peer port (rpc/peer/observe.h).
  *
- * Thread: the loop's. Bounds: one line per event; refusals are rate-limited. */
+ * Thread: the event loop.
+ * Bounds: one line per event; refusals are rate-limited. */
 #ifndef SERVER_AUDIT_PEER_H
 #define SERVER_AUDIT_PEER_H
 

@@ -12,7 +12,7 @@ bool fingerprint_make(struct fingerprint key, struct slice bytes, struct fingerp
     return true;
 }
 
-/* Ordered from the most to the least recently used entry. */
+/* Returns the fingerprint's set, ordered from most to least recently used. */
 static struct fingerprint *set_of(struct fingerprint_cache *cache, struct fingerprint fingerprint)
 {
     return cache->sets[fingerprint.words[0] % FINGERPRINT_CACHE_SETS];

@@ -26,7 +26,7 @@ struct fingerprint_cache {
     struct fingerprint sets[FINGERPRINT_CACHE_SETS][FINGERPRINT_CACHE_WAYS];
 };
 
-/* False: out of memory. */
+/* Returns false if out of memory. */
 bool fingerprint_make(struct fingerprint key, struct slice bytes, struct fingerprint *ret) MUST_USE;
 
 /* A hit counts as a use of the entry. */

@@ -26,9 +26,9 @@ enum {
 
 struct method {
     const char *name;
-    const char *digest;      /* NULL: the algorithm has its own */
-    const char *key_type;    /* by OpenSSL's name */
-    size_t coordinate_bytes; /* of an elliptic curve's signature */
+    const char *digest;      /* NULL: built into the algorithm */
+    const char *key_type;    /* OpenSSL's name */
+    size_t coordinate_bytes; /* of an ECDSA signature */
     bool is_pss;
 };
 
@@ -60,13 +60,13 @@ static const struct method *method_find(const char *name)
     return NULL;
 }
 
-/* Whether the same bytes sign and verify. */
-static bool has_secret(const struct jwt *j)
+/* Returns whether the method is symmetric (HMAC). */
+static bool is_symmetric(const struct jwt *j)
 {
     return strcmp(j->method->key_type, "HMAC") == 0;
 }
 
-/* Reads a whole file; returns its size, or 0 and the reason. */
+/* Reads a whole file. Returns its size, or 0 with `error` set. */
 static size_t file_read(const char *path, uint8_t *to, struct error *error)
 {
     FILE *file = fopen(path, "rb");
@@ -74,13 +74,13 @@ static size_t file_read(const char *path, uint8_t *to, struct error *error)
     if (!file)
         error_set(error, "cannot open %.200s: %s", path, strerror(errno));
     else if (size == 0)
-        error_set(error, "%.200s is empty, or cannot be read", path);
+        error_set(error, "%.200s is empty or unreadable", path);
     if (file)
         fclose(file);
     return size;
 }
 
-/* Nobody is at a terminal who could type one. */
+/* Declines OpenSSL's passphrase prompt, since the daemon has no terminal. */
 static int no_password(char *to, int size, int is_new, void *owner)
 {
     (void)to, (void)size, (void)is_new, (void)owner;
@@ -92,7 +92,7 @@ static EVP_PKEY *public_key_parse(BIO *bio)
     EVP_PKEY *key = PEM_read_bio_PUBKEY(bio, NULL, no_password, NULL);
     if (key)
         return key;
-    IGNORE(BIO_reset(bio) != 1, "then there is no certificate either");
+    IGNORE(BIO_reset(bio) != 1, "reading the certificate then fails too");
     X509 *cert = PEM_read_bio_X509(bio, NULL, no_password, NULL);
     key = cert ? X509_get_pubkey(cert) : NULL;
     X509_free(cert);
@@ -106,7 +106,7 @@ static bool key_read(const struct jwt *j, const char *path, bool is_private, EVP
     size_t size = bytes ? file_read(path, bytes, error) : 0;
     EVP_PKEY *key = NULL;
     BIO *bio = size > 0 ? BIO_new_mem_buf(bytes, (int)size) : NULL;
-    if (bio && has_secret(j))
+    if (bio && is_symmetric(j))
         key = EVP_PKEY_new_raw_private_key(EVP_PKEY_HMAC, NULL, bytes, size);
     else if (bio)
         key = is_private ? PEM_read_bio_PrivateKey(bio, NULL, no_password, NULL)
@@ -129,11 +129,11 @@ static bool key_read(const struct jwt *j, const char *path, bool is_private, EVP
 static bool keys_read(struct jwt *j, const struct jwt_options *o, struct error *error)
 {
     bool has_private = o->private_key_file[0] != '\0';
-    bool has_public = o->public_key_file[0] != '\0' && !has_secret(j);
+    bool has_public = o->public_key_file[0] != '\0' && !is_symmetric(j);
     EVP_PKEY *public_key = NULL;
     if (!has_private && !has_public)
-        return error_set(error, "no key is given: %s needs priv-key=FILE%s", j->method->name,
-                         has_secret(j) ? "" : " or pub-key=FILE");
+        return error_set(error, "no key specified: %s requires priv-key=FILE%s", j->method->name,
+                         is_symmetric(j) ? "" : " or pub-key=FILE");
     if (has_private && !key_read(j, o->private_key_file, true, &j->key, error))
         return false;
     if (has_public && !key_read(j, o->public_key_file, false, &public_key, error))
@@ -145,10 +145,10 @@ static bool keys_read(struct jwt *j, const struct jwt_options *o, struct error *
     }
     bool is_pair = !has_public || EVP_PKEY_eq(j->key, public_key) == 1;
     EVP_PKEY_free(public_key);
-    return is_pair || error_set(error, "the public key and the private key are not a pair");
+    return is_pair || error_set(error, "the public key does not match the private key");
 }
 
-/* A curve belongs to each method. */
+/* Checks that the key uses the curve that the method requires. */
 static bool curve_fits(const struct jwt *j)
 {
     size_t bits =
@@ -163,15 +163,13 @@ bool jwt_open(struct jwt **ret_jwt, const struct jwt_options *options, struct er
         return error_set(error, "out of memory");
     j->ttl_ms = options->ttl_ms;
     j->method = method_find(options->sign_method);
-    bool ok =
-        j->method != NULL ||
-        error_set(error,
-                  "sign-method=%.20s is not known; there are RS256, PS256, ES256 and HS256, each "
-                  "also with 384 and 512, and EdDSA",
-                  options->sign_method);
+    bool ok = j->method != NULL || error_set(error,
+                                             "unknown sign-method=%.20s: use RS256, PS256, ES256, "
+                                             "HS256, their 384 and 512 variants, or EdDSA",
+                                             options->sign_method);
     ok = ok && keys_read(j, options, error);
     ok = ok && (curve_fits(j) ||
-                error_set(error, "the key is of another curve than that of %s", j->method->name));
+                error_set(error, "the key uses the wrong curve for %s", j->method->name));
     ERR_clear_error();
     if (!ok) {
         jwt_close(j);
@@ -203,8 +201,8 @@ static bool pss_set(const struct jwt *j, EVP_PKEY_CTX *context, int salt)
             EVP_PKEY_CTX_set_rsa_pss_saltlen(context, salt) > 0);
 }
 
-/* OpenSSL has DER, a token the two numbers one after the other. */
-static size_t signature_to_plain(const struct jwt *j, uint8_t *bytes, size_t size)
+/* Converts an ECDSA signature from OpenSSL's DER to the JWS form, which concatenates r and s. */
+static size_t signature_to_raw(const struct jwt *j, uint8_t *bytes, size_t size)
 {
     size_t each = j->method->coordinate_bytes;
     if (each == 0)
@@ -218,7 +216,7 @@ static size_t signature_to_plain(const struct jwt *j, uint8_t *bytes, size_t siz
     return ok ? 2 * each : 0;
 }
 
-static size_t signature_from_plain(const struct jwt *j, uint8_t *bytes, size_t size)
+static size_t signature_from_raw(const struct jwt *j, uint8_t *bytes, size_t size)
 {
     size_t each = j->method->coordinate_bytes;
     if (each == 0)
@@ -253,7 +251,7 @@ static size_t signature_make(const struct jwt *j, struct slice text,
               pss_set(j, context, RSA_PSS_SALTLEN_DIGEST) &&
               EVP_DigestSign(md, signature, &size, text.data, text.size) == 1;
     EVP_MD_CTX_free(md);
-    size = ok ? signature_to_plain(j, signature, size) : 0;
+    size = ok ? signature_to_raw(j, signature, size) : 0;
     ERR_clear_error();
     return size;
 }
@@ -262,12 +260,12 @@ static bool signature_check(const struct jwt *j, struct slice text,
                             uint8_t signature[SIGNATURE_BYTES_MAX], size_t size)
 {
     EVP_PKEY_CTX *context;
-    if (has_secret(j)) {
+    if (is_symmetric(j)) {
         uint8_t ours[SIGNATURE_BYTES_MAX];
         size_t ours_bytes = signature_make(j, text, ours);
         return ours_bytes > 0 && ours_bytes == size && CRYPTO_memcmp(ours, signature, size) == 0;
     }
-    size = signature_from_plain(j, signature, size);
+    size = signature_from_raw(j, signature, size);
     EVP_MD_CTX *md = size > 0 ? EVP_MD_CTX_new() : NULL;
     bool ok = md && EVP_DigestVerifyInit(md, &context, digest_of(j), NULL, j->key) == 1 &&
               pss_set(j, context, RSA_PSS_SALTLEN_AUTO) &&
@@ -293,7 +291,7 @@ static void base64_put(struct buffer *out, struct slice bytes)
     buffer_truncate(out, start + (size_t)size);
 }
 
-/* Returns false for text that is not in this form. `to` has room for text.size bytes. */
+/* Returns false if the text is not valid base64url. `to` must have space for text.size bytes. */
 static bool base64_get(struct slice text, uint8_t *to, size_t *ret_size)
 {
     uint8_t padded[JWT_BYTES_MAX + 4];
@@ -315,7 +313,7 @@ static bool base64_get(struct slice text, uint8_t *to, size_t *ret_size)
 
 /* ---- signing ---- */
 
-/* As a JSON string, without the quotes. */
+/* Writes a JSON string, without the quotes. */
 static void json_text_put(struct buffer *out, const char *text)
 {
     for (; *text; text++) {
@@ -369,7 +367,7 @@ static const ProtobufCMessage *part_read(struct slice text, const ProtobufCMessa
     return pb_arena_unpack(arena, type, *ret_wire);
 }
 
-/* A name with a NUL would pass for the user whose name ends there. */
+/* Rejects embedded NULs, which would let a name impersonate the user named by its prefix. */
 static bool username_is_valid(struct slice claims_wire, struct arena *arena)
 {
     const Holdfastpb__JwtUsername *m = (const Holdfastpb__JwtUsername *)pb_arena_unpack(
@@ -391,7 +389,7 @@ static bool claims_read(const struct jwt *j, struct slice header, struct slice c
         (c->exp != 0 && now_s >= c->exp))
         return false;
     if (c->revision == UINT64_MAX)
-        return false; /* it would pass for a certificate, which no password change ends */
+        return false; /* would be taken for a certificate, which survives password changes */
     ret_claims->valid_from_s = c->nbf > 0 ? (uint64_t)c->nbf : 0;
     if (now_s < c->nbf)
         return false;

@@ -1,11 +1,11 @@
-/* jwt.h: signed tokens (--auth-token jwt), which any program that has the public key can verify.
+/* jwt.h: signed tokens (--auth-token jwt), which any program with the public key can verify.
  *
  * Sources:  RFC 7515 (JWS), RFC 7518 (algorithms), RFC 8037 (EdDSA); the claims are etcd's.
- * Owner:    jwt_open .. jwt_close.
- * Thread:   jwt_open reads files. Signing takes up to milliseconds, so it belongs into jobs;
- *           verifying takes about a tenth of one. Any number of threads may do both at a time.
- * Bounds:   JWT_BYTES_MAX for a token.
- * Errors:   one line for the operator in `error`. */
+ * Lifetime: from jwt_open to jwt_close.
+ * Thread:   jwt_open reads files. Signing can take milliseconds and must run in a job; verifying
+ *           takes about 0.1 ms. Both are thread-safe.
+ * Bounds:   JWT_BYTES_MAX per token.
+ * Errors:   a one-line message for the operator in `error`. */
 #ifndef SERVER_AUTH_JWT_H
 #define SERVER_AUTH_JWT_H
 
@@ -34,15 +34,15 @@ struct jwt_claims {
 
 bool jwt_open(struct jwt **ret_jwt, const struct jwt_options *options, struct error *error)
     MUST_USE;
-void jwt_close(struct jwt *jwt); /* NULL is fine */
+void jwt_close(struct jwt *jwt); /* accepts NULL */
 
 bool jwt_can_sign(const struct jwt *jwt);
 
-/* Signs a token that is good from wall_ms on. Returns its size; 0: it could not be signed. */
+/* Signs a token that is valid from wall_ms. Returns its size, or 0 on failure. */
 size_t jwt_sign(const struct jwt *jwt, const char *user, uint64_t auth_revision, uint64_t wall_ms,
                 char token[JWT_BYTES_MAX]);
 
-/* False: it is not signed with our key, or good at another time. */
+/* Returns false if the token is not signed with our key or is not valid at wall_ms. */
 bool jwt_verify(const struct jwt *jwt, struct slice token, uint64_t wall_ms,
                 struct jwt_claims *ret_claims);
 

@@ -11,7 +11,7 @@ static const struct {
     [LOGIN_SCOPE_USER] = { LOGIN_USER_BURST, LOGIN_USER_INTERVAL_MS },
 };
 
-/* The key's own bucket, or else the emptiest one of the set. */
+/* Finds the key's own bucket, or else the emptiest one in the set. */
 static size_t way_of(const struct login_bucket *set, struct login_key key)
 {
     size_t emptiest = 0;

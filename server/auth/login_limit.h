@@ -50,13 +50,14 @@ struct login_limit {
     struct login_bucket sets[LOGIN_LIMIT_SETS][LOGIN_LIMIT_WAYS];
 };
 
-/* How many more wrong passwords the key may be charged for now. */
+/* Returns how many more wrong passwords the key's bucket currently allows. */
 uint32_t login_limit_remaining(const struct login_limit *limit, struct login_key key,
                                uint64_t now_ms);
 
 void login_limit_charge(struct login_limit *limit, struct login_key key, uint64_t now_ms);
 
-/* Whether the key's bucket held a charge within the last LOGIN_RECENT_MS. May forget. */
+/* Returns whether the key's bucket held a charge within the last LOGIN_RECENT_MS. Eviction can
+ * cause a false negative. */
 bool login_limit_charged_recently(const struct login_limit *limit, struct login_key key,
                                   uint64_t now_ms);
 

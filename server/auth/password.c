@@ -4,8 +4,8 @@
 #include <openssl/crypto.h>
 #include <stdio.h>
 
-/* "$2a$": in libcrypt this version differs from etcd's for some bytes that are not UTF-8. "$2y$" is
- * the same algorithm without that difference. */
+/* libcrypt's "$2a$" differs from etcd's for some bytes that are not UTF-8. Its "$2y$" is the same
+ * algorithm without that difference. */
 enum { AT_VERSION = 2, PREFIX_BYTES = 4 };
 
 /* Allocates nothing, so that a shortage of memory cannot make a correct password look wrong. */

@@ -1,7 +1,7 @@
-/* password.h: hashes of passwords as etcd stores them: bcrypt, "$2a$10$" and 53 characters.
+/* password.h: password hashes in etcd's format: bcrypt, "$2a$10$" followed by 53 characters.
  *
- * Thread:   any; both take tens of milliseconds and more, so they belong into jobs.
- * Bounds:   PASSWORD_BYTES_MAX; bcrypt ignores what comes after it. */
+ * Thread:   any. Hashing and matching take tens of milliseconds or more, and must run in a job.
+ * Bounds:   bcrypt ignores everything after PASSWORD_BYTES_MAX. */
 #ifndef SERVER_AUTH_PASSWORD_H
 #define SERVER_AUTH_PASSWORD_H
 
@@ -19,14 +19,14 @@ enum {
     PASSWORD_COST_DEFAULT = 10,
 };
 
-/* cost: the logarithm of the number of rounds. False: bad input. */
+/* Hashes a password with 2^cost rounds. Returns false if the input is invalid. */
 bool password_hash(const char *password, uint32_t cost, const uint8_t salt[PASSWORD_SALT_BYTES],
                    char ret_hash[PASSWORD_HASH_BYTES + 1]) MUST_USE;
 
-/* A hash that no password has. Comparing one with it takes as long as with those of this cost. */
+/* Builds a dummy hash that matches no password, but takes as long to check as a real one. */
 void password_hash_of_nobody(uint32_t cost, char ret_hash[PASSWORD_HASH_BYTES + 1]);
 
-/* False also for a hash that is not bcrypt's. */
+/* Also returns false if `hash` is not a bcrypt hash. */
 bool password_matches(const char *password, struct slice hash);
 
 #endif

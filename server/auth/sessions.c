@@ -2,11 +2,11 @@
 
 #include <stdlib.h>
 
-/* The sessions of one user. It exists only while there are any. */
+/* The sessions of one user. Freed with the last of them. */
 struct session_owner {
     uint64_t key;
     uint32_t count;
-    struct list used; /* the least recently used first */
+    struct list used; /* least recently used first */
     struct list link; /* in owners_by_size */
 };
 
@@ -27,7 +27,7 @@ static size_t size_class_of(uint32_t count)
     return count == 0 ? 0 : 32 - (size_t)__builtin_clz(count);
 }
 
-/* Frees the owner at 0. */
+/* Frees the owner when the count reaches 0. */
 static void owner_set_count(struct sessions *s, struct session_owner *owner, uint32_t count)
 {
     owner->count = count;
@@ -40,7 +40,7 @@ static void owner_set_count(struct sessions *s, struct session_owner *owner, uin
     free(owner);
 }
 
-/* Names that share a key, which only chance can cause, share an owner. False: out of memory. */
+/* Names whose hashes collide by chance share an owner. Returns false if out of memory. */
 static bool owner_join(struct sessions *s, struct session *session)
 {
     uint64_t key = map_key_of(&s->owners, session->user);
@@ -78,11 +78,11 @@ void sessions_done(struct sessions *s)
     map_done(&s->owners);
 }
 
-/* ---- how old a key is ---- */
+/* ---- key age ---- */
 
-/* A key may arrive long after it was made: on a standby, or after a partition. Only the wall clocks
- * can tell, and they may differ, so a small delay is not counted. At the start all of it counts,
- * or a restart would revive tokens. */
+/* A key may arrive long after its creation, on a standby or after a partition. Only wall clocks
+ * reveal this, and they may be skewed, so a small delay is ignored. At startup the whole delay
+ * counts, or a restart would revive expired tokens. */
 static uint64_t arrival_age_ms(const struct sessions *s, const struct auth_token_key *key)
 {
     uint64_t wall_ms = s->io->ops->wall_ms(s->io);
@@ -109,7 +109,7 @@ void sessions_see_keys(struct sessions *s, const struct auth_status *auth)
     s->has_seen_keys = true;
 }
 
-/* UINT64_MAX: this member has not seen the key. */
+/* Returns UINT64_MAX if this member has not seen the key. */
 static uint64_t key_age_ms(const struct sessions *s, uint64_t id)
 {
     for (size_t i = 0; i < AUTH_TOKEN_KEYS; i++) {
@@ -119,8 +119,8 @@ static uint64_t key_age_ms(const struct sessions *s, uint64_t id)
     return UINT64_MAX;
 }
 
-/* A member that has lagged saw the key late, and its tokens would look old to the others. So the
- * wall clock counts if it gives a higher age. */
+/* A lagging member saw the key late, so its tokens would look old to the others. Use the wall clock
+ * if it gives a greater age. */
 uint32_t sessions_key_age_s(const struct sessions *s, const struct auth_token_key *key)
 {
     uint64_t wall_ms = s->io->ops->wall_ms(s->io);
@@ -200,7 +200,8 @@ static struct session *verify_simple(const struct sessions *s, const struct auth
     return session;
 }
 
-/* A token that was not used for a while stays known as such until its key has ended, too. */
+/* Frees idle sessions. An expired one is kept until its key has expired too, so that its token
+ * cannot be verified again. */
 static void expired_forget(struct sessions *s)
 {
     while (!list_is_empty(&s->used)) {
@@ -226,7 +227,7 @@ static void evict_for(struct sessions *s, const struct session *added)
 static struct session *verify(struct sessions *s, const struct auth_status *auth, struct slice text)
 {
     if (!s->jwt)
-        sessions_see_keys(s, auth); /* the key may have been applied in this very turn */
+        sessions_see_keys(s, auth); /* the key may have been applied in this turn */
     expired_forget(s);
     struct session *session = s->jwt ? verify_jwt(s, text) : verify_simple(s, auth, text);
     if (!session || !owner_join(s, session)) {
@@ -247,7 +248,7 @@ const struct session *sessions_find(struct sessions *s, const struct auth_status
     uint64_t now_ms = io_now_ms(s->io);
     struct session *session = map_get(&s->by_token, map_key_of(&s->by_token, token));
     if (session && !slice_equal(session->token, token)) {
-        session_forget(s, session); /* another one with the same key */
+        session_forget(s, session); /* hash collision */
         session = NULL;
     }
     if (!session) {

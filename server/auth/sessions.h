@@ -1,21 +1,21 @@
-/* sessions.h: who has shown which token lately.
+/* sessions.h: a cache of recently used tokens and their users.
  *
- * A token is verified when it comes for the first time. Then it is only looked up. As in etcd, a
- * simple token ends when a member has not seen it for the time of --auth-token-ttl, and each member
- * counts for itself.
+ * A token is verified on first use and only looked up after that. As in etcd, a simple token
+ * expires on a member that has not seen it for --auth-token-ttl; each member tracks this
+ * separately.
  *
- * A simple token that a member sees for the first time must have been issued within that time. The
- * token records how old its key was at the login, and the member knows how old the key is now. A
- * key signs for one TTL and is accepted for two at most. Its age on arrival is the difference
- * between this member's wall clock and its maker's, less an allowance for skew of
- * SESSIONS_SKEW_MS_MAX or half a TTL. From then on the monotonic clock counts.
+ * A simple token that a member sees for the first time must have been issued within the TTL. The
+ * token records how old its key was at login, and the member knows how old the key is now. A key
+ * signs for one TTL and is accepted for at most two. Its age on arrival is the difference between
+ * this member's wall clock and its creator's, less a skew allowance of SESSIONS_SKEW_MS_MAX or half
+ * a TTL. After that, the key ages by the monotonic clock.
  *
  * Owner:    struct services.
- * Thread:   the loop's.
- * Bounds:   SESSIONS_MAX; beyond it a new session replaces the least recently used one of the same
- *           user, unless another user has more sessions. An evicted token is verified again, which
- *           a simple token passes only within a TTL of its login. Up to SESSIONS_REJECTED_MAX
- * invalid JWTs are remembered, too; they cannot displace a session. */
+ * Thread:   the event loop.
+ * Bounds:   SESSIONS_MAX. Beyond that, a new session evicts the same user's least recently used
+ *           one, unless another user has more sessions. An evicted token must be verified again,
+ *           which for a simple token succeeds only within a TTL of its login. Up to
+ *           SESSIONS_REJECTED_MAX invalid JWTs are cached separately and cannot evict a session. */
 #ifndef SERVER_AUTH_SESSIONS_H
 #define SERVER_AUTH_SESSIONS_H
 
@@ -26,14 +26,14 @@
 
 enum { SESSIONS_MAX = 100000, SESSIONS_REJECTED_MAX = 1024, SESSIONS_SKEW_MS_MAX = 30000 };
 
-/* Users are grouped by the number of bits in their count of sessions. */
+/* Users are grouped by the bit length of their session count. */
 enum { SESSIONS_SIZE_CLASSES = 18 };
 
 struct session {
     struct slice user;
-    /* When the password was set with which the user logged in; for a JWT: at the latest. */
+    /* The auth revision at which the login's password was set; for a JWT, an upper bound. */
     uint64_t password_revision;
-    uint64_t auth_revision; /* that the token names; UINT64_MAX: none */
+    uint64_t auth_revision; /* from the token; UINT64_MAX: none */
     /* Internal. */
     struct list link;
     struct session_owner *owner;
@@ -48,14 +48,14 @@ struct sessions {
     const struct jwt *jwt; /* NULL: tokens are simple */
     uint64_t ttl_ms;
     struct map by_token; /* by map_key_of the token */
-    struct list used;    /* the one used longest ago first */
+    struct list used;    /* least recently used first */
     struct map owners;   /* by map_key_of the user name */
     struct list owners_by_size[SESSIONS_SIZE_CLASSES];
     struct {
         uint64_t id;
         uint64_t seen_ms;
         uint64_t arrival_age_ms;
-    } keys[AUTH_TOKEN_KEYS]; /* the newest first */
+    } keys[AUTH_TOKEN_KEYS]; /* newest first */
     bool has_seen_keys;
     struct rejected_token {
         uint64_t key;     /* map_key_of the token, which also selects the slot */
@@ -67,22 +67,22 @@ struct sessions {
 void sessions_init(struct sessions *s, struct io *io, const struct jwt *jwt, uint64_t ttl_ms);
 void sessions_done(struct sessions *s);
 
-/* Notes which keys are new. Call it at the end of each turn. */
+/* Records newly applied token keys. Call it at the end of each turn. */
 void sessions_see_keys(struct sessions *s, const struct auth_status *auth);
 
-/* NULL: the token is not valid (any more). The session is valid until the next call. */
+/* Returns NULL if the token is invalid or expired. The session is valid until the next call. */
 const struct session *sessions_find(struct sessions *s, const struct auth_status *auth,
                                     struct slice token);
 
-/* Whether the token is a JWT that will never be accepted, such as a forged one. Verifies it unless
- * the result is remembered. Needs no auth state, and invalidates the last result of sessions_find.
- */
+/* Returns whether the token is a JWT that can never be accepted, such as a forged one. Verifies it
+ * unless the result is cached. Needs no auth state. Invalidates the last result of
+ * sessions_find. */
 bool sessions_is_permanently_invalid(struct sessions *s, struct slice token);
 
-/* For a token that is signed with this key now. */
+/* Returns the key age to record in a token that is signed now. */
 uint32_t sessions_key_age_s(const struct sessions *s, const struct auth_token_key *key);
 
-/* Whether a new key is needed before a simple token can be signed. */
+/* Returns whether a new key is needed before a simple token can be signed. */
 bool sessions_need_key(const struct sessions *s, const struct auth_status *auth);
 
 #endif

@@ -40,7 +40,7 @@ size_t token_sign(const struct token *token, const struct auth_token_key *key,
     return 2 * size;
 }
 
-/* -1: not a digit of a token. */
+/* Returns -1 for anything but a lowercase hexadecimal digit. */
 static int digit_value(uint8_t digit)
 {
     if (digit >= '0' && digit <= '9')

@@ -1,17 +1,17 @@
 /* token.h: simple tokens (--auth-token simple), which any member of the cluster can verify.
  *
- * etcd writes each log-in to the log, so that all members know its token. Here a token contains who
- * logged in, signed with a key that all members have (struct auth_token_key). So a log-in writes
- * nothing, except for a new key now and then.
+ * etcd writes each login to the log so that all members learn its token. Here a token names its
+ * user and is signed with a key that all members share (struct auth_token_key), so a login writes
+ * nothing except for an occasional new key.
  *
  *   offset size
- *        0    8  id of the key
- *        8    8  when the user's password was set, as an auth revision
- *       16    4  the age of the key at the login, in seconds
- *       20    4  a random number, which tells two log-ins apart
- *       24    -  the user's name
- *        -   16  the front of the HMAC-SHA-256 of all before
- * Numbers are big-endian. Clients get the bytes in hexadecimal.
+ *        0    8  ID of the key
+ *        8    8  auth revision at which the user's password was set
+ *       16    4  age of the key at login, in seconds
+ *       20    4  random number that distinguishes two logins
+ *       24    -  user name
+ *        -   16  truncated HMAC-SHA-256 of the preceding bytes
+ * Numbers are big-endian. Clients receive the bytes in hexadecimal.
  *
  * Thread:   any; no state. */
 #ifndef SERVER_AUTH_TOKEN_H
@@ -34,14 +34,15 @@ struct token {
     struct slice user;
 };
 
-/* Returns the size of the text, which has no NUL at its end; 0: out of memory. */
+/* Returns the size of the text, which is not NUL-terminated, or 0 if out of memory. */
 size_t token_sign(const struct token *token, const struct auth_token_key *key,
                   char text[TOKEN_TEXT_BYTES_MAX]);
 
-/* The key that the text names, which is not verified; 0: it is no token. */
+/* Returns the token's key ID without verifying it, or 0 if the text is not a token. */
 uint64_t token_key_id(struct slice text);
 
-/* The user is a view of `bytes`. False: it is no token, or none of these keys has signed it. */
+/* Returns false unless the text is a token signed by one of `keys`. ret_token->user points into
+ * `bytes`. */
 bool token_verify(struct slice text, const struct auth_token_key *keys, size_t key_count,
                   uint8_t bytes[TOKEN_BYTES_MAX], struct token *ret_token);
 

@@ -7,23 +7,24 @@
 
 enum { USER_BUCKETS = 4096 };
 
-/* Correct and wrong credentials are cached apart, so that guesses cannot evict correct ones. */
+/* Correct and wrong credentials are cached separately, so that guesses cannot evict correct
+ * ones. */
 struct verifier_tables {
     struct login_limit limit;
     struct fingerprint_cache correct;
     struct fingerprint_cache wrong;
-    struct fingerprint_cache abandoned;    /* cancelled while they waited; correct or not */
+    struct fingerprint_cache abandoned;    /* cancelled while queued; correct or not */
     struct fingerprint_cache origins;      /* of successful logins */
-    uint64_t new_sources_ms[USER_BUCKETS]; /* leaky buckets by user: when each has drained */
+    uint64_t new_sources_ms[USER_BUCKETS]; /* a leaky bucket per user, as its drain time */
 };
 
-/* The familiar sources of one user, or all unfamiliar ones. Like a source, it exists while it has
- * waiting attempts. */
+/* The known sources of one user, or all unknown sources. Like a source, a group exists only while
+ * it has waiting attempts. */
 struct verifier_group {
     struct verifier_queue *queue;
     uint64_t hash;
     struct list link;    /* in queue->groups */
-    struct list sources; /* in the order of their turns */
+    struct list sources; /* in round-robin order */
     uint64_t attempt_count;
 };
 
@@ -39,14 +40,14 @@ static void dispatch(struct verifier *v);
 
 /* ---- rate limits ---- */
 
-/* How many of the attempt's keys apply to it. */
+/* Returns how many of the attempt's rate limit keys apply. */
 static size_t key_count_of(const struct verifier_attempt *a)
 {
     _Static_assert(LOGIN_SCOPE_USER == LOGIN_SCOPE_COUNT - 1, "the optional scope is the last");
     return a->is_familiar ? LOGIN_SCOPE_USER : LOGIN_SCOPE_COUNT;
 }
 
-/* The running checks that will be charged to the key if their passwords are wrong. */
+/* Counts the running checks that will be charged to the key if their passwords are wrong. */
 static uint32_t pending_charges(const struct verifier_queue *q, struct login_key key)
 {
     uint32_t count = 0;
@@ -185,7 +186,7 @@ static bool attempt_admit(struct verifier *v, struct verifier_attempt *a,
 
 /* ---- queues ---- */
 
-/* NULL: out of memory. */
+/* Returns NULL if out of memory. */
 static struct verifier_group *group_get(struct verifier_queue *q, const struct verifier_attempt *a)
 {
     uint64_t hash = a->is_familiar ? a->keys[LOGIN_SCOPE_USER].hash : 0;
@@ -212,7 +213,7 @@ static void group_free_if_empty(struct verifier_group *group)
     free(group);
 }
 
-/* NULL: the queue has no place for another source. */
+/* Returns NULL if the queue cannot hold another source. */
 static struct verifier_source *source_get(struct verifier *v, struct verifier_group *group,
                                           const struct verifier_attempt *a)
 {
@@ -236,7 +237,7 @@ static struct verifier_source *source_get(struct verifier *v, struct verifier_gr
     return source;
 }
 
-/* Leaves the group to the caller. */
+/* The caller must free the group if it becomes empty. */
 static void source_free_if_empty(struct verifier_source *source)
 {
     if (source->attempt_count > 0)
@@ -246,17 +247,17 @@ static void source_free_if_empty(struct verifier_source *source)
     free(source);
 }
 
-/* Dynamic thresholds (rpc/wire/budget.h): a source has to leave as many places as it holds, and a
- * familiar one also as many as its user holds. A few dozen could still take them all in that way,
- * so the last quarter is only for those that hold none. */
-static bool has_place(const struct verifier_source *source, bool is_familiar)
+/* Applies dynamic thresholds (rpc/wire/budget.h): a source must leave as many entries free as it
+ * holds, plus, if it is known, as many as its user holds. A few dozen sources could still fill the
+ * queue that way, so the last quarter is reserved for those that hold none. */
+static bool has_capacity(const struct verifier_source *source, bool is_familiar)
 {
     uint64_t held = source->attempt_count + (is_familiar ? source->group->attempt_count : 0);
     uint64_t left = VERIFIER_WAITING_MAX - source->group->queue->waiting;
     return held == 0 ? left > 0 : left > held + 1 && left > VERIFIER_WAITING_MAX / 4;
 }
 
-/* Every refusal of the queue is independent of the password. */
+/* Queues an attempt. Whether it is refused never depends on the password. */
 static bool attempt_enqueue(struct verifier *v, struct verifier_queue *q,
                             struct verifier_attempt *a)
 {
@@ -268,7 +269,7 @@ static bool attempt_enqueue(struct verifier *v, struct verifier_queue *q,
     if (!group)
         return false;
     struct verifier_source *source = source_get(v, group, a);
-    if (!source || !has_place(source, a->is_familiar)) {
+    if (!source || !has_capacity(source, a->is_familiar)) {
         if (source)
             source_free_if_empty(source);
         group_free_if_empty(group);
@@ -277,7 +278,7 @@ static bool attempt_enqueue(struct verifier *v, struct verifier_queue *q,
     source->attempt_count++;
     group->attempt_count++;
     q->waiting++;
-    /* Give up a little before the client does, so that it learns why. */
+    /* Time out shortly before the client does, so that it receives the reason. */
     uint64_t wait_ms = a->deadline_ms > now_ms ? (a->deadline_ms - now_ms) / 10 * 9 : 0;
     a->expiry_ms = now_ms + (wait_ms < VERIFIER_WAIT_MS ? wait_ms : VERIFIER_WAIT_MS);
     a->waits_in = source;
@@ -299,8 +300,8 @@ static void attempt_refuse(struct verifier *v, struct verifier_attempt *a)
     attempt_finish(v, a, limits_allow(v, a) ? VERIFIER_BUSY : VERIFIER_THROTTLED);
 }
 
-/* One turn of a source: admits its attempts until one of them takes the slot. Throttled attempts
- * are skipped, so that guesses for one user do not hold up the other users of the source. */
+/* Admits a source's attempts until one of them takes the slot. Throttled attempts are skipped, so
+ * that guesses against one user do not block the source's other users. */
 static bool source_serve(struct verifier *v, struct verifier_source *source,
                          struct verifier_slot *slot)
 {
@@ -322,7 +323,7 @@ static bool source_serve(struct verifier *v, struct verifier_source *source,
     return is_slot_taken;
 }
 
-/* One turn of a group: offers the slot to each of its sources. Returns whether one took it. */
+/* Offers the slot to each source in the group. Returns whether one took it. */
 static bool group_serve(struct verifier *v, struct verifier_group *group,
                         struct verifier_slot *slot)
 {
@@ -390,8 +391,8 @@ static void queue_expire(struct verifier *v, struct verifier_queue *q, uint64_t 
     }
 }
 
-/* While attempts wait, buckets drain only here. Otherwise a client that sends often enough would
- * find each drained bucket before the next tick does, and overtake the queue forever. */
+/* While attempts are waiting, buckets drain only here. Otherwise a client that sends often enough
+ * would claim each drained bucket before the next tick, and starve the queue. */
 static void dispatch(struct verifier *v)
 {
     v->limit_clock_ms = io_now_ms(v->options.io);
@@ -407,7 +408,7 @@ static void on_tick(void *owner)
         return;
     uint64_t now_ms = io_now_ms(v->options.io);
     IGNORE(io_timer_set(v->options.io, &v->tick, now_ms + VERIFIER_TICK_MS),
-           "the timer has just given up its place; failing that, the next attempt sets it");
+           "the timer just freed its heap slot; failing that, the next attempt sets it");
     queue_expire(v, &v->familiar, now_ms);
     queue_expire(v, &v->unfamiliar, now_ms);
     dispatch(v);
@@ -453,9 +454,9 @@ void verifier_submit(struct verifier *v, struct verifier_attempt *a)
     finished_deliver(v);
 }
 
-/* The password was not examined, so the client has learned nothing. Still, a client that submits
- * and cancels many different ones is guessing, and uses up its burst. Only familiar pairs are
- * charged, because clients can invent others faster than the table of limits drains. */
+/* Charges a cancelled attempt. Its password was not examined, so the client learned nothing, but a
+ * client that submits and cancels many different passwords is guessing. Only known pairs are
+ * charged, because clients can invent other pairs faster than the rate limit table drains. */
 static void abandoned_charge(struct verifier *v, const struct verifier_attempt *a)
 {
     if (a->is_familiar && limits_allow(v, a) &&

@@ -1,26 +1,27 @@
-/* verifier.h: checks the passwords of logins, so that no guess is free.
+/* verifier.h: checks login passwords and throttles guessing.
  *
- * One rule provides this: nothing depends on an attempt's password until the attempt is admitted,
+ * No guess is free, because nothing depends on an attempt's password until the attempt is admitted,
  * and it is admitted only when its rate limits (login_limit.h) can pay for a wrong password and
- * bcrypt can start at once. Until then it waits, whatever its password, so a delay, a refusal or a
- * cancellation reveals nothing. An admitted attempt has one of two fates:
+ * bcrypt can start immediately. Until then it waits regardless of its password, so a delay, refusal
+ * or cancellation reveals nothing. An admitted attempt takes one of two paths:
  *
  *   - Its password was checked before, and the cached result is free. After a failover, thousands
  *     of clients with the same password therefore cost one or two runs of bcrypt. A client that
  *     keeps sending a stale password is charged once, because repeating a guess reveals nothing.
- *   - bcrypt runs to its end, even if the client leaves, and a wrong password is charged.
+ *   - bcrypt runs to completion, even if the client disconnects, and a wrong password is charged.
  *
- * An attempt is *familiar* if the user has already logged in from its source with the current
- * password. Familiar attempts have their own queue and bcrypt slots and are exempt from the
- * per-user limit, so a flood from elsewhere cannot keep them out. One user can make any number of
- * sources familiar, so in that queue users take turns. Among a user's sources there, and among all
- * unfamiliar ones, sources take turns, and one without a recent wrong password starts at the front.
+ * An attempt is *known* if the user has already logged in from its source with the current
+ * password. Known attempts have their own queue and bcrypt slots and are exempt from the per-user
+ * limit, so a flood from elsewhere cannot lock them out. One user can make any number of sources
+ * known, so that queue serves users round-robin. A user's known sources are also served
+ * round-robin, as are all unknown sources; a source with no recent wrong password starts at the
+ * front.
  *
  * Owner:    the caller keeps an attempt, and the bytes that it refers to, until `done` has run or
  *           the attempt is cancelled.
- * Thread:   the loop's; bcrypt runs in jobs.
- * Bounds:   VERIFIER_WAITING_MAX attempts wait in each queue, shared in the same way, each
- *           for at most VERIFIER_WAIT_MS. The tables take 1.25 MiB. */
+ * Thread:   the event loop; bcrypt runs in jobs.
+ * Bounds:   each queue holds VERIFIER_WAITING_MAX attempts, shared fairly in the same way, for at
+ *           most VERIFIER_WAIT_MS each. The tables take 1.25 MiB. */
 #ifndef SERVER_AUTH_VERIFIER_H
 #define SERVER_AUTH_VERIFIER_H
 
@@ -33,9 +34,9 @@
 enum {
     VERIFIER_SLOTS = 2, /* per queue; as many as IO_LANE_PASSWORD has threads */
     VERIFIER_WAITING_MAX = 16384,
-    /* More than two intervals of a pair: enough for a turn after another client's guess. */
+    /* More than two pair intervals: long enough to be served after another client's guess. */
     VERIFIER_WAIT_MS = 15000,
-    /* How fast one user can make sources familiar, and so displace those of other users. */
+    /* Limits how fast one user can add known sources, which evict those of other users. */
     VERIFIER_NEW_SOURCES_BURST = 1024,
     VERIFIER_NEW_SOURCE_INTERVAL_MS = 6000,
     VERIFIER_TICK_MS = 100, /* how often waiting attempts are reconsidered */
@@ -45,7 +46,7 @@ enum verifier_result {
     VERIFIER_CORRECT,
     VERIFIER_WRONG,
     VERIFIER_THROTTLED, /* not checked: a rate limit did not allow it in time */
-    VERIFIER_BUSY,      /* not checked: no free slot in time, no place in the queue, no memory */
+    VERIFIER_BUSY,      /* not checked: no free slot in time, queue full, or out of memory */
 };
 
 struct verifier_attempt {
@@ -85,7 +86,7 @@ struct verifier_slot {
 };
 
 struct verifier_queue {
-    struct list groups; /* struct verifier_group, in the order of their turns */
+    struct list groups; /* struct verifier_group, in round-robin order */
     struct map groups_by_hash;
     struct map sources_by_hash;
     uint64_t waiting;
@@ -110,9 +111,9 @@ struct verifier {
     uint64_t guesses; /* distinct wrong passwords, all of which were charged */
 };
 
-/* False: out of memory; verifier_close may be called then, too. */
+/* Returns false if out of memory. verifier_close is safe to call even then. */
 bool verifier_open(struct verifier *v, const struct verifier_options *options);
-void verifier_close(struct verifier *v); /* no attempt or job may be left */
+void verifier_close(struct verifier *v); /* no attempt or job may remain */
 
 /* attempt->done runs exactly once, possibly before this returns, unless the attempt is cancelled.
  * An attempt may be submitted again once it is done. */

@@ -1,17 +1,17 @@
-/* The alarm NOSPACE: each member watches its own store. A member that is asked for more than fits
- * raises its alarm (server/api/space.c), and then the whole cluster accepts no puts. Reads, deletes
- * and compactions continue. When a member has been below CLEAR_PERMILLE of its quota for a minute,
- * it ends its alarm by itself.
+/* NOSPACE: each member monitors its own store. When a write would exceed its quota, it raises its
+ * alarm (server/api/space.c), and the whole cluster rejects puts. Reads, deletes and compactions
+ * continue. A member clears its alarm automatically once it has been below CLEAR_PERMILLE of its
+ * quota for a minute.
  *
- * The alarm CORRUPT: members compare the hashes of their states with each heartbeat (I5). The
- * leader gets the hashes of all members. A member that a majority contradicts gets the alarm, and
- * refuses to read or write keys for its clients (server/api/call.c); the others continue. */
+ * CORRUPT: heartbeats carry state hashes (I5), so the leader has the hashes of all members. It
+ * raises the alarm for a member that disagrees with the majority. That member rejects reads and
+ * writes of keys (server/api/call.c); the others continue to serve. */
 #include "server/daemon/alarms.h"
 
 #include "base/assert.h"
 #include "base/log.h"
 
-enum { CLEAR_PERMILLE = 900, CLEAR_AFTER_MS = 60 * 1000, LOOK_MS = 1000 };
+enum { CLEAR_PERMILLE = 900, CLEAR_AFTER_MS = 60 * 1000, CHECK_MS = 1000 };
 
 static void on_done(struct request *request)
 {
@@ -30,7 +30,7 @@ void alarm_submit(struct node *node, struct alarm_request *r, uint64_t member,
 
 /* ---- NOSPACE ---- */
 
-static bool is_ours(const struct alarms *a)
+static bool has_own_alarm(const struct alarms *a)
 {
     return machine_alarm_is_on(node_alarms(a->node), node_status(a->node).member_id,
                                MACHINE_ALARM_NOSPACE);
@@ -42,19 +42,19 @@ static bool disk_is_low(const struct alarms *a, uint64_t member)
 }
 
 /* Runs once a second while the alarm is on. */
-static void on_look(void *owner)
+static void on_check(void *owner)
 {
     struct alarms *a = owner;
     uint64_t now_ms = io_now_ms(a->io);
     bool fits =
         a->quota_bytes == 0 || node_used_bytes(a->node) < a->quota_bytes / 1000 * CLEAR_PERMILLE;
-    bool has_room = fits && !disk_is_low(a, node_status(a->node).member_id);
-    if (!is_ours(a) || !has_room) {
+    bool has_space = fits && !disk_is_low(a, node_status(a->node).member_id);
+    if (!has_own_alarm(a) || !has_space) {
         a->room_since_ms = 0;
     } else if (a->room_since_ms == 0) {
         a->room_since_ms = now_ms;
     } else if (now_ms - a->room_since_ms >= CLEAR_AFTER_MS && !a->no_space.is_running) {
-        LOG_INFOF("the store has room again: the alarm NOSPACE ends",
+        LOG_INFOF("the store has free space again; clearing the NOSPACE alarm",
                   log_number("quota-bytes", a->quota_bytes));
         alarm_submit(a->node, &a->no_space, node_status(a->node).member_id, MACHINE_ALARM_NOSPACE,
                      false);
@@ -63,16 +63,15 @@ static void on_look(void *owner)
 
 static void no_space_turn(struct alarms *a)
 {
-    if (node_alarms(a->node)->count == 0 || a->timer.heap_i != 0 || !is_ours(a))
+    if (node_alarms(a->node)->count == 0 || a->timer.heap_i != 0 || !has_own_alarm(a))
         return;
-    IGNORE(!io_timer_set(a->io, &a->timer, io_now_ms(a->io) + LOOK_MS),
-           "the next turn tries again");
+    IGNORE(!io_timer_set(a->io, &a->timer, io_now_ms(a->io) + CHECK_MS), "the next turn retries");
 }
 
-/* The check at admission knows neither what a write will copy nor what is queued before it. So the
- * leader also looks at what was really written. Copies do not wait for a majority of low disks:
- * they are small in the log, so followers can lag by any amount of them, and would report too late.
- */
+/* The admission check cannot know how much a write will copy or what is queued ahead of it, so the
+ * leader also checks what was actually written. For copies, it does not wait for a majority of
+ * disks to run low: copies are small in the log, so followers can lag by any amount of copied data
+ * and would report too late. */
 static void growth_turn(struct alarms *a)
 {
     const struct keyspace_counts *counts = keyspace_counts(node_keyspace(a->node));
@@ -89,13 +88,13 @@ static void growth_turn(struct alarms *a)
         alarm_submit(a->node, &a->no_space, status.member_id, MACHINE_ALARM_NOSPACE, true);
 }
 
-/* When the disks of a majority run low, writes are stopped before one of them fails. */
+/* Stops writes when a majority of disks run low, before any of them fills up. */
 static void disks_turn(struct alarms *a)
 {
     const struct membership *m = node_membership(a->node);
     uint32_t voters = 0;
     uint32_t low = 0;
-    uint64_t quiet = 0; /* one of the low members that has no alarm yet */
+    uint64_t unalarmed = 0; /* a member that is low on space but has no NOSPACE alarm yet */
     if (node_alarms(a->node)->count == 0 || a->disks.is_running ||
         node_status(a->node).raft.role != RAFT_LEADER)
         return;
@@ -106,38 +105,38 @@ static void disks_turn(struct alarms *a)
         voters += is_voter;
         low += is_low;
         if (is_low && !machine_alarm_is_on(node_alarms(a->node), id, MACHINE_ALARM_NOSPACE))
-            quiet = id;
+            unalarmed = id;
     }
-    if (low > voters / 2 && quiet != 0)
-        alarm_submit(a->node, &a->disks, quiet, MACHINE_ALARM_NOSPACE, true);
+    if (low > voters / 2 && unalarmed != 0)
+        alarm_submit(a->node, &a->disks, unalarmed, MACHINE_ALARM_NOSPACE, true);
 }
 
 /* ---- CORRUPT ---- */
 
 static void corrupt_turn(struct alarms *a)
 {
-    uint64_t odd = node_odd_member(a->node);
-    if (odd == 0 || a->corrupt.is_running ||
-        machine_alarm_is_on(node_alarms(a->node), odd, MACHINE_ALARM_CORRUPT))
+    uint64_t diverged = node_odd_member(a->node);
+    if (diverged == 0 || a->corrupt.is_running ||
+        machine_alarm_is_on(node_alarms(a->node), diverged, MACHINE_ALARM_CORRUPT))
         return;
-    LOG_ERRORF(
-        "a member's state differs from the majority's: it gets the alarm CORRUPT; replace it",
-        log_id("member", odd));
-    alarm_submit(a->node, &a->corrupt, odd, MACHINE_ALARM_CORRUPT, true);
+    LOG_ERRORF("a member's state has diverged from the majority's; raising the CORRUPT alarm; "
+               "replace the member",
+               log_id("member", diverged));
+    alarm_submit(a->node, &a->corrupt, diverged, MACHINE_ALARM_CORRUPT, true);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void alarms_open(struct alarms *a, struct io *io, struct node *node, uint64_t quota_bytes)
 {
     *a = (struct alarms){ .io = io, .node = node, .quota_bytes = quota_bytes };
-    timer_init(&a->timer, on_look, a);
+    timer_init(&a->timer, on_check, a);
 }
 
 static void alarms_turn_end(void *self)
 {
     struct alarms *a = self;
-    if (a->is_stopped) /* turns go on while clients finish */
+    if (a->is_stopped) /* turns continue while clients drain */
         return;
     no_space_turn(a);
     growth_turn(a);

@@ -1,15 +1,15 @@
-/* alarms.h: alarms that a member raises and ends by itself.
+/* alarms.h: alarms that a member raises and clears automatically.
  *
- * Owner:    the daemon, in place.
+ * Owner:    embedded in the daemon.
  * Lifetime: from alarms_open until its component is closed. Pending requests end with the node.
- * Thread:   the loop's. */
+ * Thread:   the event loop. */
 #ifndef SERVER_DAEMON_ALARMS_H
 #define SERVER_DAEMON_ALARMS_H
 
 #include "base/component.h"
 #include "server/node/node.h"
 
-/* A change of an alarm that goes through the log. When it fails, its owner submits it again. */
+/* A proposal to raise or clear an alarm. If it fails, its owner resubmits it. */
 struct alarm_request {
     bool is_running;
     struct request request;
@@ -26,7 +26,7 @@ struct alarms {
     struct keyspace_counts counts; /* at the end of the last turn */
     bool is_stopped;
     struct timer timer;
-    uint64_t room_since_ms; /* 0: there is none */
+    uint64_t room_since_ms; /* 0: not enough space at the last check */
     struct alarm_request no_space;
     struct alarm_request disks;
     struct alarm_request corrupt;

@@ -13,13 +13,13 @@ static bool refuse(struct error *error, const char *why, const char *what)
     return error_set(error, "--auth-token: %s%.300s", why, what);
 }
 
-/* Takes one NAME=VALUE. */
-static bool option_take(struct jwt_options *o, char *option, struct error *error)
+/* Parses one NAME=VALUE option. */
+static bool option_parse(struct jwt_options *o, char *option, struct error *error)
 {
     char *value = strchr(option, '=');
     const char *why;
     if (!value)
-        return refuse(error, "an option has the form NAME=VALUE, but not ", option);
+        return refuse(error, "expected an option of the form NAME=VALUE, got ", option);
     *value++ = '\0';
     if (strcmp(option, "sign-method") == 0)
         o->sign_method = value;
@@ -28,10 +28,10 @@ static bool option_take(struct jwt_options *o, char *option, struct error *error
     else if (strcmp(option, "priv-key") == 0)
         o->private_key_file = value;
     else if (strcmp(option, "ttl") != 0)
-        return refuse(error, "jwt has the options sign-method, pub-key, priv-key and ttl, but not ",
+        return refuse(error, "expected the jwt option sign-method, pub-key, priv-key or ttl, got ",
                       option);
     else if (!duration_parse(value, &o->ttl_ms, &why))
-        return refuse(error, "ttl is a duration such as 10m, but not ", value);
+        return refuse(error, "expected a duration such as 10m for ttl, got ", value);
     return true;
 }
 
@@ -44,7 +44,7 @@ static bool jwt_open_with(struct jwt **ret_jwt, char *text, struct error *error)
     char *rest = text;
     strsep(&rest, ",");
     while (rest) {
-        if (!option_take(&options, strsep(&rest, ","), error))
+        if (!option_parse(&options, strsep(&rest, ","), error))
             return false;
     }
     return jwt_open(ret_jwt, &options, &cause) || refuse(error, cause.message, "");
@@ -56,7 +56,7 @@ bool auth_token_open(struct jwt **ret_jwt, const char *flag, struct error *error
     if (strcmp(flag, "simple") == 0)
         return true;
     if (strncmp(flag, "jwt,", 4) != 0)
-        return refuse(error, "it is simple, or jwt with options, but not ", flag);
+        return refuse(error, "expected simple, or jwt with options, got ", flag);
     char *text = strdup(flag);
     bool ok = text ? jwt_open_with(ret_jwt, text, error) : refuse(error, "out of memory", "");
     free(text);

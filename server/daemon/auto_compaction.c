@@ -1,9 +1,7 @@
-/* As in etcd, history is removed when it is older than a given time, or further back than a given
- * number of revisions.
+/* As in etcd, history is retained for a given time or a given number of revisions.
  *
- * For the time limit, each member records the revision ten times an hour, or ten times per
- * retention when that is shorter. The oldest recorded revision within the retention is the one to
- * compact to. The leader requests the compaction. */
+ * In periodic mode, each member samples the revision ten times an hour, or ten times per retention
+ * period if that is shorter. The leader compacts to the sample taken one retention period ago. */
 #include "server/daemon/auto_compaction.h"
 
 #include <stdlib.h>
@@ -15,7 +13,7 @@
 enum {
     BY_REVISION_MS = 5 * 60 * 1000,
     PERIOD_MS_MAX = 60 * 60 * 1000,
-    SAMPLES_A_PERIOD = 10,
+    SAMPLES_PER_PERIOD = 10,
     REPLY_BYTES_MAX = 1 << 16,
 };
 
@@ -24,11 +22,10 @@ static uint64_t interval_ms(const struct auto_compaction *c)
     if (c->by_revision)
         return BY_REVISION_MS;
     uint64_t period_ms = c->retention < PERIOD_MS_MAX ? c->retention : PERIOD_MS_MAX;
-    return period_ms / SAMPLES_A_PERIOD > 0 ? period_ms / SAMPLES_A_PERIOD : 1;
+    return period_ms / SAMPLES_PER_PERIOD > 0 ? period_ms / SAMPLES_PER_PERIOD : 1;
 }
 
-/* The number of samples in the retention, plus one, so that the first is as old as the
- * retention. */
+/* Returns the number of samples per retention period, plus one so that the oldest spans it. */
 static size_t samples_max(const struct auto_compaction *c)
 {
     return (size_t)(c->retention / interval_ms(c)) + 1;
@@ -66,8 +63,7 @@ static void compact(struct auto_compaction *c, int64_t revision)
     node_submit(c->node, &c->request);
 }
 
-/* Records the revision, and returns the oldest recorded one. 0: the retention has not passed
- * yet. */
+/* Records the revision and returns the oldest sample, or 0 until a retention period has passed. */
 static int64_t sample_take(struct auto_compaction *c, int64_t revision)
 {
     size_t max = samples_max(c);
@@ -93,7 +89,7 @@ static void on_timer(void *owner)
         compact(c, revision - (int64_t)c->retention);
     else
         compact(c, sample_take(c, revision));
-    IGNORE(!timer_renew(c), "it has just had a place");
+    IGNORE(!timer_renew(c), "the timer just freed its heap slot");
 }
 
 bool auto_compaction_open(struct auto_compaction *c, struct io *io, struct node *node,

@@ -1,8 +1,8 @@
 /* auto_compaction.h: automatic compaction (--auto-compaction-mode, --auto-compaction-retention).
  *
- * Owner:    the daemon, in place.
+ * Owner:    embedded in the daemon.
  * Lifetime: from auto_compaction_open until its component is closed, after the node's.
- * Thread:   the loop's. */
+ * Thread:   the event loop. */
 #ifndef SERVER_DAEMON_AUTO_COMPACTION_H
 #define SERVER_DAEMON_AUTO_COMPACTION_H
 
@@ -26,7 +26,7 @@ struct auto_compaction {
     uint8_t command[32];
 };
 
-/* retention 0: no automatic compaction. False: no timer is free. */
+/* A retention of 0 disables automatic compaction. Returns false if no timer is available. */
 bool auto_compaction_open(struct auto_compaction *c, struct io *io, struct node *node,
                           const struct keyspace *keyspace, bool by_revision, uint64_t retention);
 extern const struct component_ops auto_compaction_component;

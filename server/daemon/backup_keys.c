@@ -13,27 +13,27 @@ bool backup_keys_load(struct backup_keys *keys, const struct options *flags, str
     if (!keys_read(keys, path, error))
         error_wrap(error, "--backup-keys");
     else if (!writes && !reads)
-        error_set(error, "--backup-keys needs --backup-repository");
+        error_set(error, "--backup-keys requires --backup-repository");
     else if (keys->identity_count > 0 && !reads)
         error_set(error,
-                  "%.200s has a key that opens the backup; members only need the file that "
-                  "`holdfastctl backup init` makes for them",
+                  "%.200s contains a key that decrypts the backup; members need only the file that "
+                  "`holdfastctl backup init` creates for them",
                   path);
     else if (reads && keys->recipient_count > 0 && keys->identity_count == 0)
         error_set(error,
-                  "%.200s lacks the recovery key, or another one that opens the backup; a standby "
-                  "takes the file of `holdfastctl backup init --standby-keys`",
+                  "%.200s lacks the recovery key or another decryption key; for a standby, use the "
+                  "file from `holdfastctl backup init --standby-keys`",
                   path);
     else if (is_standby && (!keys->can_sign || keys->recipient_count == 0))
         error_set(error,
-                  "%.200s lacks the keys that encrypt and sign the backup, which a standby writes "
-                  "once it is promoted; name the file of `holdfastctl backup init --standby-keys`, "
-                  "or one with all keys: cat recovery.key members.keys",
+                  "%.200s lacks the encryption and signing keys, which a standby needs once it is "
+                  "promoted; use the file from `holdfastctl backup init --standby-keys`, or "
+                  "combine all keys: cat recovery.key members.keys",
                   path);
     else if (writes && (!keys->can_sign || keys->recipient_count == 0))
         error_set(error,
                   "%.200s lacks the keys that encrypt and sign the backup; use the file that "
-                  "`holdfastctl backup init` makes for members",
+                  "`holdfastctl backup init` creates for members",
                   path);
     else if (!keys_can_verify(keys))
         error_set(

@@ -1,10 +1,10 @@
-/* backup_keys.h: --backup-keys: which keys of the backup a member needs.
+/* backup_keys.h: loads --backup-keys and checks that it has the keys that the node's role needs.
  *
- *   a member              those that encrypt and sign: it cannot read what it has written
- *   a fork                the recovery key, which opens it and checks its signatures
- *   a standby             both: it reads the archive, signs its claim, and writes once promoted
+ *   member    the encryption and signing keys; it cannot read what it has written
+ *   fork      the recovery key, which decrypts the backup and verifies its signatures
+ *   standby   both: it reads the archive, signs its promotion claim, and writes once promoted
  *
- * Pure, but for reading the file. */
+ * Has no side effects apart from reading the file. */
 #ifndef SERVER_DAEMON_BACKUP_KEYS_H
 #define SERVER_DAEMON_BACKUP_KEYS_H
 
@@ -12,7 +12,7 @@
 #include "server/backup/format/keys.h"
 #include "server/daemon/options.h"
 
-/* Without the flag there are none. False: the error says what is wrong, and what to do. */
+/* Loads nothing if the flag is unset. On failure, returns false with the cause and a hint. */
 bool backup_keys_load(struct backup_keys *keys, const struct options *flags, struct error *error)
     MUST_USE;
 

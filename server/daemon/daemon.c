@@ -29,7 +29,7 @@ enum {
     READ_WAITS_MAX = 4096,
     WATCHES_MAX = 2 << 20,           /* under a KiB each, except with long keys */
     GRPC_OVERHEAD_BYTES = 512 << 10, /* etcd: grpcOverheadBytes */
-    REQUESTS_AT_ONCE_MIN = 12,       /* of the largest size: one connection can fill an arena */
+    CONCURRENT_REQUESTS_MIN = 12,    /* of the largest size: one connection can fill an arena */
     PATH_BYTES_MAX = 4096,
 };
 #define CONNECTION_OUT_BYTES_MAX ((uint64_t)4 << 20)
@@ -68,16 +68,16 @@ struct daemon {
     struct auto_compaction auto_compaction;
     struct disk_space disk_space;
     struct archives *archive;      /* NULL: none */
-    struct log_sender *log_sender; /* NULL: standbys get no log here */
+    struct log_sender *log_sender; /* NULL: does not serve standbys */
     struct backup_keys backup_keys;
-    struct audit *audit; /* NULL: there is no audit log */
+    struct audit *audit; /* NULL: no audit log */
     const char *warnings[UNSAFE_COUNT_MAX + 1];
     uint32_t grace_ms;
     void (*closed)(void *owner); /* NULL until daemon_close */
     void *closed_owner;
 };
 
-/* Enters an object into the table, unless it is NULL. Returns whether it did. */
+/* Registers a component, unless `self` is NULL. Returns whether it did. */
 static bool add(struct daemon *d, enum component_id id, const struct component_ops *ops, void *self)
 {
     if (self)
@@ -87,8 +87,7 @@ static bool add(struct daemon *d, enum component_id id, const struct component_o
 
 /* ---- addresses ---- */
 
-/* Runs before the data directory is touched, so that a start that cannot work leaves nothing
- * behind. */
+/* Runs before the data directory is touched, so that a failed start leaves nothing behind. */
 static enum exit_code read_addresses(struct daemon *d, struct error *error)
 {
     const struct options *o = d->options.flags;
@@ -112,15 +111,13 @@ static enum exit_code read_cluster(struct daemon *d, struct error *error)
         return EXIT_CODE_OK;
     d->role = role_load(d->options.io, o->data_dir);
     if (role_options_lacks_source(&d->role, o)) {
-        error_set(error,
-                  "the data directory is that of a standby: add --standby-of, or go on alone with "
-                  "what it has by --force-new-cluster");
+        error_set(error, "the data directory belongs to a standby; add --standby-of, or use "
+                         "--force-new-cluster to start a single-member cluster from its data");
         return EXIT_CODE_USAGE;
     }
     if (o->discovery_srv[0] != '\0') {
         if (!discovery_initial_cluster(o, found, error)) {
-            /* A data directory with data contains the members. If it does not, the node reports
-             * that. */
+            /* An existing data directory has the membership; if not, the node reports it. */
             if (!join_has_data(d->options.io, o->data_dir))
                 return EXIT_CODE_USAGE;
             LOG_WARNF("no initial cluster in DNS: using the members in the data directory",
@@ -154,7 +151,7 @@ static uint64_t journal_segment_bytes(const struct daemon *d)
 }
 
 /* Sets the member's identity, as given by the flags or by the cluster that added it. */
-static void name_member(const struct daemon *d, struct node_options *options)
+static void set_identity(const struct daemon *d, struct node_options *options)
 {
     const struct daemon_join *join = d->options.join;
     if (join) {
@@ -227,11 +224,11 @@ static struct node_options node_options_of(const struct daemon *d)
         .on_serving = d->options.on_serving,
         .owner = d->options.owner,
     };
-    name_member(d, &options);
+    set_identity(d, &options);
     return options;
 }
 
-static enum exit_code name_store(struct daemon *d, struct error *error)
+static enum exit_code set_store_path(struct daemon *d, struct error *error)
 {
     const char *given = d->options.store_path;
     int n = given ? snprintf(d->store_path, PATH_BYTES_MAX, "%s", given)
@@ -274,7 +271,7 @@ static const struct component_ops node_component = {
 
 static enum exit_code open_node(struct daemon *d, struct error *error)
 {
-    enum exit_code code = name_store(d, error);
+    enum exit_code code = set_store_path(d, error);
     if (code != EXIT_CODE_OK)
         return code;
     d->start =
@@ -290,9 +287,9 @@ static enum exit_code open_node(struct daemon *d, struct error *error)
         return role_options_check_cluster(d->options.flags, node_status(d->node).cluster_id, error);
     if (code != EXIT_CODE_CORRUPT)
         return code;
-    LOG_WARNF("this standby cannot use its data", log_text("why", error->message));
-    error_set(error, "the data of this standby is damaged: it begins again with a new copy");
-    return EXIT_CODE_STRAYED; /* no leader would repair it */
+    LOG_WARNF("cannot open the standby's data", log_text("why", error->message));
+    error_set(error, "the standby's data is damaged; restarting with a new copy");
+    return EXIT_CODE_STRAYED; /* a standby has no leader to repair it */
 }
 
 /* ---- services ---- */
@@ -317,7 +314,7 @@ static struct grpc_options grpc_options_of(struct daemon *d)
         .call_count_max = sizes->calls_max,
         .header_bytes_max = sizes->headers_bytes_max,
         .request_bytes_max = larger(sizes->requests_bytes_max,
-                                    REQUESTS_AT_ONCE_MIN * (uint64_t)o->max_request_bytes),
+                                    CONCURRENT_REQUESTS_MIN * (uint64_t)o->max_request_bytes),
         .request_bytes_full = etcd_error_text(ETCD_E_TOO_MANY_REQUESTS),
         .response_bytes_max = sizes->responses_bytes_max,
         .connection_out_bytes_max = CONNECTION_OUT_BYTES_MAX,
@@ -332,7 +329,7 @@ static struct grpc_options grpc_options_of(struct daemon *d)
     return options;
 }
 
-/* As in etcd, 0 means the default, and less than a tenth of a second is too often. */
+/* As in etcd, 0 selects the default, and the minimum is 100 ms. */
 static uint64_t watch_notify_ms(const struct options *flags)
 {
     enum { MIN_MS = 100, DEFAULT_MS = 10 * 60 * 1000 };
@@ -536,7 +533,7 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
     return EXIT_CODE_FAILURE;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_options *options,
                            struct error *error)
@@ -568,7 +565,7 @@ enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_optio
     return code;
 }
 
-/* Closes as many components as are idle. After the last one, frees the daemon. */
+/* Closes components in order as they become idle. Frees the daemon after the last one. */
 static void close_components(struct daemon *d)
 {
     if (!component_close(&d->components[COMPONENT_SERVER]))

@@ -1,12 +1,14 @@
-/* daemon.h: a whole member except for its loop, its signals and its log: node, services, gRPC.
+/* daemon.h: a complete member (node, services, gRPC), without the event loop, signals and logging.
  *
- * holdfastd runs one daemon over the real loop; the simulator runs many, each over its own struct
+ * holdfastd runs one daemon on the real event loop. The simulator runs many, each on its own struct
  * io.
+ *
  * Owner:    main, or the simulator.
- * Lifetime: open .. the callback of close.
- * Thread:   the loop's; only daemon_open blocks.
- * Bounds:   daemon_sizes, and the limits in the flags.
- * Errors:   one line for the operator in error; later errors go through on_fatal (node.h). */
+ * Lifetime: from daemon_open until the callback of daemon_close.
+ * Thread:   the event loop; only daemon_open blocks.
+ * Bounds:   daemon_sizes, and the limits set by flags.
+ * Errors:   a one-line message for the operator in `error`; later errors go to on_fatal
+ *           (node.h). */
 #ifndef SERVER_DAEMON_DAEMON_H
 #define SERVER_DAEMON_DAEMON_H
 
@@ -18,15 +20,15 @@
 #include "server/node/node.h"
 #include "server/services/services.h"
 
-/* The version that Status reports to clients: the etcd release whose API this is. */
+/* The version that Status reports to clients: the etcd release whose API is implemented. */
 #define DAEMON_API_VERSION "3.7.1"
 
-/* Limits on a member's memory and disk that have no flag. */
+/* Memory and disk limits that have no flag. */
 struct daemon_sizes {
     uint32_t connections_max;
-    uint32_t peer_strangers_max; /* handshakes of unfamiliar hosts at the peer port */
-    uint32_t calls_max;          /* of clients, open at once */
-    uint64_t headers_bytes_max;  /* of their metadata */
+    uint32_t peer_strangers_max; /* handshakes from unknown hosts on the peer port */
+    uint32_t calls_max;          /* concurrent client calls */
+    uint64_t headers_bytes_max;  /* total metadata of those calls */
     uint32_t requests_max;
     uint32_t window_entries_max;
     uint32_t views_max;
@@ -43,17 +45,17 @@ struct daemon_sizes {
     uint64_t map_bytes;
     uint64_t log_retain_factor; /* times --snapshot-count: entries kept for absent members */
     uint64_t log_retain_bytes_max;
-    uint64_t log_archive_bytes_max; /* of log that the archive does not have yet */
+    uint64_t log_archive_bytes_max; /* of log not yet archived */
     uint64_t snapshot_bytes_per_s;
     uint32_t snapshot_chunk_bytes;
     uint64_t requests_bytes_max;
-    uint32_t watch_waiting_bytes; /* limit for a client that has taken little so far */
-    uint64_t responses_bytes_max; /* of one answer, and of all that wait */
+    uint32_t watch_waiting_bytes; /* limit for a client that has read little so far */
+    uint64_t responses_bytes_max; /* of one response, and of all queued ones */
 };
 
 struct daemon_sizes daemon_sizes_default(void);
 
-/* A member that was added to a cluster, and starts on a blank disk. */
+/* The identity of a member that was added to a cluster and starts with an empty disk. */
 struct daemon_join {
     uint64_t cluster_id;
     uint64_t member_id;
@@ -62,21 +64,20 @@ struct daemon_join {
 };
 
 struct daemon_options {
-    struct io *io;               /* borrowed, like all that follows */
-    const struct options *flags; /* as parsed */
-    const char *store_path;      /* NULL: "store" below --data-dir */
-    const char *control_socket;  /* the path of a socket for the operator; NULL: none */
-    const struct keyring_owner
-        *encryption;                /* for the data directory; only while it opens; NULL: none */
-    const struct daemon_join *join; /* not NULL: used instead of --initial-cluster */
+    struct io *io;                          /* borrowed, like all pointers below */
+    const struct options *flags;            /* as parsed */
+    const char *store_path;                 /* NULL: "store" below --data-dir */
+    const char *control_socket;             /* path of the control socket; NULL: none */
+    const struct keyring_owner *encryption; /* at rest; used only during open; NULL: none */
+    const struct daemon_join *join;         /* if set, replaces --initial-cluster */
     struct daemon_sizes sizes;
-    const struct loop_counters *loop; /* for the metrics; NULL: there are none */
+    const struct loop_counters *loop; /* for metrics; may be NULL */
     int64_t (*disk_space)(
         const char *path); /* see disk_space.h; NULL: free space is not measured */
     uint64_t (*old_data)(const char *data_dir); /* old_data_bytes; NULL: not measured */
     archive_open_fn *open_repository;           /* for --backup-repository */
-    promotion_ask_fn *ask;                      /* other standbys of a group */
-    standby_copy_fn *copy;                      /* a standby's new data; may be NULL */
+    promotion_ask_fn *ask;                      /* contacts the other standbys of a group */
+    standby_copy_fn *copy;                      /* rebuilds a standby's data; may be NULL */
     void (*on_fatal)(void *owner, enum exit_code code, const char *text);
     void (*on_serving)(void *owner);
     void *owner;
@@ -84,22 +85,20 @@ struct daemon_options {
 
 struct daemon;
 
-/* Blocking. Whatever it returns: when *ret_daemon is not NULL, it must be ended with
- * daemon_close. */
+/* Blocks. Even on failure, a non-NULL *ret_daemon must be closed with daemon_close. */
 enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_options *options,
                            struct error *error) MUST_USE;
 
 /* Call at the end of each turn of the loop. After daemon_close, this may free the daemon. */
 void daemon_turn_end(struct daemon *d);
 
-/* Stops everything that the member sends. After that it can only be closed. */
+/* Stops all outgoing messages. Afterwards the daemon can only be closed. */
 void daemon_halt(struct daemon *d);
 
-/* Clients have until the deadline to finish. Then the node closes, and `fn` runs when everything is
- * released. */
+/* Gives clients grace_ms to finish, then closes the node. Calls `fn` once everything is freed. */
 void daemon_close(struct daemon *d, uint32_t grace_ms, void (*fn)(void *owner), void *owner);
 
-/* NULL once the node is closed, or if it never opened. */
+/* Returns NULL once the node is closed, or if it never opened. */
 struct node *daemon_node(const struct daemon *d);
 const struct pages *daemon_pages(const struct daemon *d);
 

@@ -6,7 +6,7 @@
 #include "rpc/wire/addr.h"
 #include "rpc/wire/srv.h"
 
-/* Compares addresses, since one host has many names. */
+/* Compares resolved addresses, since a host can have many names. */
 static bool is_own(const struct options *options, const char *url)
 {
     struct addr_url parsed;
@@ -30,7 +30,7 @@ static bool is_own(const struct options *options, const char *url)
 
 static bool fail(const struct options *options, struct error *error, const char *why)
 {
-    return error_set(error, "--discovery-srv: the SRV records of %.300s for etcd-server: %s",
+    return error_set(error, "--discovery-srv: cannot use the etcd-server SRV records of %.300s: %s",
                      options->discovery_srv, why);
 }
 
@@ -57,7 +57,7 @@ bool discovery_initial_cluster(const struct options *options, char text[DISCOVER
             snprintf(name, sizeof name, "%u", number++);
         if (!buffer_add_format(&cluster, "%s%s=%s", i > 0 ? "," : "", own ? options->name : name,
                                url))
-            return fail(options, error, "there are too many");
+            return fail(options, error, "too many records");
     }
-    return has_own || fail(options, error, "none has the address of --initial-advertise-peer-urls");
+    return has_own || fail(options, error, "no record matches --initial-advertise-peer-urls");
 }

@@ -1,6 +1,6 @@
-/* discovery.h: the initial cluster from DNS (etcd: --discovery-srv).
+/* discovery.h: discovers the initial cluster through DNS (etcd's --discovery-srv).
  *
- * Blocking, before the loop runs. Thread: any. */
+ * Thread: any. Blocks, so call it before the event loop runs. */
 #ifndef SERVER_DAEMON_DISCOVERY_H
 #define SERVER_DAEMON_DISCOVERY_H
 
@@ -9,8 +9,8 @@
 
 enum { DISCOVERY_TEXT_BYTES_MAX = 16 << 10 };
 
-/* Looks up the records of etcd-server, and writes the equivalent of --initial-cluster. The member
- * whose address is one of our own gets our name; the others are numbered, as in etcd. */
+/* Looks up the etcd-server SRV records and writes the equivalent of --initial-cluster. The record
+ * with one of this member's addresses gets its name; the others are numbered, as in etcd. */
 bool discovery_initial_cluster(const struct options *options, char text[DISCOVERY_TEXT_BYTES_MAX],
                                struct error *error) MUST_USE;
 

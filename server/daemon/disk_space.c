@@ -10,20 +10,20 @@
 #include "storage/disk/reserve.h"
 
 enum {
-    LOW_BYTES = 3 * RESERVE_BYTES,  /* a flush and some segments still fit */
-    WELL_BYTES = 4 * RESERVE_BYTES, /* no longer low; a reserve may be made */
-    /* Not for the retained log. The smallest flushes alone owe RESERVE_BYTES. */
-    KEPT_FREE_BYTES = WELL_BYTES + RESERVE_BYTES,
-    FILL_BYTES_PER_MS = 400 << 10, /* the fastest rate at which a disk may fill */
-    LOOK_MS_MIN = 100,
-    LOOK_MS_MAX = 60 * 1000,
+    LOW_BYTES = 3 * RESERVE_BYTES,       /* a flush and some segments still fit */
+    RECOVERED_BYTES = 4 * RESERVE_BYTES, /* no longer low; the reserve may be created */
+    /* Not available to the retained log. Even the smallest flushes owe RESERVE_BYTES. */
+    KEPT_FREE_BYTES = RECOVERED_BYTES + RESERVE_BYTES,
+    FILL_BYTES_PER_MS = 400 << 10, /* the fastest expected fill rate */
+    CHECK_MS_MIN = 100,
+    CHECK_MS_MAX = 60 * 1000,
 };
 
 static void reserve_change(struct io *io, const char *data_dir, bool is_kept)
 {
     int fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
     if (fd < 0)
-        return; /* on a first start, the reserve is made later */
+        return; /* on first start, the reserve is created later */
     int err = is_kept ? reserve_ensure(io, fd) : reserve_release(io, fd);
     if (err != 0)
         LOG_WARNF("cannot create or delete the file \"reserve\"", log_text("why", strerror(-err)));
@@ -32,11 +32,12 @@ static void reserve_change(struct io *io, const char *data_dir, bool is_kept)
 
 void disk_space_prepare(struct io *io, const char *data_dir, int64_t (*measure)(const char *path))
 {
-    int64_t room = measure ? measure(data_dir) : -1;
-    if (room < 0 || room >= RESERVE_BYTES)
+    int64_t available = measure ? measure(data_dir) : -1;
+    if (available < 0 || available >= RESERVE_BYTES)
         return;
-    LOG_WARNF("the disk is full: deleting the file \"reserve\" in order to start; free disk space",
-              log_text("data-dir", data_dir), log_number("room-bytes", (uint64_t)room));
+    LOG_WARNF(
+        "the disk is full; deleting the file \"reserve\" in order to start; free up disk space",
+        log_text("data-dir", data_dir), log_number("room-bytes", (uint64_t)available));
     reserve_change(io, data_dir, false);
 }
 
@@ -47,14 +48,14 @@ static void measure_run(struct io_job *job)
     struct disk_space *r = LIST_ENTRY(job, struct disk_space, job);
     r->room_bytes = r->measure(r->data_dir);
     r->old_bytes_found = r->measure_old ? r->measure_old(r->data_dir) : 0;
-    if (r->room_bytes >= WELL_BYTES)
+    if (r->room_bytes >= RECOVERED_BYTES)
         reserve_change(r->io, r->data_dir, true);
     else if (r->room_bytes >= 0 && r->room_bytes < RESERVE_BYTES / 2)
         reserve_change(r->io, r->data_dir, false);
 }
 
-/* Raises or ends the alarm according to the last measurement. */
-static void tell(struct disk_space *r)
+/* Raises or clears the alarm according to the last measurement. */
+static void update_alarm(struct disk_space *r)
 {
     uint64_t self = node_status(r->node).member_id;
     bool is_on = machine_alarm_is_on(node_alarms(r->node), self, MACHINE_ALARM_DISK);
@@ -66,26 +67,25 @@ static void tell(struct disk_space *r)
     alarm_submit(r->node, &r->alarm, self, MACHINE_ALARM_DISK, r->is_low);
 }
 
-/* Once after the start, or when it has come. */
-static void old_data_tell(struct disk_space *r)
+/* Warns once, at startup or when old data first appears. */
+static void old_data_report(struct disk_space *r)
 {
     if (r->old_bytes_found > 0 && r->old_bytes == 0)
-        LOG_WARNF(
-            "old data still takes room: delete DATA_DIR.diverged-* and DATA_DIR.removed-* when "
-            "nobody needs them",
-            log_text("data-dir", r->data_dir), log_number("bytes", r->old_bytes_found));
+        LOG_WARNF("old data is using disk space; delete DATA_DIR.diverged-* and DATA_DIR.removed-* "
+                  "once they are no longer needed",
+                  log_text("data-dir", r->data_dir), log_number("bytes", r->old_bytes_found));
     r->old_bytes = r->old_bytes_found;
 }
 
-static void look_later(struct disk_space *r)
+static void schedule_check(struct disk_space *r)
 {
     int64_t in_ms = (r->spare_bytes - LOW_BYTES) / FILL_BYTES_PER_MS;
-    if (r->room_bytes < 0 || in_ms > LOOK_MS_MAX)
-        in_ms = LOOK_MS_MAX;
-    else if (in_ms < LOOK_MS_MIN)
-        in_ms = LOOK_MS_MIN;
+    if (r->room_bytes < 0 || in_ms > CHECK_MS_MAX)
+        in_ms = CHECK_MS_MAX;
+    else if (in_ms < CHECK_MS_MIN)
+        in_ms = CHECK_MS_MIN;
     IGNORE(!io_timer_set(r->io, &r->timer, io_now_ms(r->io) + (uint64_t)in_ms),
-           "it has just had a place");
+           "the timer just freed its heap slot");
 }
 
 static void measure_done(struct io_job *job)
@@ -96,14 +96,14 @@ static void measure_done(struct io_job *job)
         return; /* stopped */
     r->free_bytes = r->room_bytes;
     r->spare_bytes = r->room_bytes - (int64_t)node_flush_owed_bytes(r->node);
-    r->is_low = r->spare_bytes < (r->is_low ? WELL_BYTES : LOW_BYTES);
+    r->is_low = r->spare_bytes < (r->is_low ? RECOVERED_BYTES : LOW_BYTES);
     if (r->room_bytes >= 0)
         node_flush_on_disk_space(r->node, r->room_bytes > KEPT_FREE_BYTES
                                               ? (uint64_t)(r->room_bytes - KEPT_FREE_BYTES)
                                               : 0);
-    tell(r);
-    old_data_tell(r);
-    look_later(r);
+    update_alarm(r);
+    old_data_report(r);
+    schedule_check(r);
 }
 
 static uint64_t claimed_bytes(const struct disk_space *r)
@@ -111,7 +111,7 @@ static uint64_t claimed_bytes(const struct disk_space *r)
     return node_used_bytes(r->node) + node_flush_owed_bytes(r->node);
 }
 
-static void on_look(void *owner)
+static void on_check(void *owner)
 {
     struct disk_space *r = owner;
     r->claimed_bytes = claimed_bytes(r);
@@ -121,18 +121,18 @@ static void on_look(void *owner)
     io_offload(r->io, &r->job);
 }
 
-/* Measures at once if the store has grown so much that the disk may be low. */
+/* Measures immediately if the store has grown enough that space may be low. */
 static void measure_if_grown(struct disk_space *r)
 {
     if (!r->measure || r->is_measuring || r->is_low ||
         claimed_bytes(r) <= r->claimed_bytes + (uint64_t)(r->spare_bytes - LOW_BYTES))
         return;
     io_timer_cancel(r->io, &r->timer);
-    on_look(r);
+    on_check(r);
 }
 
-/* On a low disk, no client's view outlasts a flush. */
-static void end_pins(struct disk_space *r)
+/* While space is low, no client's view may outlive a flush. */
+static void abort_views_if_low(struct disk_space *r)
 {
     if (node_flush_disk_space(r->node) > 0) {
         r->has_ended_views = false;
@@ -146,7 +146,7 @@ static void end_pins(struct disk_space *r)
     services_abort_snapshots(r->services);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void disk_space_open(struct disk_space *r, struct services *services, const char *data_dir,
                      int64_t (*measure)(const char *path),
@@ -160,9 +160,9 @@ void disk_space_open(struct disk_space *r, struct services *services, const char
         .measure = measure,
         .measure_old = measure_old,
     };
-    timer_init(&r->timer, on_look, r);
+    timer_init(&r->timer, on_check, r);
     if (measure)
-        on_look(r);
+        on_check(r);
 }
 
 static void disk_space_turn_end(void *self)
@@ -171,7 +171,7 @@ static void disk_space_turn_end(void *self)
     if (!r->node)
         return;
     measure_if_grown(r);
-    end_pins(r);
+    abort_views_if_low(r);
 }
 
 static void disk_space_stop(void *self)

@@ -1,18 +1,18 @@
-/* disk_space.h: how full the disk is, and what a member does about it.
+/* disk_space.h: monitors free disk space and reacts when it runs low.
  *
- * Deletes and lease expiries are never refused, but take space until a compaction. So the space
- * that they and the next flushes may need (node_flush_owed_bytes) does not count as free.
+ * Deletes and lease expiries are never refused, but consume space until a compaction. The space
+ * that they and the next flushes may need (node_flush_owed_bytes) therefore does not count as free.
  *
- * A member whose disk runs low reports this through the log (MACHINE_ALARM_DISK). When a majority
- * has reported it, the leader raises NOSPACE (alarms.h), before a write can fail. A single full
- * disk takes out only its own member. A reserve (storage/disk/reserve.h) is released when hardly
- * any other space is left.
+ * A member whose disk runs low reports this through the log (MACHINE_ALARM_DISK). Once a majority
+ * has done so, the leader raises NOSPACE (alarms.h), before a write can fail. A single full disk
+ * takes down only its own member. A reserve file (storage/disk/reserve.h) is released when almost
+ * no other space is left.
  *
- * While the disk is low, no client may keep space from being reused (api_jobs_abort_views).
+ * While space is low, no client may pin pages that could be reused (api_jobs_abort_views).
  *
- * Owner:    the daemon, in place.
+ * Owner:    embedded in the daemon.
  * Lifetime: from disk_space_open until its component is closed.
- * Thread:   the loop's; it measures in jobs. */
+ * Thread:   the event loop; measurements run in jobs. */
 #ifndef SERVER_DAEMON_DISK_SPACE_H
 #define SERVER_DAEMON_DISK_SPACE_H
 
@@ -26,25 +26,25 @@ struct disk_space {
     struct node *node; /* NULL: stopped */
     struct services *services;
     const char *data_dir;
-    int64_t (*measure)(const char *path); /* free bytes; below 0: unknown. NULL: not measured */
+    int64_t (*measure)(const char *path); /* free bytes; negative: unknown. May be NULL */
     struct timer timer;
     struct io_job job;
     bool is_measuring;
-    int64_t room_bytes;                            /* the job writes it */
-    int64_t free_bytes;                            /* as of the last measurement, for the loop */
+    int64_t room_bytes;                            /* written by the job */
+    int64_t free_bytes;                            /* last measurement, for the event loop */
     uint64_t (*measure_old)(const char *data_dir); /* see old_data.h; NULL: not measured */
     uint64_t old_bytes_found;
-    uint64_t old_bytes;     /* as of the last measurement, for the loop */
-    uint64_t claimed_bytes; /* used or owed, when the last measurement began */
+    uint64_t old_bytes;     /* last measurement, for the event loop */
+    uint64_t claimed_bytes; /* used or owed when the last measurement started */
     int64_t spare_bytes;    /* free and not owed, as of the last measurement */
     bool is_low;
     bool has_ended_views; /* since the disk became low */
-    uint64_t flushes;     /* the node's count at that time */
+    uint64_t flushes;     /* the node's flush count when views were last aborted */
     struct alarm_request alarm;
 };
 
-/* Blocking; call before the node opens. On a full disk, the member starts with the space of the
- * reserve. */
+/* Blocks; call it before the node opens. If the disk is full, releases the reserve so that the
+ * member can start. */
 void disk_space_prepare(struct io *io, const char *data_dir, int64_t (*measure)(const char *path));
 
 void disk_space_open(struct disk_space *r, struct services *services, const char *data_dir,

@@ -12,9 +12,9 @@
 #include "server/daemon/secure.h"
 #include "storage/disk/identity.h"
 
-enum { TIMEOUT_MS = 5000, AGAIN_MS = 200, SPARE_MS = 1000, SAY_EVERY = 50 };
+enum { TIMEOUT_MS = 5000, RETRY_MS = 200, SPARE_MS = 1000, LOG_EVERY = 50 };
 
-static const char name_of_spare_mark[] = "spare";
+static const char spare_marker_name[] = "spare";
 
 bool join_has_data(struct io *io, const char *data_dir)
 {
@@ -42,7 +42,7 @@ static bool has_file(const char *data_dir, const char *name)
 bool join_mark_spare(const char *data_dir)
 {
     char path[PATH_MAX];
-    if (mkdir(data_dir, 0700) != 0 || !path_in(data_dir, name_of_spare_mark, path))
+    if (mkdir(data_dir, 0700) != 0 || !path_in(data_dir, spare_marker_name, path))
         return false;
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     return fd >= 0 && close(fd) == 0;
@@ -51,7 +51,7 @@ bool join_mark_spare(const char *data_dir)
 static bool is_spare(const struct options *flags)
 {
     return flags->spare.count > 0 &&
-           (flags->join.count == 0 || has_file(flags->data_dir, name_of_spare_mark));
+           (flags->join.count == 0 || has_file(flags->data_dir, spare_marker_name));
 }
 
 static const struct options_urls *endpoints_of(const struct options *flags)
@@ -59,14 +59,14 @@ static const struct options_urls *endpoints_of(const struct options *flags)
     return is_spare(flags) ? &flags->spare : &flags->join;
 }
 
-/* Reads our own URLs from --initial-advertise-peer-urls; the texts live in `cluster`. */
+/* Builds the query from the flags. Its strings point into join->cluster. */
 static enum exit_code read_flags(struct join *join, const struct options *flags,
                                  struct error *error)
 {
     char own[4096];
     struct error cause = { 0 };
     const char *text = flags->initial_cluster;
-    if (endpoints_of(flags)->count > 0) { /* no list is given: we know only ourselves */
+    if (endpoints_of(flags)->count > 0) { /* no member list: only this member is known */
         struct buffer list = buffer_text(own, sizeof own);
         const char *url = flags->initial_advertise_peer_urls;
         while (*url != '\0') {
@@ -85,7 +85,7 @@ static enum exit_code read_flags(struct join *join, const struct options *flags,
     const struct membership_member *self = membership_by_name(&join->cluster, flags->name);
     if (err != MEMBERSHIP_OK || !self) {
         error_set(error, "--initial-cluster: %s",
-                  error_is_set(&cause) ? cause.message : "it does not name this member");
+                  error_is_set(&cause) ? cause.message : "this member is not listed");
         return EXIT_CODE_USAGE;
     }
     join->query = (struct peer_join_query){
@@ -101,8 +101,8 @@ static enum exit_code read_flags(struct join *join, const struct options *flags,
     return EXIT_CODE_OK;
 }
 
-/* The URL to ask in this round; the rounds go through all other members in turn. */
-static const char *url_to_ask(const struct join *join, const struct options *flags, uint32_t round)
+/* Returns the URL to contact in this round, cycling through the other members. */
+static const char *next_url(const struct join *join, const struct options *flags, uint32_t round)
 {
     const struct membership *m = &join->cluster;
     const struct options_urls *given = endpoints_of(flags);
@@ -116,35 +116,35 @@ static const char *url_to_ask(const struct join *join, const struct options *fla
     return NULL;
 }
 
-static enum exit_code ask_around(struct join *join, const struct options *flags, struct tls *tls,
-                                 bool (*rest)(void *owner, uint32_t ms), void *owner,
+static enum exit_code join_retry(struct join *join, const struct options *flags, struct tls *tls,
+                                 bool (*backoff)(void *owner, uint32_t ms), void *owner,
                                  bool *ret_gave_up, struct error *error)
 {
     bool waits = join->query.wish == PEER_WISH_SPARE;
     for (uint32_t round = 0;; round++) {
-        const char *url = url_to_ask(join, flags, round);
-        struct peer_join_response answer = { .member_id = 0 };
+        const char *url = next_url(join, flags, round);
+        struct peer_join_response response = { .member_id = 0 };
         struct error cause = { "not yet" };
         if (!url) {
-            error_set(error, "--initial-cluster names no other member, so there is nobody to join");
+            error_set(error, "cannot join the cluster: --initial-cluster lists no other member");
             return EXIT_CODE_USAGE;
         }
         tls_refresh(tls); /* a spare may wait for months */
-        bool is_answered =
-            peer_join_request(url, tls_filter(tls), &join->query, TIMEOUT_MS, &answer, &cause);
-        if (is_answered && answer.refusal[0] != '\0') {
-            error_set(error, "cannot join the cluster: %s", answer.refusal);
+        bool has_response =
+            peer_join_request(url, tls_filter(tls), &join->query, TIMEOUT_MS, &response, &cause);
+        if (has_response && response.refusal[0] != '\0') {
+            error_set(error, "cannot join the cluster: %s", response.refusal);
             return EXIT_CODE_USAGE;
         }
-        if (is_answered && answer.member_id != 0) {
-            join->as = (struct daemon_join){ answer.cluster_id, answer.member_id,
+        if (has_response && response.member_id != 0) {
+            join->as = (struct daemon_join){ response.cluster_id, response.member_id,
                                              join->query.peer_urls, join->query.peer_url_count };
             return EXIT_CODE_OK;
         }
-        if (round % SAY_EVERY == 0)
-            LOG_INFOF(waits ? "waiting as a spare member" : "asking to join the cluster",
+        if (round % LOG_EVERY == 0)
+            LOG_INFOF(waits ? "waiting as a spare member" : "requesting to join the cluster",
                       log_text("url", url), log_text("answer", cause.message));
-        if (!rest(owner, waits ? SPARE_MS : AGAIN_MS)) {
+        if (!backoff(owner, waits ? SPARE_MS : RETRY_MS)) {
             *ret_gave_up = true;
             return EXIT_CODE_OK;
         }
@@ -152,7 +152,7 @@ static enum exit_code ask_around(struct join *join, const struct options *flags,
 }
 
 enum exit_code join_ask(struct join *join, struct io *io, const struct options *flags,
-                        bool (*rest)(void *owner, uint32_t ms), void *owner, bool *ret_gave_up,
+                        bool (*backoff)(void *owner, uint32_t ms), void *owner, bool *ret_gave_up,
                         struct error *error)
 {
     *join = (struct join){ 0 };
@@ -160,23 +160,22 @@ enum exit_code join_ask(struct join *join, struct io *io, const struct options *
     if (join_has_data(io, flags->data_dir))
         return EXIT_CODE_OK;
     if (has_file(flags->data_dir, "member/snap/db")) {
-        error_set(
-            error,
-            "the data directory %.200s has the data of etcd; make a new one from it with "
-            "`holdfastctl snapshot restore DIRECTORY --data-dir NEW`, or choose another --data-dir",
-            flags->data_dir);
+        error_set(error,
+                  "the data directory %.200s contains etcd data; convert it with `holdfastctl "
+                  "snapshot restore DIRECTORY --data-dir NEW`, or choose another --data-dir",
+                  flags->data_dir);
         return EXIT_CODE_FOREIGN_DATA;
     }
-    bool is_asked =
+    bool must_join =
         endpoints_of(flags)->count > 0 || strcmp(flags->initial_cluster_state, "existing") == 0;
-    if (!is_asked)
+    if (!must_join)
         return EXIT_CODE_OK;
     struct secure secure = { 0 };
     enum exit_code code = read_flags(join, flags, error);
     if (code == EXIT_CODE_OK)
         code = secure_open_dialling(&secure, flags, error);
     if (code == EXIT_CODE_OK)
-        code = ask_around(join, flags, secure.members, rest, owner, ret_gave_up, error);
+        code = join_retry(join, flags, secure.members, backoff, owner, ret_gave_up, error);
     secure_close(&secure);
     return code;
 }

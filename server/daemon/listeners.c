@@ -52,7 +52,7 @@ static enum exit_code listen_on(struct grpc_server *grpc, struct tls *tls,
                                 const struct addr_listen *at, const char *flag, unsigned kind,
                                 struct error *error)
 {
-    bool only_pages = kind & CONN_MONITORING_ONLY;
+    bool is_monitoring_only = kind & CONN_MONITORING_ONLY;
     struct io_addr bound;
     char text[ADDR_TEXT_BYTES_MAX];
     struct grpc_listen_options options = {
@@ -61,21 +61,21 @@ static enum exit_code listen_on(struct grpc_server *grpc, struct tls *tls,
     };
     int err = grpc_server_listen_as(grpc, &at->addr, &options, &bound);
     if (err < 0) {
-        error_set(error, "cannot listen for %s on %s: %s; free it, or change --%s",
-                  only_pages ? "metrics" : "clients", addr_format(&at->addr, text), strerror(-err),
-                  flag);
+        error_set(error, "cannot listen for %s on %s: %s; free the address or change --%s",
+                  is_monitoring_only ? "metrics" : "clients", addr_format(&at->addr, text),
+                  strerror(-err), flag);
         return EXIT_CODE_ADDRESS;
     }
-    LOG_INFOF(only_pages ? "serving metrics" : "serving client traffic",
+    LOG_INFOF(is_monitoring_only ? "serving metrics" : "serving client traffic",
               log_text("address", addr_format(&bound, text)),
-              log_text("tls", kind & CONN_MIXED ? "if clients begin it"
+              log_text("tls", kind & CONN_MIXED ? "optional"
                               : at->is_tls      ? "yes"
                                                 : "no"));
     return EXIT_CODE_OK;
 }
 
-/* Serves the operator whatever has happened to certificates, users and quorum. Clients do not need
- * it, so a member also runs without. */
+/* The control socket lets the operator in regardless of certificates, users and quorum. Clients do
+ * not need it, so a failure to open it is not fatal. */
 static void listen_for_control(struct grpc_server *grpc, const char *path)
 {
     struct io_addr addr;
@@ -85,12 +85,13 @@ static void listen_for_control(struct grpc_server *grpc, const char *path)
     int err = addr_of_path(path, &addr) ? grpc_server_listen_as(grpc, &addr, &options, NULL)
                                         : -ENAMETOOLONG;
     if (err < 0)
-        LOG_WARNF("no control socket: holdfastctl --socket will not work; see --control-socket",
+        LOG_WARNF("cannot open the control socket, so holdfastctl --socket will not work; see "
+                  "--control-socket",
                   log_text("path", path), log_text("why", strerror(-err)));
 }
 
-/* Whether the address is also listed with the other scheme. Its listener serves both then, so that
- * clients can change to TLS one by one. */
+/* Returns whether the address is also listed with the other scheme. One listener then serves both,
+ * so that clients can migrate to TLS one at a time. */
 static bool is_mixed(const struct listeners *l, const struct options *o,
                      const struct addr_listen *at)
 {

@@ -1,8 +1,8 @@
 /* listeners.h: the addresses that a member listens on (--listen-*-urls).
  *
- * Owner:  the daemon, in place. The sockets belong to the gRPC server.
- * Thread: the loop's, before it runs; resolving blocks.
- * Errors: an exit code, with one line for the operator in `error`. */
+ * Owner:  embedded in the daemon. The sockets belong to the gRPC server.
+ * Thread: the event loop, before it runs; name resolution blocks.
+ * Errors: an exit code, with a one-line message for the operator in `error`. */
 #ifndef SERVER_DAEMON_LISTENERS_H
 #define SERVER_DAEMON_LISTENERS_H
 
@@ -23,7 +23,7 @@ struct listeners {
 enum exit_code listeners_resolve(struct listeners *l, const struct options *o, struct error *error);
 
 /* Listens on all but the peer addresses, which the node opens. `tls` may be NULL if no URL is
- * https. The control socket is optional (NULL), and a failure to open it is only logged. */
+ * https. `control_socket` may be NULL, and a failure to open it is only logged. */
 enum exit_code listeners_open(const struct listeners *l, const struct options *o,
                               struct grpc_server *grpc, struct tls *tls, const char *control_socket,
                               struct error *error);

@@ -1,5 +1,5 @@
-/* holdfastd: reads the flags, then runs one node and its services on one loop, until a signal
- * comes. */
+/* holdfastd: parses the flags, then runs one node and its services on one event loop until it
+ * receives a signal. */
 #include <errno.h>
 #include <fcntl.h>
 #include <openssl/crypto.h>
@@ -38,30 +38,30 @@
 #include "storage/store/fault_handler.h"
 
 enum {
-    WORK_THREADS = 4,
-    PIECE_THREADS = 2,
-    /* These wait for the disk and need no core. Clients cannot start enough jobs to occupy the last
-     * four, so flushes, the audit log and reads for peers never queue behind them. */
+    BACKGROUND_THREADS = 4,
+    CHUNK_THREADS = 2,
+    /* These threads wait for the disk and use little CPU. Clients cannot start enough jobs to
+     * occupy the last four, so flushes, the audit log and reads for peers never queue behind
+     * theirs. */
     COLD_THREADS = COLD_JOBS_MAX + SERVICE_LEASE_CHECKS_MAX + READ_AHEAD_WINDOW_JOBS_MAX + 4,
-    GREET_THREADS = 2,
-    STANDBY_THREADS =
-        2,            /* a standby's repository job, and its calls to the other initial members */
-    AWAY_THREADS = 2, /* an archive's log, and its base */
+    HANDSHAKE_THREADS = 2,
+    STANDBY_THREADS = 2, /* its repository job, and its requests to the other initial members */
+    ARCHIVE_THREADS = 2, /* per archive: one for segments, one for base backups */
     PASSWORD_THREADS = 2,
     RECV_BUFFERS = 512,
     RECV_BUFFER_BYTES = 2048,
-    FILES_BESIDE_CONNECTIONS = 512,
-    OPERATIONS_OF_NODE = 4096,
+    RESERVED_FILES = 512,
+    NODE_OPERATIONS = 4096,
     CLOSE_GRACE_MS = 1000,
-    SEED_AGAIN_MS = 1000,
-    COPY_AGAIN_MS = 5000,
+    BOOTSTRAP_RETRY_MS = 1000,
+    COPY_RETRY_MS = 5000,
     PATH_BYTES_MAX = 4096,
 };
 
 struct main {
     struct options options;
     struct daemon_sizes sizes;
-    rlim_t few_files; /* the descriptor limit if lower than wanted; else 0 */
+    rlim_t low_file_limit; /* the descriptor limit if lower than wanted; else 0 */
     struct loop *loop;
     struct join join;
     struct standby_copy copy;
@@ -70,9 +70,9 @@ struct main {
     struct notify notify;
     struct memory memory;
     int signal_fd;
-    int data_dir_fd; /* for the store's guard; below 0: not open yet */
+    int data_dir_fd; /* for the store's fault handler; negative: not open yet */
     bool is_stopping;
-    struct error why_epoll; /* empty: the engine is the requested one */
+    struct error why_epoll; /* empty: the requested engine is in use */
 };
 
 static void fail(const char *text)
@@ -80,9 +80,9 @@ static void fail(const char *text)
     fprintf(stderr, "holdfastd: %s\n", text);
 }
 
-/* ---- the end ---- */
+/* ---- shutdown and restart ---- */
 
-/* The old data is kept next to the new, in case somebody still needs something from it. */
+/* Renames the data directory instead of deleting it, in case the operator still needs it. */
 static bool data_set_aside(const struct options *flags)
 {
     char aside[PATH_BYTES_MAX];
@@ -97,16 +97,15 @@ static bool data_set_aside(const struct options *flags)
     return true;
 }
 
-/* The member that this process was is gone for good. With --spare the process starts again as a
- * spare. Returns only if that fails. */
-static void begin_as_spare(const struct options *flags)
+/* Restarts a removed member as a spare (--spare). Returns only on failure. */
+static void restart_as_spare(const struct options *flags)
 {
     if (data_set_aside(flags) && join_mark_spare(flags->data_dir))
         reexec();
 }
 
-/* The new copy is ready. Returns only if that fails. */
-static void begin_with_copy(const struct options *flags, const char *why)
+/* Restarts a standby with its finished new copy. Returns only on failure. */
+static void restart_with_copy(const struct options *flags, const char *why)
 {
     struct error error;
     LOG_WARNF(why);
@@ -121,49 +120,47 @@ static bool on_copy_wanted(void *owner, uint64_t cluster_id, const struct histor
     return standby_copy_poll(&m->copy, cluster_id, own, io_now_ms(loop_io(m->loop)));
 }
 
-/* Fail-stop: nothing may be sent any more, so the process ends at once, without any cleaning up
- * (I6). */
+/* Fail-stop: nothing more may be sent, so the process exits immediately, without cleanup (I6). */
 static void on_fatal(void *owner, enum exit_code code, const char *text)
 {
     struct main *m = owner;
     const struct node *node = m->daemon ? daemon_node(m->daemon) : NULL;
     if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0 && node &&
         node_removal_is_confirmed(node))
-        begin_as_spare(&m->options);
+        restart_as_spare(&m->options);
     if (code == EXIT_CODE_REPAIR) {
         LOG_ERRORF(text);
         reexec();
     }
     if (code == EXIT_CODE_STRAYED)
-        begin_with_copy(&m->options, text);
+        restart_with_copy(&m->options, text);
     LOG_AT(LOG_FATAL, text);
     fail(text);
     _exit((int)code);
 }
 
-/* Runs in a signal handler, when LMDB has hit a page that is damaged or that the disk cannot
- * read. */
+/* Runs in a signal handler, when LMDB hits a damaged or unreadable page. */
 static void on_store_fault(enum store_fault fault)
 {
     static const struct {
         const char *text;
         enum exit_code code;
-    } ends[] = {
-        [STORE_FAULT_MARKED] = { "holdfastd: the store is damaged: this node restarts, and repairs "
-                                 "it from the other members\n",
+    } outcomes[] = {
+        [STORE_FAULT_MARKED] = { "holdfastd: the store is damaged; restarting to repair it from "
+                                 "the other members\n",
                                  EXIT_CODE_REPAIR },
         [STORE_FAULT_UNMARKED] = { "holdfastd: the store is damaged, and the file \"repair\" "
                                    "cannot be written\n",
                                    EXIT_CODE_CORRUPT },
-        [STORE_FAULT_DISK] = { "holdfastd: the disk failed to read a page of the store; its data "
-                               "was left as it is: start this node again when the disk works\n",
+        [STORE_FAULT_DISK] = { "holdfastd: the disk failed to read a page of the store; the data "
+                               "was left unchanged; restart this node once the disk is fixed\n",
                                EXIT_CODE_IO },
     };
-    const char *text = ends[fault].text;
-    IGNORE(write(STDERR_FILENO, text, strlen(text)) < 0, "nobody reads it");
-    if (ends[fault].code == EXIT_CODE_REPAIR)
+    const char *text = outcomes[fault].text;
+    IGNORE(write(STDERR_FILENO, text, strlen(text)) < 0, "there is nowhere else to report it");
+    if (outcomes[fault].code == EXIT_CODE_REPAIR)
         reexec();
-    _exit((int)ends[fault].code);
+    _exit((int)outcomes[fault].code);
 }
 
 static void on_closed(void *owner)
@@ -173,7 +170,7 @@ static void on_closed(void *owner)
     loop_stop(m->loop);
 }
 
-static void take_signal(struct main *m, uint32_t signal_number)
+static void handle_signal(struct main *m, uint32_t signal_number)
 {
     metrics_log(daemon_pages(m->daemon));
     if (signal_number == SIGUSR1)
@@ -184,18 +181,17 @@ static void take_signal(struct main *m, uint32_t signal_number)
     daemon_close(m->daemon, CLOSE_GRACE_MS, on_closed, m);
 }
 
-/* Reads all pending signals: the loop calls when the descriptor becomes readable, not while it
- * stays readable. */
+/* Drains all pending signals, because the event loop's notification is edge-triggered. */
 static void on_signal(void *owner)
 {
     struct main *m = owner;
     struct signalfd_siginfo info;
     while (read(m->signal_fd, &info, sizeof info) == sizeof info)
         if (!m->is_stopping)
-            take_signal(m, info.ssi_signo);
+            handle_signal(m, info.ssi_signo);
 }
 
-/* ---- the start ---- */
+/* ---- startup ---- */
 
 static void on_serving(void *owner)
 {
@@ -253,7 +249,7 @@ static enum exit_code open_log(struct main *m)
     for (size_t i = 0; i < m->options.warning_count; i++)
         LOG_WARNF(m->options.warnings[i]);
     if (error_is_set(&m->why_epoll))
-        LOG_WARNF("io_uring cannot be used here: epoll takes its place, which is slower",
+        LOG_WARNF("io_uring is unavailable; falling back to epoll, which is slower",
                   log_text("reason", m->why_epoll.message));
     return EXIT_CODE_OK;
 }
@@ -264,9 +260,9 @@ static void limit_strangers(struct main *m, uint64_t max)
         m->sizes.peer_strangers_max = max > PEER_STRANGERS_MIN ? (uint32_t)max : PEER_STRANGERS_MIN;
 }
 
-/* 10,000 clients need as many descriptors, so the limit is raised as far as the hard limit allows.
- * When that is too low, fewer clients and strangers may connect, and the node keeps the descriptors
- * that it needs for its files and its peers. */
+/* Each client needs a file descriptor, so raise the limit as far as the hard limit allows. If that
+ * is too low, admit fewer clients and unknown peers, and keep enough descriptors for the node's
+ * files and established peers. */
 static void limit_connections(struct main *m)
 {
     enum { STRANGERS_SHARE = 16 };
@@ -274,21 +270,20 @@ static void limit_connections(struct main *m)
     m->sizes = daemon_sizes_default();
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return;
-    rlim_t wanted = m->sizes.connections_max + FILES_BESIDE_CONNECTIONS +
+    rlim_t wanted = m->sizes.connections_max + RESERVED_FILES +
                     peer_stranger_files(m->sizes.peer_strangers_max);
     limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
     if (setrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted)
         return;
-    rlim_t reserve = limit.rlim_cur / 2 < FILES_BESIDE_CONNECTIONS ? limit.rlim_cur / 2
-                                                                   : FILES_BESIDE_CONNECTIONS;
+    rlim_t reserve = limit.rlim_cur / 2 < RESERVED_FILES ? limit.rlim_cur / 2 : RESERVED_FILES;
     limit_strangers(m, (limit.rlim_cur - reserve) / STRANGERS_SHARE);
     reserve += peer_stranger_files(m->sizes.peer_strangers_max);
     m->sizes.connections_max = (uint32_t)(limit.rlim_cur - reserve);
-    m->few_files = limit.rlim_cur;
+    m->low_file_limit = limit.rlim_cur;
 }
 
-/* On a small machine, or in a small container, requests, answers and memtables get less memory.
- * Otherwise a burst of them would end the process. */
+/* Scales down the memory for requests, responses and memtables on a small machine or container,
+ * where a burst would otherwise get the process killed. */
 static void limit_memory(struct main *m)
 {
     enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 4, MEMTABLE_SHARE = 24, STRANGERS_SHARE = 4 };
@@ -305,15 +300,16 @@ static void limit_memory(struct main *m)
         m->sizes.unflushed_bytes_max = limit / MEMTABLE_SHARE;
 }
 
-static void tell_of_few_files(const struct main *m)
+static void warn_low_file_limit(const struct main *m)
 {
-    if (m->few_files == 0)
+    if (m->low_file_limit == 0)
         return;
     uint32_t connections = m->sizes.connections_max;
-    LOG_WARNF("few file descriptors: raise the hard limit (ulimit -Hn) for more clients",
-              log_number("limit", m->few_files),
-              log_number("kept-for-the-node", m->few_files - connections),
-              log_number("connections-max", connections));
+    LOG_WARNF(
+        "the file descriptor limit is low; raise the hard limit (ulimit -Hn) to allow more clients",
+        log_number("limit", m->low_file_limit),
+        log_number("kept-for-the-node", m->low_file_limit - connections),
+        log_number("connections-max", connections));
 }
 
 static enum loop_engine_choice engine_of(const char *name)
@@ -323,11 +319,11 @@ static enum loop_engine_choice engine_of(const char *name)
     return strcmp(name, "epoll") == 0 ? LOOP_ENGINE_EPOLL : LOOP_ENGINE_AUTO;
 }
 
-/* A repository that does not answer must not hold up another, nor a promotion. */
+/* An unresponsive repository must not block another repository or a promotion. */
 static uint32_t remote_threads(const struct options *o)
 {
     uint32_t archives = (uint32_t)o->backup_repositories.count;
-    return (archives > 1 ? archives : 1) * AWAY_THREADS +
+    return (archives > 1 ? archives : 1) * ARCHIVE_THREADS +
            (o->standby_of[0] != '\0' ? STANDBY_THREADS : 0);
 }
 
@@ -338,15 +334,15 @@ static enum exit_code open_loop(struct main *m)
         .engine = engine_of(m->options.io_engine),
         .op_count_max =
             4 * (sizes->connections_max + peer_stranger_files(sizes->peer_strangers_max)) +
-            OPERATIONS_OF_NODE,
+            NODE_OPERATIONS,
         .timer_count_max = timers_needed(sizes),
         .recv_buffer_count = RECV_BUFFERS,
         .recv_buffer_bytes = RECV_BUFFER_BYTES,
-        .thread_counts = { [IO_LANE_BACKGROUND] = WORK_THREADS,
+        .thread_counts = { [IO_LANE_BACKGROUND] = BACKGROUND_THREADS,
                            [IO_LANE_READ] = sizes->read_jobs_max,
-                           [IO_LANE_CHUNK] = PIECE_THREADS,
+                           [IO_LANE_CHUNK] = CHUNK_THREADS,
                            [IO_LANE_COLD] = COLD_THREADS,
-                           [IO_LANE_HANDSHAKE] = GREET_THREADS,
+                           [IO_LANE_HANDSHAKE] = HANDSHAKE_THREADS,
                            [IO_LANE_REMOTE] = remote_threads(&m->options),
                            [IO_LANE_PASSWORD] = PASSWORD_THREADS },
         .turn_end = on_turn_end,
@@ -361,9 +357,9 @@ static enum exit_code open_loop(struct main *m)
     return err == LOOP_E_UNSUPPORTED ? EXIT_CODE_KERNEL : EXIT_CODE_FAILURE;
 }
 
-/* A fault may come as soon as the store is opened. On a first start there is no directory yet, but
- * no damage either. */
-static void guard_store(struct main *m)
+/* A fault can occur as soon as the store is opened. On first start the directory does not exist
+ * yet, but then there is no damage either. */
+static void install_fault_handler(struct main *m)
 {
     if (m->data_dir_fd >= 0)
         return;
@@ -373,13 +369,13 @@ static void guard_store(struct main *m)
     struct store_fault_handler_options options = { .dir_fd = m->data_dir_fd,
                                                    .then = on_store_fault };
     if (!store_fault_handler_install(&options))
-        LOG_WARNF("damage in the store will end this process without a repair: its signal handler "
-                  "cannot be installed");
+        LOG_WARNF("cannot install the store's fault handler; damage in the store will crash the "
+                  "process instead of starting a repair");
 }
 
-/* False: a signal came, and the process must end. SIGUSR1 asks for figures, and there are none
- * yet. */
-static bool rest(void *owner, uint32_t ms)
+/* Sleeps for `ms`. Returns false if a signal tells the process to exit. SIGUSR1 is ignored, since
+ * there are no statistics to log yet. */
+static bool backoff(void *owner, uint32_t ms)
 {
     struct main *m = owner;
     struct pollfd signals = { .fd = m->signal_fd, .events = POLLIN };
@@ -404,67 +400,70 @@ static void forbid_dumps(const struct options *o)
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
         has_keys |= keys[i][0] != '\0';
     if (has_keys)
-        IGNORE(prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) != 0, "it takes 0 everywhere");
+        IGNORE(prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) != 0, "0 is always accepted");
 }
 
-static void on_stop_while_seeding(int signal_number)
+static void on_stop_during_bootstrap(int signal_number)
 {
     (void)signal_number;
     _exit(EXIT_CODE_OK);
 }
 
-/* The repository decides how long a copy takes, and no event loop reads signals meanwhile. So they
- * end the process at once; the next start removes the unfinished copy (directory.h). */
-static void seed_signals_allow(bool is_allowed)
+/* A copy can take arbitrarily long, and no event loop reads signals meanwhile, so they terminate
+ * the process immediately. The next start removes the unfinished copy (directory.h). */
+static void bootstrap_signals_allow(bool is_allowed)
 {
     static const int numbers[] = { SIGTERM, SIGINT };
     sigset_t set;
     sigemptyset(&set);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         sigaddset(&set, numbers[i]);
-        IGNORE(signal(numbers[i], on_stop_while_seeding) == SIG_ERR, "the number is valid");
+        IGNORE(signal(numbers[i], on_stop_during_bootstrap) == SIG_ERR, "the number is valid");
     }
-    IGNORE(sigprocmask(is_allowed ? SIG_UNBLOCK : SIG_BLOCK, &set, NULL) != 0, "so is the set");
+    IGNORE(sigprocmask(is_allowed ? SIG_UNBLOCK : SIG_BLOCK, &set, NULL) != 0, "the set is valid");
 }
 
-static bool fork_prepare(struct main *m, const struct bootstrap_options *seed, struct error *error)
+static bool fork_prepare(struct main *m, const struct bootstrap_options *bootstrap,
+                         struct error *error)
 {
     struct io *io = loop_io(m->loop);
-    seed_signals_allow(true);
-    bool ok = bootstrap_fork(seed, m->options.fork_at, io->ops->wall_ms(io), error);
-    seed_signals_allow(false);
+    bootstrap_signals_allow(true);
+    bool ok = bootstrap_fork(bootstrap, m->options.fork_at, io->ops->wall_ms(io), error);
+    bootstrap_signals_allow(false);
     return ok;
 }
 
-/* Waits while there is nothing to follow yet. */
-static bool seed_standby_wait(struct main *m, const struct bootstrap_options *seed,
-                              struct error *error)
+/* Bootstraps a standby, retrying until there is an archive to follow. */
+static bool standby_bootstrap_wait(struct main *m, const struct bootstrap_options *bootstrap,
+                                   struct error *error)
 {
     bool ok = false;
     bool is_early = true;
     struct history_pos made;
     for (bool is_first = true; is_early && !m->is_stopping; is_first = false) {
-        seed_signals_allow(true);
-        ok = bootstrap_standby(seed, &made, &is_early, error);
-        seed_signals_allow(false);
+        bootstrap_signals_allow(true);
+        ok = bootstrap_standby(bootstrap, &made, &is_early, error);
+        bootstrap_signals_allow(false);
         if (is_early && is_first)
-            LOG_WARNF("there is nothing to follow yet; this standby waits",
-                      log_text("why", error->message));
-        m->is_stopping = is_early && !rest(m, SEED_AGAIN_MS);
+            LOG_WARNF("there is nothing to follow yet; waiting", log_text("why", error->message));
+        m->is_stopping = is_early && !backoff(m, BOOTSTRAP_RETRY_MS);
     }
     return ok || m->is_stopping;
 }
 
-static bool standby_prepare(struct main *m, const struct bootstrap_options *seed,
+static bool standby_prepare(struct main *m, const struct bootstrap_options *bootstrap,
                             struct error *error)
 {
-    if (!join_has_data(loop_io(m->loop), seed->data_dir) && !seed_standby_wait(m, seed, error))
+    if (!join_has_data(loop_io(m->loop), bootstrap->data_dir) &&
+        !standby_bootstrap_wait(m, bootstrap, error))
         return false;
-    return m->is_stopping || standby_data_attach(seed->data_dir, seed->keys != NULL, error);
+    return m->is_stopping ||
+           standby_data_attach(bootstrap->data_dir, bootstrap->keys != NULL, error);
 }
 
-/* A standby begins with a copy of the cluster that it follows, a fork with one of a past moment. */
-static enum exit_code seed_copy(struct main *m, struct error *error)
+/* Creates the initial data of a standby (a copy of its source cluster) or of a fork (the state at
+ * its recovery target). */
+static enum exit_code bootstrap_copy(struct main *m, struct error *error)
 {
     const struct options *flags = &m->options;
     struct error cause = { 0 };
@@ -473,20 +472,21 @@ static enum exit_code seed_copy(struct main *m, struct error *error)
     bool has_keys = flags->backup_keys[0] != '\0';
     if (!is_fork && flags->standby_of[0] == '\0')
         return EXIT_CODE_OK;
-    const struct bootstrap_options seed = { .url = is_fork ? flags->fork_of : flags->standby_of,
-                                            .keys = has_keys ? &keys : NULL,
-                                            .cluster = flags->archive_cluster,
-                                            .data_dir = flags->data_dir,
-                                            .encryption_key = flags->encryption_key };
+    const struct bootstrap_options bootstrap = { .url =
+                                                     is_fork ? flags->fork_of : flags->standby_of,
+                                                 .keys = has_keys ? &keys : NULL,
+                                                 .cluster = flags->archive_cluster,
+                                                 .data_dir = flags->data_dir,
+                                                 .encryption_key = flags->encryption_key };
     if (backup_keys_load(&keys, flags, &cause) &&
-        (is_fork ? fork_prepare(m, &seed, &cause) : standby_prepare(m, &seed, &cause)))
+        (is_fork ? fork_prepare(m, &bootstrap, &cause) : standby_prepare(m, &bootstrap, &cause)))
         return EXIT_CODE_OK;
     error_set(error, "%s: %.480s", is_fork ? "--fork-of" : "--standby-of", cause.message);
     return EXIT_CODE_USAGE;
 }
 
-/* A standby with damaged data has nothing to serve, so it waits for its new copy. Returns only if
- * that cannot be made, or after a signal. */
+/* A standby with damaged data has nothing to serve, so it waits for a new copy and restarts.
+ * Returns only on failure or after a signal. */
 static enum exit_code damaged_data_replace(struct main *m, const char *why)
 {
     struct error error;
@@ -497,16 +497,16 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
         return EXIT_CODE_STRAYED;
     }
     do {
-        seed_signals_allow(true);
+        bootstrap_signals_allow(true);
         bool ok = standby_copy_build(&m->options, cluster_id, &own, &made, &error);
-        seed_signals_allow(false);
+        bootstrap_signals_allow(false);
         if (ok) {
-            begin_with_copy(&m->options, why);
+            restart_with_copy(&m->options, why);
             return EXIT_CODE_STRAYED;
         }
         LOG_WARNF("cannot replace the damaged data of this standby; retrying",
                   log_text("why", error.message));
-    } while (rest(m, COPY_AGAIN_MS));
+    } while (backoff(m, COPY_RETRY_MS));
     m->is_stopping = true;
     return EXIT_CODE_OK;
 }
@@ -526,9 +526,9 @@ static enum exit_code open_daemon(struct main *m)
     struct error error = { 0 };
     forbid_dumps(&m->options);
     enum exit_code code =
-        join_ask(&m->join, loop_io(m->loop), &m->options, rest, m, &m->is_stopping, &error);
+        join_ask(&m->join, loop_io(m->loop), &m->options, backoff, m, &m->is_stopping, &error);
     if (code == EXIT_CODE_OK && !m->is_stopping)
-        code = seed_copy(m, &error);
+        code = bootstrap_copy(m, &error);
     if (code != EXIT_CODE_OK)
         fail(error.message);
     if (code != EXIT_CODE_OK || m->is_stopping)
@@ -555,18 +555,18 @@ static enum exit_code open_daemon(struct main *m)
         .on_serving = on_serving,
         .owner = m,
     };
-    guard_store(m);
+    install_fault_handler(m);
     code = daemon_open(&m->daemon, &options, &error);
     OPENSSL_cleanse(&m->encryption, sizeof m->encryption);
     if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0)
-        begin_as_spare(&m->options);
+        restart_as_spare(&m->options);
     if (code == EXIT_CODE_STRAYED)
         return damaged_data_replace(m, error.message);
     if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')
         standby_copy_discard(m->options.data_dir);
     if (code != EXIT_CODE_OK)
         fail(error.message);
-    guard_store(m);
+    install_fault_handler(m);
     return code;
 }
 
@@ -599,10 +599,10 @@ static enum exit_code start(struct main *m)
         code = swap_copy(m);
     if (code != EXIT_CODE_OK)
         return code;
-    tell_of_few_files(m);
+    warn_low_file_limit(m);
     if (sandbox.privileges != 0)
         LOG_WARNF(
-            "this kernel cannot limit what the process may do; --no-sandbox ends this warning",
+            "the kernel cannot sandbox this process; use --no-sandbox to silence this warning",
             log_text("why", strerror(-sandbox.privileges)));
     if (sandbox.landlock != 0)
         LOG_INFOF(
@@ -610,7 +610,7 @@ static enum exit_code start(struct main *m)
             log_text("why", strerror(-sandbox.landlock)));
     notify_open(&m->notify, loop_io(m->loop));
     memory_begin(&m->memory, loop_io(m->loop));
-    notify_send(&m->notify, "STATUS=Waiting for a leader and a majority");
+    notify_send(&m->notify, "STATUS=Waiting for a leader and a quorum");
     code = open_daemon(m);
     if (code == EXIT_CODE_OK && !m->is_stopping &&
         loop_watch(m->loop, m->signal_fd, on_signal, m) < 0) {
@@ -629,7 +629,7 @@ static enum exit_code serve(struct main *m)
         fail("the event loop failed");
         return EXIT_CODE_FAILURE;
     }
-    if (m->copy.has_thread) /* it may still use what the rest would free */
+    if (m->copy.has_thread) /* the thread may still use what is freed below */
         _exit(EXIT_CODE_OK);
     notify_close(&m->notify);
     memory_end(&m->memory);

@@ -8,30 +8,31 @@
 #include "base/assert.h"
 
 enum {
-    LOOK_MS = 5000,
-    REST_US = LOOK_MS * 1000 / 20, /* a loop that worked for less was at rest */
+    CHECK_MS = 5000,
+    IDLE_US = CHECK_MS * 1000 / 20, /* below this CPU time, the loop counts as idle */
     KEPT_BYTES_MAX = 16 << 20,
-    BUSY_LOOKS = 4, /* a busy loop measures only at each fourth look */
+    BUSY_CHECKS = 4, /* a busy loop measures only at every fourth check */
     BUSY_KEPT_BYTES_MAX = 32 << 20,
     ARENAS_MAX = 4,
-    /* Larger blocks go back to the system when they are freed. A list of 500 objects is smaller:
-     * its memory is used again, since new pages cost more than what is written into them. */
+    /* Larger blocks return to the system when freed. A response with 500 objects is smaller, so its
+     * memory is reused: faulting in new pages costs more than filling them. */
     BLOCK_BYTES_LARGE = 4 << 20,
 };
 
-/* Memory that the system has given to this process and that nobody uses. It is off by what the
- * allocator does not know of, which hardly changes. */
+/* Estimates resident memory that is not allocated. The estimate includes memory that the allocator
+ * does not manage, but that is nearly constant. */
 static int64_t unused_bytes(void)
 {
     long long resident = 0;
-    long long of_files = 0;
+    long long file_backed = 0;
     FILE *file = fopen("/proc/self/statm", "re");
     if (!file)
         return 0;
-    IGNORE(fscanf(file, "%*u %lld %lld", &resident, &of_files) != 2, "then nothing is given back");
+    IGNORE(fscanf(file, "%*u %lld %lld", &resident, &file_backed) != 2, "then nothing is trimmed");
     IGNORE(fclose(file) != 0, "it was only read");
     struct mallinfo2 info = mallinfo2();
-    return (resident - of_files) * sysconf(_SC_PAGESIZE) - (int64_t)(info.uordblks + info.hblkhd);
+    return (resident - file_backed) * sysconf(_SC_PAGESIZE) -
+           (int64_t)(info.uordblks + info.hblkhd);
 }
 
 static uint64_t loop_us(void)
@@ -56,15 +57,15 @@ static void trim_done(struct io_job *job)
     m->unused_after = unused_bytes();
 }
 
-bool memory_is_due(struct memory *m, bool is_at_rest, int64_t (*unused)(void))
+bool memory_is_due(struct memory *m, bool is_idle, int64_t (*unused)(void))
 {
-    if (!is_at_rest && ++m->busy_looks < BUSY_LOOKS)
+    if (!is_idle && ++m->busy_checks < BUSY_CHECKS)
         return false;
-    m->busy_looks = 0;
+    m->busy_checks = 0;
     int64_t kept = unused() - m->unused_after;
-    bool is_much = kept > (is_at_rest ? KEPT_BYTES_MAX : BUSY_KEPT_BYTES_MAX);
-    bool is_due = is_much && (is_at_rest || m->was_much);
-    m->was_much = is_much && !is_due;
+    bool is_excessive = kept > (is_idle ? KEPT_BYTES_MAX : BUSY_KEPT_BYTES_MAX);
+    bool is_due = is_excessive && (is_idle || m->was_excessive);
+    m->was_excessive = is_excessive && !is_due;
     return is_due;
 }
 
@@ -72,23 +73,24 @@ static void on_timer(void *owner)
 {
     struct memory *m = owner;
     uint64_t now_us = loop_us();
-    bool is_at_rest = now_us - m->loop_us < REST_US;
-    if (!m->is_running && memory_is_due(m, is_at_rest, unused_bytes)) {
+    bool is_idle = now_us - m->loop_us < IDLE_US;
+    if (!m->is_running && memory_is_due(m, is_idle, unused_bytes)) {
         m->is_running = true;
         io_offload(m->io, &m->job);
     }
     m->loop_us = now_us;
-    IGNORE(!io_timer_set(m->io, &m->timer, io_now_ms(m->io) + LOOK_MS), "memory is kept, then");
+    IGNORE(!io_timer_set(m->io, &m->timer, io_now_ms(m->io) + CHECK_MS),
+           "then memory is not trimmed");
 }
 
 void memory_init(void)
 {
-    /* By default each thread has free memory of its own, and all of them keep more of it the larger
-     * the blocks are that they have freed. */
+    /* By default, each thread has its own arena, and the amount of free memory that arenas retain
+     * grows with the largest block freed. */
     IGNORE(mallopt(M_ARENA_MAX, ARENAS_MAX) == 0 ||
                mallopt(M_MMAP_THRESHOLD, BLOCK_BYTES_LARGE) == 0 ||
                mallopt(M_TRIM_THRESHOLD, KEPT_BYTES_MAX) == 0,
-           "it only takes more memory");
+           "failure only costs memory");
 }
 
 void memory_begin(struct memory *m, struct io *io)

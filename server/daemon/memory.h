@@ -1,12 +1,12 @@
-/* memory.h: gives free memory back to the system after a burst.
+/* memory.h: returns free memory to the operating system after a burst.
  *
- * The allocator keeps freed pages that lie between blocks in use. Finding them takes milliseconds,
- * and nobody can allocate meanwhile. So this is done while the loop rests, and only when there is
- * more memory than after the last time. If the loop never rests, it is done when much memory was
- * unused twice in a row, 20 s apart.
+ * The allocator retains free pages that lie between live blocks. Trimming them takes milliseconds
+ * and blocks all allocation, so it is done while the event loop is idle, and only if unused memory
+ * has grown since the last trim. If the loop is never idle, it is done when two consecutive
+ * measurements, 20 s apart, find much unused memory.
  *
- * Owner:  the caller; memory_end before the loop is closed.
- * Thread: the loop's. */
+ * Owner:  the caller, which must call memory_end before closing the loop.
+ * Thread: the event loop. */
 #ifndef SERVER_DAEMON_MEMORY_H
 #define SERVER_DAEMON_MEMORY_H
 
@@ -17,19 +17,19 @@ struct memory {
     struct timer timer;
     struct io_job job;
     bool is_running;      /* the job */
-    uint64_t loop_us;     /* processor time of the loop's thread, at the last look */
-    int64_t unused_after; /* unused_bytes after the last time */
-    uint32_t busy_looks;  /* since memory was last measured */
-    bool was_much;        /* unused then */
+    uint64_t loop_us;     /* CPU time of the loop's thread at the last check */
+    int64_t unused_after; /* unused_bytes after the last trim */
+    uint32_t busy_checks; /* since memory was last measured */
+    bool was_excessive;   /* the last measurement exceeded the threshold */
 };
 
-/* Call before any thread begins. */
+/* Call before starting any thread. */
 void memory_init(void);
 
 void memory_begin(struct memory *m, struct io *io);
 void memory_end(struct memory *m);
 
-/* Decides at each look, every 5 s, whether memory is given back. `unused` measures it in bytes. */
-bool memory_is_due(struct memory *m, bool is_at_rest, int64_t (*unused)(void));
+/* Decides at each check, every 5 s, whether to trim. `unused` measures unused memory in bytes. */
+bool memory_is_due(struct memory *m, bool is_idle, int64_t (*unused)(void));
 
 #endif

@@ -8,7 +8,7 @@
 
 enum { PATH_BYTES_MAX = 4096 };
 
-/* UINT64_MAX: there is no such file, or it says "max". */
+/* Returns UINT64_MAX if the file does not exist or contains "max". */
 static uint64_t number_read(const char *root, const char *group, const char *name)
 {
     char path[PATH_BYTES_MAX];
@@ -28,8 +28,8 @@ static uint64_t min_of(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* A line is NUMBER:CONTROLLERS:GROUP. Version 2 has one line, without controllers. In a container
- * the group may be the root of what is visible. */
+/* Parses a line of the form NUMBER:CONTROLLERS:GROUP. cgroup v2 has one line, without controllers.
+ * In a container, the group may be mounted as the root. */
 static uint64_t group_limit(char *line, const char *root)
 {
     line[strcspn(line, "\n")] = '\0';

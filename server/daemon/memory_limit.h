@@ -1,7 +1,7 @@
-/* memory_limit.h: how much memory this process may use: the machine's, or less in a control group,
- * such as that of a container, or with `ulimit -d`.
+/* memory_limit.h: finds how much memory this process may use: the lowest of physical memory, the
+ * cgroup limit (as in a container) and `ulimit -d`.
  *
- * Thread: any; blocks for a moment. */
+ * Thread: any; blocks briefly. */
 #ifndef SERVER_DAEMON_MEMORY_LIMIT_H
 #define SERVER_DAEMON_MEMORY_LIMIT_H
 

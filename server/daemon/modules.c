@@ -32,9 +32,9 @@
 #include "server/node/replica/snapshot_receive.h"
 #include "server/node/replica/snapshot_send.h"
 
-/* Each event reaches the modules in this order. Forcing a new cluster takes precedence over raising
- * the feature level, and that over a membership change. `propose` is the last one to follow an
- * election, since it may step Raft. */
+/* Modules receive each event in this order. Forcing a new cluster takes precedence over raising the
+ * feature level, which takes precedence over a membership change. `propose` must be the last to
+ * handle an election, since it may step Raft. */
 const struct node_module *const daemon_modules[] = {
     &node_core_module,
     &node_apply_module,

@@ -4,6 +4,6 @@
 
 #include "server/node/replica/module.h"
 
-extern const struct node_module *const daemon_modules[]; /* ended by NULL */
+extern const struct node_module *const daemon_modules[]; /* NULL-terminated */
 
 #endif

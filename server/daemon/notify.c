@@ -24,7 +24,7 @@ static bool read_address(struct notify *n)
     return true;
 }
 
-/* 0 when there is no watchdog, or when it watches another process whose variables we inherited. */
+/* Returns 0 if there is no watchdog, or if its variables were inherited from another process. */
 static uint64_t watchdog_limit_us(void)
 {
     const char *limit = getenv("WATCHDOG_USEC");
@@ -34,14 +34,14 @@ static uint64_t watchdog_limit_us(void)
     return strtoull(limit, NULL, 10);
 }
 
-/* Each answer turns the watchdog on, because the first one may be lost. */
+/* Every ping also enables the watchdog, because the first one may be lost. */
 static void on_watchdog(void *owner)
 {
     struct notify *n = owner;
     char state[64];
     snprintf(state, sizeof state, "WATCHDOG_USEC=%" PRIu64 "\nWATCHDOG=1", n->limit_us);
     notify_send(n, state);
-    /* A third of the limit, so that one answer may be lost and one may be late. */
+    /* A third of the timeout, so that one ping may be lost and one may be late. */
     IGNORE(!io_timer_set(n->io, &n->watchdog, io_now_ms(n->io) + n->limit_us / 3000 + 1),
            "the watchdog will restart the process");
 }
@@ -54,7 +54,7 @@ void notify_open(struct notify *n, struct io *io)
         return;
     n->fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     n->limit_us = watchdog_limit_us();
-    /* The watchdog is on already if this process has restarted itself. */
+    /* The watchdog is already on if this process has re-executed itself. */
     if (n->fd >= 0 && n->limit_us > 0 && io_timer_set(io, &n->watchdog, io_now_ms(io)))
         notify_send(n, "WATCHDOG_USEC=0");
 }
@@ -64,7 +64,7 @@ void notify_send(struct notify *n, const char *state)
     if (n->fd >= 0)
         IGNORE(sendto(n->fd, state, strlen(state), MSG_NOSIGNAL,
                       (const struct sockaddr *)&n->address, n->address_size) < 0,
-               "the manager is gone, or will ask again");
+               "notifications are best effort");
 }
 
 void notify_close(struct notify *n)

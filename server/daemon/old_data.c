@@ -13,7 +13,7 @@
 #include "server/backup/restore/directory.h"
 #include "server/node/auth_state.h"
 
-enum { PATH_BYTES_MAX = 4096, BLOCK_BYTES = 512 /* as stat counts */ };
+enum { PATH_BYTES_MAX = 4096, BLOCK_BYTES = 512 /* unit of st_blocks */ };
 
 static uint64_t tree_bytes(char *path)
 {
@@ -28,7 +28,7 @@ static uint64_t tree_bytes(char *path)
     return bytes;
 }
 
-/* The path may have characters that mean something in a pattern. */
+/* Appends the path with its glob metacharacters escaped. */
 static void add_escaped(struct buffer *pattern, const char *path)
 {
     for (; *path != '\0'; path++) {
@@ -38,7 +38,7 @@ static void add_escaped(struct buffer *pattern, const char *path)
     }
 }
 
-/* Sorted by name, and so by time. After true, the caller frees *ret_found. */
+/* Finds the copies, sorted by name and thus by time. On success, the caller frees *ret_found. */
 static bool copies_find(const char *data_dir, const char *suffix, glob_t *ret_found)
 {
     char pattern[PATH_BYTES_MAX + 16];

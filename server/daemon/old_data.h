@@ -1,10 +1,10 @@
-/* old_data.h: data directories that this member has set aside, next to its own.
+/* old_data.h: former data directories that this member has set aside next to its own.
  *
- * A standby that cannot go on with its data begins with a new copy, and a removed member as a blank
- * spare. The old data stays as DATA_DIR.diverged-TIME or DATA_DIR.removed-TIME, in case somebody
- * needs it. Apart from old_data_prune, only the operator deletes it.
+ * A standby that has diverged restarts with a new copy, and a removed member restarts as an empty
+ * spare. The old data is kept as DATA_DIR.diverged-TIME or DATA_DIR.removed-TIME, in case it is
+ * needed. Apart from old_data_prune, only the operator deletes it.
  *
- * Thread: any, but it blocks: in a job. */
+ * Thread: any. Blocks, so use it in a job. */
 #ifndef SERVER_DAEMON_OLD_DATA_H
 #define SERVER_DAEMON_OLD_DATA_H
 
@@ -17,7 +17,7 @@ enum { OLD_DATA_STRAYED_MAX = 2 };
  * then the oldest. */
 void old_data_prune(const char *data_dir);
 
-/* The room that all of them take on the disk. What cannot be read does not count. */
+/* Returns their total disk usage, skipping anything unreadable. */
 uint64_t old_data_bytes(const char *data_dir);
 
 #endif

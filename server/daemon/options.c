@@ -34,7 +34,7 @@ static bool set_urls(struct options *o, const struct flag *flag, const char *val
     struct options_urls urls = { .count = 0 };
     for (struct slice list = slice_of_text(value), url; flag_list_next(&list, &url);) {
         if (urls.count == OPTIONS_URLS_MAX)
-            return refuse(error, origin, flag, value, "names more than 16 URLs");
+            return refuse(error, origin, flag, value, "has more than 16 URLs");
         urls.texts[urls.count] = keep(o, (const char *)url.data, url.size);
         if (!urls.texts[urls.count++])
             return refuse(error, origin, flag, value, "is too long");
@@ -43,8 +43,8 @@ static bool set_urls(struct options *o, const struct flag *flag, const char *val
     return true;
 }
 
-/* Each time adds one; the same text again adds nothing. Arguments replace what the environment
- * says. */
+/* Adds one value to a repeatable flag, ignoring duplicates. Values on the command line replace
+ * those from the environment. */
 static bool set_repeated(struct options *o, const struct flag *flag, const char *value,
                          const char *origin, struct error *error)
 {
@@ -57,7 +57,7 @@ static bool set_repeated(struct options *o, const struct flag *flag, const char 
         if (strcmp(all.texts[i], value) == 0)
             return true;
     if (value[0] != '\0' && all.count == flag->max)
-        return refuse(error, origin, flag, value, "is one too many");
+        return refuse(error, origin, flag, value, "exceeds the maximum number of values");
     if (value[0] != '\0')
         all.texts[all.count++] = keep(o, value, strlen(value));
     memcpy((uint8_t *)o + flag->offset, &all, sizeof all);
@@ -70,8 +70,8 @@ static bool set_single(struct options *o, const struct flag *flag, const char *t
 {
     static const char *const malformed[] = {
         [FLAG_BOOL] = "is neither true nor false",
-        [FLAG_INT] = "is not a whole number",
-        [FLAG_UINT] = "is not a whole number",
+        [FLAG_INT] = "is not an integer",
+        [FLAG_UINT] = "is not a non-negative integer",
         [FLAG_DURATION] = "is not a duration such as 5s or 2h",
     };
     struct flag_value value;
@@ -117,16 +117,16 @@ bool options_set(struct options *o, const struct flag *flag, const char *value, 
             warn_ignored(o, flag, origin);
         return true;
     case OPTIONS_REFUSED:
-        /* The default value changes nothing, so it is accepted: scripts that spell it out keep
-         * working. */
+        /* Accept the default value, so that scripts that spell it out keep working. */
         if (strcmp(value, flag->initial) == 0 || (value[0] == '\0'))
             return true;
-        return refuse(error, origin, flag, value, flag->help);
+        refuse(error, origin, flag, value, "is not supported");
+        return error_append(error, ": %s", flag->help);
     }
     return false;
 }
 
-/* ---- where values come from ---- */
+/* ---- sources ---- */
 
 static bool set_defaults(struct options *o, struct error *error)
 {
@@ -147,7 +147,7 @@ static bool set_environment(struct options *o, char *const *environment, struct 
         const char *equals = strchr(variable, '=');
         const struct flag *flag =
             flags_find_variable(&options_flags, slice_of(variable, strcspn(variable, "=")));
-        /* An unknown variable belongs to somebody else (for example a Kubernetes service). */
+        /* Ignore unknown variables, such as those that Kubernetes sets for a service. */
         if (flag && equals && !options_set(o, flag, equals + 1, "the environment's ", error))
             return false;
     }
@@ -160,22 +160,23 @@ static bool set_token(struct options *o, const struct flag_token *token, struct 
     if (token->kind == FLAG_TOKEN_FLAG)
         return options_set(o, token->flag, (const char *)token->value.data, "--", error);
     if (token->kind == FLAG_TOKEN_NO_VALUE)
-        return error_set(error, "--%s needs a value", token->flag->name);
+        return error_set(error, "--%s requires a value", token->flag->name);
     if (token->kind == FLAG_TOKEN_ARGUMENT)
-        return error_set(error, "\"%.100s\" is not a flag; holdfastd takes flags alone, see --help",
-                         word);
+        return error_set(
+            error, "\"%.100s\" is not a flag; holdfastd takes no positional arguments, see --help",
+            word);
     if (strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0)
         o->wants_help = true;
     else if (strcmp(word, "--version") == 0 || strcmp(word, "-version") == 0)
         o->wants_version = true;
     else
-        return error_set(error, "unknown flag --%.*s; the nearest known one is --%s, see --help",
+        return error_set(error, "unknown flag --%.*s; did you mean --%s? See --help",
                          (int)(token->name.size < 100 ? token->name.size : 100),
                          (const char *)token->name.data, options_flag_nearest(token->name));
     return true;
 }
 
-/* *ret_has_others: whether there is more on the command line than one --config-file. */
+/* Sets *ret_has_others if the command line has anything besides a single --config-file. */
 static bool set_arguments(struct options *o, int argc, char *const *argv, bool *ret_has_others,
                           struct error *error)
 {
@@ -193,7 +194,7 @@ static bool set_arguments(struct options *o, int argc, char *const *argv, bool *
     return true;
 }
 
-/* ---- what must hold between them ---- */
+/* ---- validation ---- */
 
 static bool is_one_of(const char *value, const char *const *known)
 {
@@ -209,8 +210,8 @@ static bool read_audit(struct options *o, struct error *error)
     static const char *const levels[] = {
         [AUDIT_OFF] = "off", [AUDIT_ADMIN] = "admin", [AUDIT_WRITES] = "writes", [AUDIT_ALL] = "all"
     };
-    static const char *const answers[] = { "continue", "refuse-writes", NULL };
-    if (!is_one_of(o->audit_when_full, answers))
+    static const char *const policies[] = { "continue", "refuse-writes", NULL };
+    if (!is_one_of(o->audit_when_full, policies))
         return error_set(error, "--audit-when-full must be continue or refuse-writes");
     for (enum audit_level level = AUDIT_OFF; level <= AUDIT_ALL; level++) {
         if (strcmp(levels[level], o->audit_level_text) == 0) {
@@ -221,7 +222,7 @@ static bool read_audit(struct options *o, struct error *error)
     return error_set(error, "--audit-level must be off, admin, writes or all");
 }
 
-/* "http://…", "https://…", or a text that ends with a port and is no repository. */
+/* Tells an endpoint (an http or https URL, or host:port) from a repository URL. */
 static bool is_endpoint(const char *text)
 {
     const char *port = strrchr(text, ':');
@@ -231,7 +232,8 @@ static bool is_endpoint(const char *text)
            strncmp(text, "exec:", 5) != 0;
 }
 
-/* --standby-of names the archive, or members: then the archive is the first --backup-repository. */
+/* --standby-of names either the archive or members. In the latter case, the archive is the first
+ * --backup-repository. */
 static bool read_standby(struct options *o, struct error *error)
 {
     static const struct flag flag = { .name = "standby-of",
@@ -246,11 +248,11 @@ static bool read_standby(struct options *o, struct error *error)
         const char *why;
         if (!addr_parse_url(slice_of_text(text), &url, &why) || url.is_unix)
             return refuse(error, "--", &flag, text,
-                          "is no peer URL of a member, such as http://10.0.0.1:2380");
+                          "is not a peer URL such as http://10.0.0.1:2380");
     }
     if (o->backup_repositories.count == 0)
-        return error_set(error, "--standby-of needs the cluster's archive, too: add the first "
-                                "--backup-repository that its members have");
+        return error_set(error, "--standby-of also requires the cluster's archive: set "
+                                "--backup-repository to the first repository that its members use");
     o->standby_of = o->backup_repositories.texts[0];
     return true;
 }
@@ -271,19 +273,18 @@ static bool check(struct options *o, struct error *error)
         return error_set(error, "--initial-cluster-state must be new or existing");
     if (!is_one_of(o->tls_min_version, tls_versions) ||
         !is_one_of(o->tls_max_version, tls_versions))
-        return error_set(error, "--tls-min-version, --tls-max-version must be TLS1.2 or TLS1.3");
+        return error_set(error, "--tls-min-version and --tls-max-version must be TLS1.2 or TLS1.3");
     if (strcmp(o->tls_min_version, "TLS1.3") == 0 && strcmp(o->tls_max_version, "TLS1.2") == 0)
         return error_set(error, "--tls-min-version is greater than --tls-max-version");
     if (strcmp(o->tls_min_version, "TLS1.3") == 0 && o->cipher_suites[0] != '\0')
-        return error_set(error, "--cipher-suites has no meaning when only TLS1.3 is enabled");
+        return error_set(error, "--cipher-suites cannot be set when only TLS1.3 is enabled");
     if (o->standby_of[0] != '\0' && o->force_new_cluster)
-        return error_set(error, "--force-new-cluster makes a standby a cluster at once, but only "
-                                "without --standby-of");
+        return error_set(error, "--force-new-cluster cannot be combined with --standby-of; remove "
+                                "--standby-of to turn this standby into a cluster");
     if (o->fork_of[0] != '\0' &&
         (o->standby_of[0] != '\0' || o->backup_repositories.count > 0 || o->force_new_cluster))
-        return error_set(error,
-                         "--fork-of shows a past moment, and goes with none of --standby-of, "
-                         "--backup-repository and --force-new-cluster");
+        return error_set(error, "--fork-of cannot be combined with --standby-of, "
+                                "--backup-repository or --force-new-cluster");
     if (!is_one_of(o->io_engine, engines))
         return error_set(error, "--io-engine must be auto, io_uring or epoll");
     if (!is_one_of(o->console, consoles))
@@ -301,8 +302,8 @@ static bool check(struct options *o, struct error *error)
     return true;
 }
 
-/* Defaults that depend on other flags (etcd: embed/config.go). */
-static bool complete(struct options *o, struct error *error)
+/* Fills in the defaults that depend on other flags (etcd: embed/config.go). */
+static bool set_derived_defaults(struct options *o, struct error *error)
 {
     char text[DERIVED_DEFAULT_BYTES];
     if (o->data_dir[0] == '\0') {
@@ -336,10 +337,10 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
         if (!set_defaults(o, error) || !options_read_file(o, path, error))
             return false;
         if (has_other_arguments)
-            warn(o, "the other flags have no effect, because --config-file replaces them: write "
-                    "them into the file");
+            warn(o, "the other flags have no effect because --config-file replaces them; move them "
+                    "into the file");
     }
-    return complete(o, error) && check(o, error) && read_standby(o, error) &&
+    return set_derived_defaults(o, error) && check(o, error) && read_standby(o, error) &&
            read_audit(o, error) && options_read_space(o, error);
 }
 
@@ -362,7 +363,7 @@ void options_print_help(int fd)
 {
     dprintf(fd,
             "usage: holdfastd [flags]\n\n"
-            "A member of a Holdfast cluster. Flags are etcd's, and so are their ETCD_ variables."
+            "Runs a member of a Holdfast cluster. Accepts etcd's flags and their ETCD_ variables."
             "\n\n");
     for (size_t i = 0; i < options_flags.count; i++) {
         const struct flag *flag = options_flags.flags[i];
@@ -371,13 +372,15 @@ void options_print_help(int fd)
         dprintf(fd, "  --%-28s %s%s%s%s\n", flag->name, flag->help, flag->initial[0] ? " (" : "",
                 flag->initial, flag->initial[0] ? ")" : "");
     }
-    dprintf(fd, "  --%-28s prints the versions of Holdfast and of etcd's API\n", "version");
+    dprintf(fd, "  --%-28s print the Holdfast version and the etcd API version\n", "version");
     print_tagged(fd, OPTIONS_IGNORED, "Accepted without effect");
-    print_tagged(fd, OPTIONS_REFUSED, "Refused unless they have their default value");
-    dprintf(fd,
-            "\nExit codes: 0 ok, 1 failure, 2 usage, 3 address in use, 4 data of another "
-            "cluster,\n5 data in use, 6 disk full, 7 corrupt data, 8 disk failure, 9 blank disk "
-            "under an old\nname, 10 kernel lacks what --io-engine asks for, 11 data of a newer "
-            "version, 12 removed\nfrom the cluster, 13 damaged: start it again to have it "
-            "repaired, 14 a standby\nthat needs a new copy: delete its data.\n");
+    print_tagged(fd, OPTIONS_REFUSED, "Refused unless set to their default value");
+    dprintf(
+        fd,
+        "\n"
+        "Exit codes: 0 success, 1 failure, 2 usage error, 3 address in use, 4 data belongs to\n"
+        "another cluster, 5 data directory in use, 6 disk full, 7 corrupt data, 8 disk failure,\n"
+        "9 empty data directory for an existing member, 10 --io-engine not supported by the\n"
+        "kernel, 11 data written by a newer version, 12 removed from the cluster, 13 damaged\n"
+        "data (restart to repair), 14 standby needs a new copy (delete its data).\n");
 }

@@ -1,12 +1,13 @@
-/* options.h: holdfastd's command line, environment and configuration file: etcd's, with etcd's
- * defaults.
+/* options.h: holdfastd's flags, environment variables and configuration file, which follow etcd's
+ * names and defaults.
  *
  * A flag overrides its ETCD_ variable, which overrides the default; --config-file replaces both
- * (etcd: server/etcdmain/config.go). A flag that has no meaning here is accepted and listed in
- * `warnings`. An unknown flag is an error that names the most similar known flag.
- * Owner:    options_done frees what parsing allocated; texts live until then.
- * Thread:   at start, before other threads run.
- * Errors:   false, and one line for the operator in `error`. */
+ * (etcd: server/etcdmain/config.go). A flag that does not apply to Holdfast is accepted and listed
+ * in `warnings`. An unknown flag is an error that suggests the most similar known flag.
+ *
+ * Owner:    options_done frees what parsing allocated; strings are valid until then.
+ * Thread:   at startup, before other threads run.
+ * Errors:   false, with a one-line message for the operator in `error`. */
 #ifndef SERVER_DAEMON_OPTIONS_H
 #define SERVER_DAEMON_OPTIONS_H
 
@@ -24,14 +25,14 @@ enum {
 struct options_urls {
     const char *texts[OPTIONS_URLS_MAX];
     size_t count;
-    bool is_of_arguments; /* of a flag that may be repeated */
+    bool is_of_arguments; /* a repeatable flag was set on the command line */
 };
 
-/* For clients, or for members. Options that are not given are empty texts. */
+/* TLS settings for clients or for peers. Unset options are empty strings. */
 struct options_tls {
     const char *cert_file;
     const char *key_file;
-    const char *dial_cert_file; /* shown to members that we dial; default: cert_file */
+    const char *dial_cert_file; /* presented to the peers that we dial; default: cert_file */
     const char *dial_key_file;
     bool client_cert_auth;
     const char *ca_file;
@@ -88,11 +89,11 @@ struct options {
     const char *compaction_retention_text;
     bool compacts_by_revision;
     uint64_t compaction_retention;       /* revisions, or ms; 0: no automatic compaction */
-    const char *standby_of;              /* the URL of the archive that it follows; "": none */
-    struct options_urls standby_members; /* if --standby-of has named peer URLs instead */
+    const char *standby_of;              /* URL of the archive to follow; "": none */
+    struct options_urls standby_members; /* if --standby-of lists peer URLs instead */
     bool standby_allow_no_auth;
     const char *fork_of;         /* a URL; "": none */
-    const char *fork_at;         /* a moment, or the name of a mark */
+    const char *fork_at;         /* a time, or the name of a restore point */
     const char *archive_cluster; /* "": the only one */
     struct options_urls backup_repositories;
     const char *backup_keys; /* a file; "": nothing is encrypted or signed */
@@ -106,7 +107,7 @@ struct options {
     const char *tls_min_version;
     const char *tls_max_version;
     bool no_sandbox;
-    const char *encryption_key; /* where it comes from (storage/disk/keyring_owner.h); "": none */
+    const char *encryption_key; /* the key's source (storage/disk/keyring_owner.h); "": none */
     const char *audit_log;      /* "": none */
     const char *audit_level_text;
     enum audit_level audit_level;
@@ -130,7 +131,7 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
                    struct error *error) MUST_USE;
 void options_done(struct options *o);
 
-/* The text of --help: every flag with its default. */
+/* Prints --help: every flag with its default. */
 void options_print_help(int fd);
 
 #endif

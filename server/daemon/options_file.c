@@ -1,5 +1,5 @@
-/* The configuration file: YAML with the names of the flags, as in etcd's sample. Only the two
- * sections for TLS are nested; other nesting is refused rather than misread. */
+/* Parses the configuration file: YAML with flag names as keys, as in etcd's sample. Only the two
+ * TLS sections are nested; any other nesting is rejected rather than misread. */
 #include <errno.h>
 #include <stdio.h>
 #include <yaml.h>
@@ -9,7 +9,7 @@
 
 enum { NAME_BYTES_MAX = 100, VALUE_BYTES_MAX = 8192 };
 
-/* Decides whether names mean the flags of clients or of members. */
+/* Determines whether a key refers to a client or a peer flag. */
 enum section { SECTION_NONE, SECTION_CLIENTS, SECTION_MEMBERS };
 
 struct file {
@@ -17,7 +17,7 @@ struct file {
     const char *path;
     struct error *error;
     yaml_parser_t parser;
-    yaml_event_t event; /* the one that is looked at */
+    yaml_event_t event; /* the current event */
 };
 
 /* ---- events ---- */
@@ -27,7 +27,7 @@ static bool refuse(struct file *f, const char *why)
     return error_set(f->error, "%s:%zu: %s", f->path, f->event.start_mark.line + 1, why);
 }
 
-/* False: the rest is no YAML. */
+/* Returns false on a YAML syntax error. */
 static bool event_next(struct file *f)
 {
     const yaml_parser_t *p = &f->parser;
@@ -37,18 +37,18 @@ static bool event_next(struct file *f)
     error_set(f->error, "%s:%zu: %s", f->path, p->problem_mark.line + 1,
               p->problem ? p->problem : "out of memory");
     if (p->context)
-        error_append(f->error, " %s in line %zu", p->context, p->context_mark.line + 1);
+        error_append(f->error, " %s at line %zu", p->context, p->context_mark.line + 1);
     return false;
 }
 
-/* A name without a value leaves the flag as it is. */
+/* A key with a null value leaves the flag unchanged. */
 static bool event_is_null(const yaml_event_t *event)
 {
-    static const char *const nothing[] = { "", "~", "null", "Null", "NULL" };
+    static const char *const nulls[] = { "", "~", "null", "Null", "NULL" };
     if (event->type != YAML_SCALAR_EVENT || !event->data.scalar.plain_implicit)
         return false;
-    for (size_t i = 0; i < sizeof nothing / sizeof nothing[0]; i++) {
-        if (strcmp((const char *)event->data.scalar.value, nothing[i]) == 0)
+    for (size_t i = 0; i < sizeof nulls / sizeof nulls[0]; i++) {
+        if (strcmp((const char *)event->data.scalar.value, nulls[i]) == 0)
             return true;
     }
     return false;
@@ -56,16 +56,16 @@ static bool event_is_null(const yaml_event_t *event)
 
 /* ---- one flag ---- */
 
-/* Puts the event's text behind a comma, if there is something before it. */
+/* Appends the event's text to a comma-separated list. */
 static bool value_add(struct file *f, struct buffer *value)
 {
     const char *text = (const char *)f->event.data.scalar.value;
     if (f->event.type != YAML_SCALAR_EVENT)
-        return refuse(f, "a section or a list where a value is wanted");
+        return refuse(f, "expected a value, found a section or list");
     if (strlen(text) != f->event.data.scalar.length)
-        return refuse(f, "a zero byte");
+        return refuse(f, "value contains a NUL byte");
     return buffer_add_format(value, "%s%s", value->size > 0 ? "," : "", text) ||
-           refuse(f, "a value that is too long");
+           refuse(f, "value is too long");
 }
 
 static bool value_set(struct file *f, const struct flag *flag, const char *value)
@@ -73,8 +73,8 @@ static bool value_set(struct file *f, const struct flag *flag, const char *value
     return options_set(f->options, flag, value, "the configuration file's ", f->error);
 }
 
-/* A list means the same as its parts with commas between them; a flag that may be repeated gets
- * each by itself. */
+/* A list is equivalent to its comma-separated elements, except that a repeatable flag is set once
+ * per element. */
 static bool list_set(struct file *f, const struct flag *flag)
 {
     char value[VALUE_BYTES_MAX];
@@ -110,7 +110,7 @@ static enum section section_of(const char *name)
     return strcmp(name, "peer-transport-security") == 0 ? SECTION_MEMBERS : SECTION_NONE;
 }
 
-/* The flag that a name in a section means. */
+/* Finds the flag for a key in a section. */
 static const struct flag *flag_in_section(enum section section, const char *name)
 {
     char flag[NAME_BYTES_MAX + 16];
@@ -126,19 +126,19 @@ static const struct flag *flag_in_section(enum section section, const char *name
 static bool name_refuse(struct file *f, const char *name)
 {
     char why[200];
-    snprintf(why, sizeof why, "unknown name %.60s; the nearest known one is %s", name,
+    snprintf(why, sizeof why, "unknown key %.60s; did you mean %s?", name,
              options_flag_nearest(slice_of_text(name)));
     return refuse(f, why);
 }
 
 static bool section_read(struct file *f, enum section section);
 
-/* From a name to the end of what belongs to it. */
+/* Reads one key and its value. */
 static bool entry_read(struct file *f, enum section section)
 {
     char name[NAME_BYTES_MAX];
     if (f->event.type != YAML_SCALAR_EVENT)
-        return refuse(f, "no name");
+        return refuse(f, "expected a key");
     snprintf(name, sizeof name, "%s", (const char *)f->event.data.scalar.value);
     enum section inner = section == SECTION_NONE ? section_of(name) : SECTION_NONE;
     const struct flag *flag = flag_in_section(section, name);
@@ -154,7 +154,7 @@ static bool entry_read(struct file *f, enum section section)
 static bool section_read(struct file *f, enum section section)
 {
     if (f->event.type != YAML_MAPPING_START_EVENT)
-        return refuse(f, "not a \"name: value\" line");
+        return refuse(f, "expected a \"name: value\" line");
     while (event_next(f) && f->event.type != YAML_MAPPING_END_EVENT) {
         if (!entry_read(f, section))
             return false;
@@ -164,7 +164,7 @@ static bool section_read(struct file *f, enum section section)
 
 /* ---- the file ---- */
 
-/* One document, which may be empty. */
+/* Reads a single document, which may be empty. */
 static bool stream_read(struct file *f)
 {
     if (!event_next(f)) /* the start of the stream */
@@ -175,7 +175,7 @@ static bool stream_read(struct file *f)
         return true;
     return event_next(f) && (event_is_null(&f->event) || section_read(f, SECTION_NONE)) &&
            event_next(f) && event_next(f) &&
-           (f->event.type == YAML_STREAM_END_EVENT || refuse(f, "a second document"));
+           (f->event.type == YAML_STREAM_END_EVENT || refuse(f, "unexpected second document"));
 }
 
 bool options_read_file(struct options *o, const char *path, struct error *error)

@@ -9,13 +9,13 @@
 enum options_tag {
     OPTIONS_PLAIN,
     OPTIONS_REPEATED, /* each occurrence adds one value, up to flag.max */
-    OPTIONS_IGNORED,  /* has no meaning here: accepted with a warning; the help says why */
-    OPTIONS_REFUSED,  /* not supported, but the operator would rely on it; the help says why */
+    OPTIONS_IGNORED,  /* accepted with a warning; the help text gives the reason */
+    OPTIONS_REFUSED,  /* rejected, since the operator would rely on it; reason as above */
 };
 
 extern const struct flag_set options_flags;
 
-/* The most similar known name. */
+/* Returns the most similar known flag name. */
 static inline const char *options_flag_nearest(struct slice name)
 {
     return flags_nearest(&options_flags, name, FLAG_NAME_BYTES_MAX)->name;

@@ -1,5 +1,4 @@
-/* The meaning of the values of --quota-backend-bytes and --auto-compaction-* (etcd: embed/etcd.go,
- * storage/quota.go). */
+/* Parses --quota-backend-bytes and --auto-compaction-* (etcd: embed/etcd.go, storage/quota.go). */
 #include <errno.h>
 #include <libgen.h>
 #include <limits.h>
@@ -13,7 +12,8 @@
 #define QUOTA_BYTES_DEFAULT ((uint64_t)2 << 30)
 #define RETENTION_MS_MAX    ((uint64_t)10 * 365 * 24 * 3600 * 1000)
 
-/* The size of the whole disk that holds the data directory, or will hold it. 0: unknown. */
+/* Returns the size of the file system that holds or will hold the data directory, or 0 if
+ * unknown. */
 static uint64_t disk_bytes(const char *data_dir)
 {
     struct statvfs disk;
@@ -31,13 +31,13 @@ static bool quota_of_disk(struct options *o, long long percent, struct error *er
     uint64_t disk = disk_bytes(o->data_dir);
     if (percent < 1 || percent > 100 || disk == 0)
         return error_set(error, "--quota-backend-bytes: \"%.100s\": %s", o->quota_text,
-                         disk == 0 ? "the size of the disk below --data-dir cannot be read"
-                                   : "a percentage is from 1 to 100");
+                         disk == 0 ? "cannot determine the size of the disk that holds --data-dir"
+                                   : "the percentage must be between 1 and 100");
     o->quota_bytes = disk / 100 * (uint64_t)percent;
     return true;
 }
 
-/* 0: the default; negative: no quota. etcd has no percentages. */
+/* 0 selects the default, and a negative value disables the quota. Percentages are an extension. */
 static bool quota_read(struct options *o, struct error *error)
 {
     char *end;
@@ -51,7 +51,7 @@ static bool quota_read(struct options *o, struct error *error)
     return true;
 }
 
-/* A plain number means revisions, or hours. */
+/* A bare number means revisions or hours, depending on the mode. */
 static bool retention_read(struct options *o, struct error *error)
 {
     char *end;
@@ -69,7 +69,7 @@ static bool retention_read(struct options *o, struct error *error)
         return error_set(error, "--auto-compaction-retention: \"%.100s\" is not %s",
                          o->compaction_retention_text,
                          o->compacts_by_revision ? "a number of revisions"
-                                                 : "a time such as 8h or 30m");
+                                                 : "a duration such as 8h or 30m");
     o->compaction_retention = retention;
     return true;
 }

@@ -10,7 +10,7 @@
 #include "base/assert.h"
 #include "server/node/exit_code.h"
 
-enum { SIGNAL_TO_MAIN = SIGUSR2 }; /* the process does not use this signal otherwise */
+enum { SIGNAL_TO_MAIN = SIGUSR2 }; /* otherwise unused */
 
 static struct {
     const char *program;
@@ -19,29 +19,30 @@ static struct {
     struct sigaction on_pipe;
     struct rlimit files;
     bool has_files;
-} fresh;
+} initial;
 
 void reexec_note(const char *program, char **arguments)
 {
-    fresh.program = program;
-    fresh.arguments = arguments;
-    /* After a restart by /proc/self/exe, ps, pgrep and the journal would call the process "exe". */
-    IGNORE(prctl(PR_SET_NAME, program_invocation_short_name, 0, 0, 0), "it takes any name");
+    initial.program = program;
+    initial.arguments = arguments;
+    /* After a restart through /proc/self/exe, ps, pgrep and journald would call the process
+     * "exe". */
+    IGNORE(prctl(PR_SET_NAME, program_invocation_short_name, 0, 0, 0), "any name is accepted");
     sigset_t to_main;
     sigemptyset(&to_main);
     sigaddset(&to_main, SIGNAL_TO_MAIN);
-    IGNORE(sigprocmask(SIG_UNBLOCK, &to_main, &fresh.blocked), "it takes any mask");
-    IGNORE(sigaction(SIGPIPE, NULL, &fresh.on_pipe), "it only asks");
-    fresh.has_files = getrlimit(RLIMIT_NOFILE, &fresh.files) == 0;
+    IGNORE(sigprocmask(SIG_UNBLOCK, &to_main, &initial.blocked), "any mask is accepted");
+    IGNORE(sigaction(SIGPIPE, NULL, &initial.on_pipe), "only a query");
+    initial.has_files = getrlimit(RLIMIT_NOFILE, &initial.files) == 0;
 }
 
 static _Noreturn void execute(void)
 {
-    if (fresh.has_files)
-        IGNORE(setrlimit(RLIMIT_NOFILE, &fresh.files), "a higher one does no harm");
-    IGNORE(sigaction(SIGPIPE, &fresh.on_pipe, NULL), "as it was before");
-    IGNORE(sigprocmask(SIG_SETMASK, &fresh.blocked, NULL), "as it was before");
-    execve(fresh.program, fresh.arguments, environ);
+    if (initial.has_files)
+        IGNORE(setrlimit(RLIMIT_NOFILE, &initial.files), "a higher limit is harmless");
+    IGNORE(sigaction(SIGPIPE, &initial.on_pipe, NULL), "it was valid before");
+    IGNORE(sigprocmask(SIG_SETMASK, &initial.blocked, NULL), "it was valid before");
+    execve(initial.program, initial.arguments, environ);
     _exit(EXIT_CODE_REPAIR);
 }
 

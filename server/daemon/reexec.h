@@ -1,19 +1,19 @@
-/* reexec.h: the process executes its own program again, as if a supervisor had started it.
+/* reexec.h: restarts the process by re-executing its program, as if a supervisor had started it.
  *
- * The pid stays the same, so a supervisor notices nothing. Descriptors are closed, which releases
- * the locks on the data directory. What the process has changed about itself since reexec_note
- * is restored: the signals that are blocked or ignored, and the limit of open files. Nice value,
- * scheduling and CPUs belong to a thread, and the kernel keeps those of the thread that executes
- * the program. So it is always the main thread that does this. */
+ * The PID stays the same, so a supervisor notices nothing. Descriptors are closed, which releases
+ * the locks on the data directory. The blocked and ignored signals and the open file limit are
+ * restored to their state at reexec_note. Nice value, scheduling policy and CPU affinity are per
+ * thread, and the new program inherits those of the thread that calls execve, so the main thread
+ * always makes the call. */
 #ifndef SERVER_DAEMON_REEXEC_H
 #define SERVER_DAEMON_REEXEC_H
 
-/* Call in the main thread, before it changes anything. Both arguments remain the caller's, and must
- * stay valid until the process ends. program: "/proc/self/exe", except in tests. */
+/* Call in the main thread, before it changes any process state. Both arguments are borrowed until
+ * the process exits. `program` is "/proc/self/exe", except in tests. */
 void reexec_note(const char *program, char **arguments);
 
-/* May be called in any thread; async-signal-safe. If the program cannot be executed, the process
- * ends with EXIT_CODE_REPAIR, and its supervisor starts it again. */
+/* May be called from any thread; async-signal-safe. If the program cannot be executed, exits with
+ * EXIT_CODE_REPAIR so that the supervisor restarts it. */
 _Noreturn void reexec(void);
 
 #endif

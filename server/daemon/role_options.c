@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* More than clients can have seen of what is lost. */
+/* More than the number of lost revisions that clients can have seen. */
 #define REVISION_BUMP ((uint64_t)1000000000)
 
 void role_options_token(const struct role *role, const struct options *flags,
@@ -53,9 +53,8 @@ enum exit_code role_options_check_cluster(const struct options *flags, uint64_t 
     snprintf(id, sizeof id, "%016" PRIx64, cluster_id);
     if (flags->archive_cluster[0] == '\0' || strcmp(flags->archive_cluster, id) == 0)
         return EXIT_CODE_OK;
-    return FAIL(
-        error, EXIT_CODE_FOREIGN_DATA,
-        "the data directory is a copy of cluster %s, but --archive-cluster names %.64s; delete "
-        "it to begin with a copy of that",
-        id, flags->archive_cluster);
+    return FAIL(error, EXIT_CODE_FOREIGN_DATA,
+                "the data directory is a copy of cluster %s, but --archive-cluster names %.64s; "
+                "delete the directory to start from a copy of that cluster",
+                id, flags->archive_cluster);
 }

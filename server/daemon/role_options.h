@@ -1,5 +1,4 @@
-/* role_options.h: what the role of a data directory (storage/disk/role.h) means for the flags of a
- * node.
+/* role_options.h: combines a data directory's role (storage/disk/role.h) with the node's flags.
  *
  * Pure; no state. */
 #ifndef SERVER_DAEMON_ROLE_OPTIONS_H
@@ -12,20 +11,20 @@
 
 enum { ROLE_OPTIONS_TOKEN_BYTES_MAX = 4096 };
 
-/* --initial-cluster-token: the founders of a cluster have ids that no member had before, and each
- * of them knows all. */
+/* Derives the cluster token from --initial-cluster-token. After a promotion it includes the first
+ * term, so that the initial members compute the same, previously unused IDs. */
 void role_options_token(const struct role *role, const struct options *flags,
                         char token[ROLE_OPTIONS_TOKEN_BYTES_MAX]);
 
-/* A standby's data needs a cluster to follow. Without one it would wait for a leader for ever. */
+/* Returns whether a standby's data has no source to follow; it would wait for a leader forever. */
 bool role_options_lacks_source(const struct role *role, const struct options *flags);
 
-/* `group` is --initial-cluster, which the result may borrow. `joins`: an existing cluster has just
- * added this member. */
+/* Selects the start mode. `group` is --initial-cluster, which the result may borrow. `joins` is set
+ * if an existing cluster has just added this member. */
 struct start_mode role_options_start_mode(const struct role *role, const struct options *flags,
                                           const struct membership *group, bool joins);
 
-/* A standby follows the cluster that its data is of, so --archive-cluster must not name another. */
+/* Checks that --archive-cluster, if set, names the cluster that the standby's data belongs to. */
 enum exit_code role_options_check_cluster(const struct options *flags, uint64_t cluster_id,
                                           struct error *error) MUST_USE;
 

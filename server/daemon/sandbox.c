@@ -25,7 +25,7 @@ enum { ARCHITECTURE = (int)AUDIT_ARCH_AARCH64 };
 /* ---- system calls ---- */
 
 static const uint16_t refused[] = {
-#ifndef __SANITIZE_ADDRESS__ /* its search for leaks needs this one */
+#ifndef __SANITIZE_ADDRESS__ /* LeakSanitizer needs ptrace */
     SYS_ptrace,
 #endif
     SYS_process_vm_readv, SYS_process_vm_writev, SYS_kcmp, SYS_pidfd_getfd,
@@ -37,7 +37,7 @@ static const uint16_t refused[] = {
     SYS_bpf, SYS_perf_event_open, SYS_userfaultfd, SYS_init_module, SYS_finit_module,
     SYS_delete_module, SYS_kexec_load, SYS_reboot, SYS_swapon, SYS_swapoff, SYS_acct, SYS_quotactl,
     SYS_syslog, SYS_add_key, SYS_request_key, SYS_keyctl,
-    /* the machine */
+    /* clock and host name */
     SYS_settimeofday, SYS_clock_settime, SYS_clock_adjtime, SYS_adjtimex, SYS_sethostname,
     SYS_setdomainname
 };
@@ -51,7 +51,7 @@ enum { REFUSED_COUNT = sizeof refused / sizeof refused[0] };
 #define ALLOW                           BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
 
 enum {
-    X32_CALLS = 0x40000000, /* of x86_64, under other numbers; none on aarch64 */
+    X32_CALLS = 0x40000000, /* the x32 ABI on x86_64; unused on aarch64 */
     NEW_NAMESPACES = CLONE_NEWUSER | CLONE_NEWNS | CLONE_NEWPID | CLONE_NEWNET | CLONE_NEWIPC |
                      CLONE_NEWUTS | CLONE_NEWCGROUP,
 };
@@ -87,7 +87,7 @@ static int filter_install(void)
     }
     code[n++] = (struct sock_filter)ALLOW;
     const struct sock_fprog program = { .len = (unsigned short)n, .filter = code };
-    /* Without this flag, older kernels slow the process down to guard it against itself. */
+    /* Without this flag, older kernels enable costly speculation mitigations for the process. */
     return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW,
                    &program) == 0
                ? 0
@@ -134,8 +134,8 @@ static int renames_allow(int ruleset_fd)
 }
 
 /* A process in a Landlock domain fails the kernel's ptrace check for every process outside it, and
- * that check guards /proc/PID/mem, environ and fd. The domain itself is all we need, so it
- * restricts no file access. Kernels before 5.19 do not know the right to rename, and refuse it. */
+ * that check guards /proc/PID/mem, environ and fd. Only the domain itself is needed, so it
+ * restricts no file access. Kernels before 5.19 lack LANDLOCK_ACCESS_FS_REFER and reject it. */
 static int domain_enter(void)
 {
     const struct landlock_ruleset_attr rules = { .handled_access_fs = LANDLOCK_ACCESS_FS_REFER };

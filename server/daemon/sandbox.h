@@ -1,16 +1,17 @@
-/* sandbox.h: gives up what a member never needs, so that somebody who takes it over gets less.
+/* sandbox.h: drops the privileges that a member never needs, to limit the damage of a compromise.
  *
- * No program that this process starts gains privileges. Of root's capabilities those stay that are
- * needed for files of other owners, ports below 1024 and locked memory. System calls that reach
- * into other processes, the kernel, its clock or its mounts fail with EPERM, and so does creating a
- * namespace. Landlock closes /proc/PID/mem of all processes but this one and its descendants.
- * Starting programs stays possible: after damage, the process restarts itself (reexec.h).
+ * Child processes cannot gain privileges. Of root's capabilities, only those for accessing other
+ * users' files, binding ports below 1024 and locking memory are kept. System calls that affect
+ * other processes, the kernel, its clock or its mounts fail with EPERM, and so does creating a
+ * namespace. Landlock blocks /proc/PID/mem for all processes but this one and its descendants.
+ * execve stays allowed, because the process restarts itself after damage (reexec.h).
  *
- * Thread: the first one, before there are others: they inherit all of it, and so do programs. */
+ * Thread: the main thread, before any other starts. Threads and child processes inherit the
+ * sandbox. */
 #ifndef SERVER_DAEMON_SANDBOX_H
 #define SERVER_DAEMON_SANDBOX_H
 
-/* Each is 0, or -errno where the kernel cannot do it. */
+/* Each field is 0, or -errno if the kernel could not apply the restriction. */
 struct sandbox_result {
     int privileges; /* capabilities and system calls */
     int landlock;

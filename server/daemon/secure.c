@@ -8,13 +8,13 @@
 #include "rpc/wire/addr.h"
 #include "server/daemon/daemon.h"
 
-/* What differs between clients and members. */
+/* The settings that differ between the client and peer sides. */
 struct side {
     const char *name;
-    const char *prefix; /* of the names of its flags */
+    const char *prefix; /* of its flag names */
     const struct options_tls *flags;
     const struct options_urls *listen_urls;
-    const char *made_dir; /* in --data-dir, named as in etcd */
+    const char *fixtures_dir; /* in --data-dir, named as in etcd */
     bool is_members;
 };
 
@@ -29,7 +29,7 @@ static enum exit_code refuse(struct error *error, const struct side *side, const
                 side->prefix, why);
 }
 
-/* The first URL that needs a certificate; NULL: none does. */
+/* Returns the first URL that needs a certificate, or NULL. */
 static const char *url_with_tls(const struct options_urls *urls)
 {
     for (size_t i = 0; i < urls->count; i++) {
@@ -41,18 +41,18 @@ static const char *url_with_tls(const struct options_urls *urls)
     return NULL;
 }
 
-/* ---- certificates of our own making ---- */
+/* ---- self-signed certificates ---- */
 
 static bool dir_make(char *path, const char *data_dir, const char *name, struct error *error)
 {
     int n = snprintf(path, TLS_SELF_PATH_BYTES, "%s%s", data_dir, name);
     if (n > 0 && n < TLS_SELF_PATH_BYTES && (mkdir(path, 0700) == 0 || errno == EEXIST))
         return true;
-    return error_set(error, "cannot make the directory %.300s: %s", path, strerror(errno));
+    return error_set(error, "cannot create the directory %.300s: %s", path, strerror(errno));
 }
 
-static enum exit_code make_own(const struct side *side, const struct options *o,
-                               struct tls_self *self, struct error *error)
+static enum exit_code create_self_signed(const struct side *side, const struct options *o,
+                                         struct tls_self *self, struct error *error)
 {
     struct addr_url parsed[OPTIONS_URLS_MAX];
     const char *hosts[OPTIONS_URLS_MAX];
@@ -68,7 +68,7 @@ static enum exit_code make_own(const struct side *side, const struct options *o,
     char dir[TLS_SELF_PATH_BYTES];
     if (!dir_make(dir, o->data_dir, "", error) || !dir_make(dir, o->data_dir, "/fixtures", error))
         return EXIT_CODE_FAILURE;
-    int n = snprintf(dir, sizeof dir, "%s/fixtures/%s", o->data_dir, side->made_dir);
+    int n = snprintf(dir, sizeof dir, "%s/fixtures/%s", o->data_dir, side->fixtures_dir);
     struct error why = { "the path is too long" };
     if (n < 0 || (size_t)n >= sizeof dir ||
         !tls_self_make(self, dir, hosts, count, (uint32_t)o->self_signed_years, &why))
@@ -111,12 +111,12 @@ static enum exit_code open_side(const struct side *side, struct io *io, const st
         return refuse(error, side, "certificate and key must be given together");
     if (!has_cert && !flags->is_auto) {
         char why[ADDR_TEXT_BYTES_MAX + 40];
-        snprintf(why, sizeof why, "must be given for %s", url ? url : "");
+        snprintf(why, sizeof why, "required for %s", url ? url : "");
         return url ? refuse(error, side, why) : EXIT_CODE_OK;
     }
     struct tls_settings settings = settings_of(side, o);
     if (!has_cert) {
-        enum exit_code code = make_own(side, o, self, error);
+        enum exit_code code = create_self_signed(side, o, self, error);
         if (code != EXIT_CODE_OK)
             return code;
         settings.cert_file = self->cert_file;
@@ -126,14 +126,14 @@ static enum exit_code open_side(const struct side *side, struct io *io, const st
     if (!url && io)
         LOG_WARNF("a certificate is set, but no listen URL uses TLS", log_text("for", side->name));
     if (io && side->is_members && !is_given(flags->ca_file) && !flags->client_cert_auth)
-        LOG_WARNF("certificates of peers are not verified: set --peer-trusted-ca-file");
+        LOG_WARNF("peer certificates are not verified: set --peer-trusted-ca-file");
     struct error why = { 0 };
     if (tls_open(ret_tls, io, &settings, &why))
         return EXIT_CODE_OK;
     return refuse(error, side, why.message);
 }
 
-/* ---- both ---- */
+/* ---- both sides ---- */
 
 static struct side side_of_members(const struct options *o)
 {
@@ -141,7 +141,7 @@ static struct side side_of_members(const struct options *o)
                           .prefix = "peer-",
                           .flags = &o->peer_tls,
                           .listen_urls = &o->listen_peer_urls,
-                          .made_dir = "peer",
+                          .fixtures_dir = "peer",
                           .is_members = true };
 }
 
@@ -158,16 +158,16 @@ enum exit_code secure_open(struct secure *s, struct io *io, const struct options
                                   .prefix = "",
                                   .flags = &o->client_tls,
                                   .listen_urls = &o->listen_client_urls,
-                                  .made_dir = "client" };
+                                  .fixtures_dir = "client" };
     const struct side members = side_of_members(o);
     enum exit_code code = open_side(&clients, io, o, &s->client_self, &s->clients, error);
     if (code == EXIT_CODE_OK)
         code = open_side(&members, io, o, &s->member_self, &s->members, error);
     if (code == EXIT_CODE_OK && !s->clients && url_with_tls(&o->listen_metrics_urls))
-        code = refuse(error, &clients, "must be given for the https URL of --listen-metrics-urls");
+        code = refuse(error, &clients, "required for the https URL of --listen-metrics-urls");
     if (code == EXIT_CODE_OK && !s->clients && url_with_tls(&o->listen_http_urls))
         code =
-            refuse(error, &clients, "must be given for the https URL of --listen-client-http-urls");
+            refuse(error, &clients, "required for the https URL of --listen-client-http-urls");
     return code;
 }
 

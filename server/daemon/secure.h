@@ -1,8 +1,7 @@
-/* secure.h: the TLS of a member, from its flags: one filter for clients, one for other members.
+/* secure.h: sets up a member's TLS from its flags: one filter for clients and one for peers.
  *
- * Owner:  the daemon, which closes it when no connection is left.
- * Errors: an exit code, and one line for the operator in `error`.
- */
+ * Owner:  the daemon, which closes it after the last connection.
+ * Errors: an exit code, with a one-line message for the operator in `error`. */
 #ifndef SERVER_DAEMON_SECURE_H
 #define SERVER_DAEMON_SECURE_H
 
@@ -12,7 +11,7 @@
 #include "server/node/exit_code.h"
 
 struct secure {
-    struct tls *clients; /* NULL: no certificate is given, and no URL uses TLS */
+    struct tls *clients; /* NULL: no certificate is set, and no URL uses TLS */
     struct tls *members;
     struct tls_self client_self; /* for --auto-tls */
     struct tls_self member_self; /* for --peer-auto-tls */
@@ -20,7 +19,7 @@ struct secure {
 
 enum exit_code secure_open(struct secure *s, struct io *io, const struct options *options,
                            struct error *error);
-/* For a process that dials members before it is one, and serves nobody yet: s->members alone. */
+/* Opens only s->members, for a process that dials peers before it has joined the cluster. */
 enum exit_code secure_open_dialling(struct secure *s, const struct options *options,
                                     struct error *error);
 void secure_close(struct secure *s);

@@ -1,4 +1,4 @@
-/* The usual sizes of queues, buffers and files. memory.c lowers them on a small machine. */
+/* Default sizes of queues, buffers and files. main.c lowers some of them on a small machine. */
 #include "server/daemon/daemon.h"
 
 struct daemon_sizes daemon_sizes_default(void)
@@ -8,11 +8,11 @@ struct daemon_sizes daemon_sizes_default(void)
         .peer_strangers_max = 1024,
         .calls_max = 50000,
         .headers_bytes_max = 32 << 20,
-        .requests_max = 8192,          /* a tenth of a second; more would be answered too late */
-        .window_entries_max = 1 << 18, /* half of it is a tail that one batch writes again */
+        .requests_max = 8192,          /* 0.1 s of work; more would be served too late */
+        .window_entries_max = 1 << 18, /* half is a tail that one batch rewrites */
         .views_max = 160,
         .window_bytes_keep = 4 << 20,
-        .store_dirty_bytes_max = 8 << 20, /* syncing more at once delays the journal */
+        .store_dirty_bytes_max = 8 << 20, /* larger syncs delay the journal */
         .compact_rows_max = 50000,        /* takes the writer about half a second */
         .read_jobs_max = 8, /* each has a thread; two are reserved (rpc/wire/budget.c) */
         .lease_checkpoint_ms = 5 * 60 * 1000,

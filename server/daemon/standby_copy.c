@@ -66,13 +66,15 @@ bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64
     if (fd >= 0)
         io->ops->file_close(io, fd);
     if (!has_point)
-        return error_set(error, "the file \"" MIN_POINT_FILE "\" of this standby is damaged, "
-                                "too: delete the data directory to make a new copy");
+        return error_set(
+            error,
+            "the file \"" MIN_POINT_FILE
+            "\" of this standby is also damaged; delete the data directory to create a new copy");
     ret_own->pos = (struct raft_pos){ 0 };
     *ret_cluster_id = is_known ? identity.cluster_id : strtoull(flags->archive_cluster, NULL, 16);
     return *ret_cluster_id != 0 ||
-           error_set(error, "the identity file of this standby is damaged: name its cluster "
-                            "with --archive-cluster to make a new copy");
+           error_set(error, "the identity file of this standby is damaged; specify its cluster "
+                            "with --archive-cluster to create a new copy");
 }
 
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
@@ -88,14 +90,14 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
         return false;
     snprintf(cluster, sizeof cluster, "%016" PRIx64, cluster_id);
     directory_remove(p.copy);
-    const struct bootstrap_options seed = { .url = flags->standby_of,
-                                            .keys = has_keys ? &keys : NULL,
-                                            .cluster = cluster,
-                                            .data_dir = p.copy,
-                                            .encryption_key = flags->encryption_key,
-                                            .replaces = *own };
+    const struct bootstrap_options bootstrap = { .url = flags->standby_of,
+                                                 .keys = has_keys ? &keys : NULL,
+                                                 .cluster = cluster,
+                                                 .data_dir = p.copy,
+                                                 .encryption_key = flags->encryption_key,
+                                                 .replaces = *own };
     bool ok = backup_keys_load(&keys, flags, error) &&
-              bootstrap_standby(&seed, ret_made, &is_early, error) &&
+              bootstrap_standby(&bootstrap, ret_made, &is_early, error) &&
               standby_data_attach(p.copy, has_keys, error);
     OPENSSL_cleanse(&keys, sizeof keys);
     return ok;
@@ -109,14 +111,14 @@ static void *build_run(void *owner)
     return NULL;
 }
 
-/* An attempt may download a whole base backup, so the pauses grow. */
+/* An attempt may download a whole base backup, so retries back off exponentially. */
 static void build_fail(struct standby_copy *c, const char *why, uint64_t now_ms)
 {
     c->backoff_ms = c->backoff_ms == 0 ? BACKOFF_MS_MIN : 2 * c->backoff_ms;
     if (c->backoff_ms > BACKOFF_MS_MAX)
         c->backoff_ms = BACKOFF_MS_MAX;
     c->retry_ms = now_ms + c->backoff_ms;
-    LOG_WARNF("cannot make a new copy: this standby keeps its data, and will retry",
+    LOG_WARNF("cannot create a new copy; this standby keeps its data and will retry",
               log_text("why", why));
 }
 
@@ -131,11 +133,11 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
         if (!c->is_ready)
             build_fail(c, c->error.message, now_ms);
     }
-    if (c->is_ready && history_pos_is_later(&c->made, own)) /* `own` may have moved on */
+    if (c->is_ready && history_pos_is_later(&c->made, own)) /* `own` may have advanced */
         return true;
     if (now_ms < c->retry_ms)
         return false;
-    LOG_INFOF("this standby is making a new copy beside its data");
+    LOG_INFOF("creating a new copy of the standby's data");
     c->cluster_id = cluster_id;
     c->own = *own;
     c->is_ready = false;
@@ -180,7 +182,7 @@ static bool old_data_set_aside(const struct paths *p, struct error *error)
     while (access(aside, F_OK) == 0);
     if (!standby_data_detach(p->data, error) || !rename_durably(p->data, aside, error))
         return false;
-    LOG_WARNF("the old data may be deleted when this standby has everything again",
+    LOG_WARNF("the old data can be deleted once this standby has caught up",
               log_text("old-data", aside));
     return true;
 }

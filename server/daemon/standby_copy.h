@@ -1,16 +1,16 @@
 /* standby_copy.h: replaces a standby's data with a new copy of the same cluster.
  *
  * The old data stays in place until the new copy is complete and verified:
- *   1. the copy is built as DATA_DIR.copy; until step 2, a crash or a failure only discards it
- *   2. renaming it to DATA_DIR.replacement commits the replacement, and the process restarts
- *   3. the start renames DATA_DIR to DATA_DIR.diverged-TIME, and the replacement to DATA_DIR.
+ *   1. The copy is built as DATA_DIR.copy. Until step 2, a crash or failure only discards it.
+ *   2. Renaming it to DATA_DIR.replacement commits the replacement, and the process restarts.
+ *   3. Startup renames DATA_DIR to DATA_DIR.diverged-TIME, and the replacement to DATA_DIR.
  * Every start completes step 3 first, so a standby never finds itself without a data directory,
  * which would make it copy whichever cluster the repository offers.
  *
- * Owner:    main, in place. Set `flags`; the rest begins as zeros.
- * Thread:   the main one. standby_copy_poll builds in a thread of its own, which cannot be
- *           cancelled: the process ends without waiting for it.
- * Errors:   false, and one line in `error`. */
+ * Owner:    embedded in main. Set `flags` and zero the rest.
+ * Thread:   the main thread. standby_copy_poll builds on a separate thread, which cannot be
+ *           cancelled: the process exits without waiting for it.
+ * Errors:   false, with a one-line message in `error`. */
 #ifndef SERVER_DAEMON_STANDBY_COPY_H
 #define SERVER_DAEMON_STANDBY_COPY_H
 
@@ -26,9 +26,9 @@ struct standby_copy {
     pthread_t thread;
     bool has_thread;
     atomic_bool is_building;
-    uint64_t retry_ms; /* no attempt begins before this time */
+    uint64_t retry_ms; /* no attempt starts before this time */
     uint32_t backoff_ms;
-    /* The thread's while is_building. */
+    /* Owned by the thread while is_building. */
     uint64_t cluster_id;
     struct history_pos own;
     struct history_pos made;
@@ -36,24 +36,24 @@ struct standby_copy {
     struct error error;
 };
 
-/* Step 1 in the background, as standby_copy_fn describes it. Failures are logged and retried. */
+/* Runs step 1 in the background (see standby_copy_fn). Failures are logged and retried. */
 bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct history_pos *own,
                        uint64_t now_ms);
 
-/* The cluster and the history of a data directory that is too damaged to be opened. Its position is
- * zero, because nothing of it can be used. */
+/* Finds the cluster and history of a data directory that is too damaged to open. The position is
+ * zero, because none of the data is usable. */
 bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
                               struct history_pos *ret_own, struct error *error) MUST_USE;
 
-/* Step 1, blocking. The copy is later than `own`. */
+/* Runs step 1, blocking. The resulting copy is newer than `own`. */
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
                         const struct history_pos *own, struct history_pos *ret_made,
                         struct error *error) MUST_USE;
 
-/* Step 2. */
+/* Runs step 2. */
 bool standby_copy_commit(const char *data_dir, struct error *error) MUST_USE;
 
-/* Step 3, if a replacement was committed. Call at each start, before the directory is read. */
+/* Runs step 3, if a replacement was committed. Call at each start, before reading the directory. */
 bool standby_copy_swap(const char *data_dir, struct error *error) MUST_USE;
 
 /* Removes a copy that was never committed. Call while the data directory is locked. */

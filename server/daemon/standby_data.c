@@ -11,8 +11,8 @@
 
 struct paths {
     char parent[PATH_MAX];
-    char inside[PATH_MAX]; /* the minimum recovery point, */
-    char beside[PATH_MAX]; /* and its place during a replacement */
+    char inside[PATH_MAX]; /* the minimum recovery point */
+    char beside[PATH_MAX]; /* its location during a replacement */
     char signed_mark[PATH_MAX];
 };
 

@@ -1,11 +1,11 @@
 /* standby_data.h: the security state in a standby's data directory that must never be lost: its
  * minimum recovery point (server/node/min_point.h), and whether its sources are signed.
  *
- * While the directory is being replaced, the point waits beside it, as
+ * While the directory is being replaced, the point is kept next to it, as
  * DATA_DIR.min-recovery-point. A crash at any step leaves it in one of the two places.
  *
  * Thread:   one at a time; blocking.
- * Errors:   false, and one line in `error`. */
+ * Errors:   false, with a one-line message in `error`. */
 #ifndef SERVER_DAEMON_STANDBY_DATA_H
 #define SERVER_DAEMON_STANDBY_DATA_H
 
@@ -14,8 +14,8 @@
 /* Call before the directory is set aside. */
 bool standby_data_detach(const char *data_dir, struct error *error) MUST_USE;
 
-/* Call at each start, once the directory exists. Fails if the standby has verified signatures
- * before, and now cannot. */
+/* Call at each start, once the directory exists. Fails if the standby used to verify signatures and
+ * no longer can. */
 bool standby_data_attach(const char *data_dir, bool verifies_signatures, struct error *error)
     MUST_USE;
 

@@ -16,7 +16,7 @@ enum {
     ARENA_BYTES_MAX = 256 << 20,
     SEGMENT_BYTES = 16 << 20, /* a journal's own segment size takes precedence */
     SEGMENTS_MAX = 1024,
-    ENTRIES_LOOKED_AT = 1000, /* to find the newest keys */
+    ENTRIES_SCANNED = 1000, /* to find the newest keys */
 };
 
 static void refuse(struct survey *s, const char *what, const char *why)
@@ -54,7 +54,7 @@ static void note_command(struct survey *s, struct slice payload)
 static void note_entries(struct survey *s, const struct journal_recovery *recovery)
 {
     size_t first =
-        recovery->entry_count > ENTRIES_LOOKED_AT ? recovery->entry_count - ENTRIES_LOOKED_AT : 0;
+        recovery->entry_count > ENTRIES_SCANNED ? recovery->entry_count - ENTRIES_SCANNED : 0;
     for (size_t i = recovery->entry_count; i-- > first && s->key_count < SURVEY_KEYS_MAX;) {
         struct entry_header header;
         struct slice payload;
@@ -96,7 +96,7 @@ static void read_journal(struct survey *s, struct io *io, int fd, const struct i
     journal_recovery_done(&recovery);
 }
 
-/* ---- the rest ---- */
+/* ---- store, keys and identity ---- */
 
 static void read_store(struct survey *s)
 {
@@ -116,10 +116,10 @@ static void read_store(struct survey *s)
     s->revision = state.revision;
     if (state.membership.size > 0 &&
         membership_decode(&s->members, state.membership) != MEMBERSHIP_OK)
-        refuse(s, "its list of members cannot be read", "");
+        refuse(s, "its membership cannot be read", "");
 }
 
-/* False: the directory is encrypted, and its keys cannot be read. */
+/* Returns false if the directory is encrypted and its keys cannot be read. */
 static bool read_keys(struct survey *s, struct io *io, int fd, const struct keyring_owner *owner,
                       uint32_t keys_id, struct cipher_keys *ret_keys)
 {
@@ -130,7 +130,7 @@ static bool read_keys(struct survey *s, struct io *io, int fd, const struct keyr
         return true;
     s->is_closed = err == KEYRING_E_WRONG_KEY;
     refuse(s, s->is_closed ? "it is encrypted" : keyring_strerror(err),
-           s->is_closed ? "name its key with --encryption-key" : "");
+           s->is_closed ? "specify its key with --encryption-key" : "");
     return false;
 }
 
@@ -147,7 +147,7 @@ static void read_directory(struct survey *s, struct io *io, int fd, struct ident
     s->cluster_id = identity->cluster_id;
     s->member_id = identity->member_id;
     if (repair_mark_load(io, fd, &mark) != REPAIR_MARK_OK || mark.state != REPAIR_NONE) {
-        refuse(s, "it is damaged, and waits to be repaired by other members", "");
+        refuse(s, "it is damaged and awaiting repair from other members", "");
         return;
     }
     if (!read_keys(s, io, fd, owner, identity->keys_id, &keys))

@@ -12,27 +12,27 @@ static bool is_local(const struct io_addr *addr)
         memcpy(&in, &addr->sa, sizeof in);
         return ntohl(in.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
     }
-    return true; /* a unix socket */
+    return true; /* a Unix socket */
 }
 
-/* What other machines reach. */
-struct reach {
-    bool is_reached;
+/* How a set of listeners is exposed to other machines. */
+struct exposure {
+    bool is_exposed;
     bool is_plain; /* at least one of the addresses has no TLS */
 };
 
-static struct reach reach_of(const struct addr_listen *at, size_t count)
+static struct exposure exposure_of(const struct addr_listen *at, size_t count)
 {
-    struct reach reach = { 0 };
+    struct exposure exposure = { 0 };
     for (size_t i = 0; i < count; i++) {
-        bool is_reached = !is_local(&at[i].addr);
-        reach.is_reached |= is_reached;
-        reach.is_plain |= is_reached && !at[i].is_tls;
+        bool is_exposed = !is_local(&at[i].addr);
+        exposure.is_exposed |= is_exposed;
+        exposure.is_plain |= is_exposed && !at[i].is_tls;
     }
-    return reach;
+    return exposure;
 }
 
-/* Even on loopback: an operator who asks for certificates expects them from local users, too. */
+/* Includes loopback: an operator who requires certificates expects them from local users too. */
 static bool has_plain_port(const struct addr_listen *at, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -51,18 +51,18 @@ static bool trusts_system_cas(const struct options_tls *tls)
 void unsafe_find(const struct options *options, const struct addr_listen *clients,
                  const struct addr_listen *members, const char *ret_texts[UNSAFE_COUNT_MAX + 1])
 {
-    struct reach of_clients = reach_of(clients, options->listen_client_urls.count);
-    struct reach of_members = reach_of(members, options->listen_peer_urls.count);
+    struct exposure client_side = exposure_of(clients, options->listen_client_urls.count);
+    struct exposure peer_side = exposure_of(members, options->listen_peer_urls.count);
     bool reads_backup = options->standby_of[0] != '\0' || options->fork_of[0] != '\0';
     size_t count = 0;
-    if (of_clients.is_plain)
+    if (client_side.is_plain)
         ret_texts[count++] = "clients on other machines connect without TLS: see --cert-file";
     if (options->client_tls.client_cert_auth &&
         has_plain_port(clients, options->listen_client_urls.count))
         ret_texts[count++] =
             "plaintext clients bypass --client-cert-auth, even on a port that also "
             "serves TLS: remove the http URLs from --listen-client-urls";
-    if (of_clients.is_reached && !options->client_tls.client_cert_auth)
+    if (client_side.is_exposed && !options->client_tls.client_cert_auth)
         ret_texts[count++] =
             "clients on other machines need no certificate: see --client-cert-auth";
     else if (trusts_system_cas(&options->client_tls))
@@ -71,8 +71,8 @@ void unsafe_find(const struct options *options, const struct addr_listen *client
     if (trusts_system_cas(&options->peer_tls))
         ret_texts[count++] = "--peer-client-cert-auth uses the system's CAs, so any publicly "
                              "trusted certificate is accepted: set --peer-trusted-ca-file";
-    if (of_members.is_plain)
-        ret_texts[count++] = "members talk to each other without TLS: see --peer-cert-file";
+    if (peer_side.is_plain)
+        ret_texts[count++] = "peers communicate without TLS: see --peer-cert-file";
     if (options->backup_repositories.count > 0 && options->backup_keys[0] == '\0')
         ret_texts[count++] =
             "the backup is neither encrypted nor signed: anyone who can read it has all values and "

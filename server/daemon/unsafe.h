@@ -1,4 +1,4 @@
-/* unsafe.h: finds settings that let strangers in. They are the defaults, and fine on one machine.
+/* unsafe.h: detects insecure settings. They are the defaults, and are safe on a single machine.
  *
  * Thread: any; no state. */
 #ifndef SERVER_DAEMON_UNSAFE_H
@@ -9,8 +9,8 @@
 
 enum { UNSAFE_COUNT_MAX = 6 };
 
-/* `clients` and `members` are the addresses of --listen-client-urls and --listen-peer-urls. The
- * texts are constants, and a NULL follows the last one. */
+/* Fills ret_texts with a NULL-terminated list of constant warnings. `clients` and `members` are the
+ * addresses of --listen-client-urls and --listen-peer-urls. */
 void unsafe_find(const struct options *options, const struct addr_listen *clients,
                  const struct addr_listen *members, const char *ret_texts[UNSAFE_COUNT_MAX + 1]);
 

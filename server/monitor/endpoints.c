@@ -20,16 +20,16 @@ static bool path_is(const struct http1 *h, const char *path)
     return slice_equal(http1_path(h), slice_of_text(path));
 }
 
-static bool path_begins(const struct http1 *h, const char *with)
+static bool path_has_prefix(const struct http1 *h, const char *prefix)
 {
     struct slice path = http1_path(h);
-    size_t size = strlen(with);
-    return path.size >= size && memcmp(path.data, with, size) == 0;
+    size_t size = strlen(prefix);
+    return path.size >= size && memcmp(path.data, prefix, size) == 0;
 }
 
-/* ---- small pages ---- */
+/* ---- simple responses ---- */
 
-/* False: the client has been told so. */
+/* Responds with 405 and returns false unless the method is GET. */
 static bool is_get(struct http1 *h)
 {
     if (http1_method(h) == HTTP1_GET)
@@ -39,7 +39,7 @@ static bool is_get(struct http1 *h)
     return false;
 }
 
-static void answer_version(const struct pages *p, struct http1 *h)
+static void respond_version(const struct pages *p, struct http1 *h)
 {
     char text[256];
     int size = snprintf(text, sizeof text,
@@ -49,13 +49,13 @@ static void answer_version(const struct pages *p, struct http1 *h)
         http1_respond_text(h, 200, "application/json", NULL, slice_of(text, (size_t)size));
 }
 
-static void answer_not_found(struct http1 *h)
+static void respond_not_found(struct http1 *h)
 {
     http1_respond_text(h, 404, text_type, "X-Content-Type-Options: nosniff\r\n",
                        slice_of_text("404 page not found\n"));
 }
 
-/* ---- written as a whole, however long ---- */
+/* ---- rendered responses ---- */
 
 static void render(const struct pages *p, struct rendering *r,
                    void (*write)(const struct pages *p, FILE *out))
@@ -71,10 +71,10 @@ static void render(const struct pages *p, struct rendering *r,
     }
 }
 
-/* Rendering takes about a millisecond, far more than any other anonymous request. While anonymous
- * callers queue up, they therefore share one rendering. */
-static void answer_written(struct pages *p, struct http1 *h, const char *type, struct rendering *r,
-                           void (*write)(const struct pages *p, FILE *out))
+/* Rendering takes about a millisecond, far more than any other anonymous request, so anonymous
+ * callers share one rendering while they are queueing. */
+static void respond_rendered(struct pages *p, struct http1 *h, const char *type,
+                             struct rendering *r, void (*write)(const struct pages *p, FILE *out))
 {
     enum { REUSE_MS = 100 };
     if (!r->text || !conn_is_contended(h->conn) ||
@@ -86,7 +86,7 @@ static void answer_written(struct pages *p, struct http1 *h, const char *type, s
         http1_respond_text(h, 503, text_type, NULL, slice_of_text("out of memory\n"));
 }
 
-/* ---- other ways to write a path ---- */
+/* ---- redirects to canonical paths ---- */
 
 static void on_redirected_closed(struct http1 *h)
 {
@@ -95,8 +95,8 @@ static void on_redirected_closed(struct http1 *h)
 
 static const struct http1_handler redirected = { .closed = on_redirected_closed };
 
-/* The path without its detours, and with the slash behind the gateway's root. */
-static struct slice path_better(const struct http1 *h, uint8_t to[HTTP1_HEAD_BYTES_MAX + 1])
+/* Returns the canonical path: cleaned, and with a trailing slash for the gateway's root. */
+static struct slice path_canonical(const struct http1 *h, uint8_t to[HTTP1_HEAD_BYTES_MAX + 1])
 {
     struct buffer path = buffer_fixed(to, HTTP1_HEAD_BYTES_MAX + 1);
     path_clean(http1_path(h), &path);
@@ -105,12 +105,12 @@ static struct slice path_better(const struct http1 *h, uint8_t to[HTTP1_HEAD_BYT
     return buffer_slice(&path);
 }
 
-/* Sends the client there, as Go's server does (net/http: ServeMux). False: the path is good. */
+/* Redirects to the canonical path, like Go's http.ServeMux. Returns false if there is no need. */
 static bool redirect(struct http1 *h)
 {
     enum { LOCATION_BYTES_MAX = 1024 };
-    uint8_t better[HTTP1_HEAD_BYTES_MAX + 1];
-    struct slice path = path_better(h, better);
+    uint8_t canonical[HTTP1_HEAD_BYTES_MAX + 1];
+    struct slice path = path_canonical(h, canonical);
     struct slice query = http1_query(h);
     if (http1_method(h) == HTTP1_CONNECT || slice_equal(path, http1_path(h)))
         return false;
@@ -129,9 +129,9 @@ static bool redirect(struct http1 *h)
     return true;
 }
 
-/* ---- who may ask ---- */
+/* ---- Host and Origin checks ---- */
 
-/* In a list with commas. */
+/* Returns whether the comma-separated list contains the word. */
 static bool list_names(const char *list, struct slice word)
 {
     for (const char *at = list; *at != '\0';) {
@@ -143,13 +143,13 @@ static bool list_names(const char *list, struct slice word)
     return false;
 }
 
-/* An empty list and "*" have everything. */
+/* Like list_names, but an empty list or "*" matches everything. */
 static bool list_has(const char *list, struct slice word)
 {
     return list[0] == '\0' || list_names(list, slice_of_text("*")) || list_names(list, word);
 }
 
-/* The name in the Host header, without its port. */
+/* Returns the Host header without its port. */
 static struct slice host_of(const struct http1 *h)
 {
     struct slice host = http1_header(h, "host");
@@ -160,8 +160,7 @@ static struct slice host_of(const struct http1 *h)
     return has_brackets ? slice_of(host.data + 1, host.size - 2) : host;
 }
 
-/* A page of another site cannot reach this member by a name that it points here (CVE-2018-5702).
- * False: refused. */
+/* Prevents DNS rebinding (CVE-2018-5702). Returns false if it has rejected the request. */
 static bool host_is_allowed(const struct pages *p, struct http1 *h)
 {
     if (wire_is_encrypted(&h->conn->stream) || (h->conn->kind & CONN_CONTROL) ||
@@ -180,8 +179,8 @@ static bool origin_is(struct slice origin, const char *scheme, struct slice host
            slice_equal(slice_of(origin.data + size, origin.size - size), host);
 }
 
-/* Whether a browser sends the request for a page that is not this member's. Browsers put an Origin
- * on every POST and WebSocket handshake, and pages can forge neither that nor Sec-Fetch-Site. The
+/* Returns whether a browser sent the request on behalf of another site. Browsers put an Origin on
+ * every POST and WebSocket handshake, and pages can forge neither that nor Sec-Fetch-Site. The
  * latter identifies the console behind a proxy that rewrites Host. A proxy may also terminate TLS,
  * so an https origin is accepted over plaintext, but not the reverse. */
 static bool is_cross_origin(const struct http1 *h)
@@ -196,8 +195,9 @@ static bool is_cross_origin(const struct http1 *h)
 }
 
 /* CORS only keeps a page from reading the response: a browser sends a form-like POST or a WebSocket
- * handshake for any site. So an origin that --cors does not name may only read public endpoints,
- * and not even those if the browser attaches the user's client certificate. False: refused. */
+ * handshake for any site. An origin that is not in --cors may therefore only read public endpoints,
+ * and not even those if the browser attaches the user's client certificate. Returns false if it has
+ * rejected the request. */
 static bool origin_is_allowed(const struct pages *p, struct http1 *h)
 {
     bool has_cert = p->api->options.client_cert_auth && wire_is_encrypted(&h->conn->stream);
@@ -211,9 +211,9 @@ static bool origin_is_allowed(const struct pages *p, struct http1 *h)
     return false;
 }
 
-/* ---- which is which ---- */
+/* ---- routing ---- */
 
-/* Where users have to log in, the page is for all machines. */
+/* In auto mode, the console is open to other machines once authentication is enabled. */
 static enum console_mode console_mode_now(const struct pages *p)
 {
     bool auth_is_enabled = api_auth(p->api)->is_enabled;
@@ -223,27 +223,27 @@ static enum console_mode console_mode_now(const struct pages *p)
 static void on_request(struct http1 *h)
 {
     struct pages *p = h->env->owner;
-    bool has_all = !(h->conn->kind & CONN_MONITORING_ONLY);
+    bool is_client_port = !(h->conn->kind & CONN_MONITORING_ONLY);
     h->is_bare = !list_has(p->origins, http1_header(h, "origin"));
-    if ((has_all && !host_is_allowed(p, h)) || !origin_is_allowed(p, h))
+    if ((is_client_port && !host_is_allowed(p, h)) || !origin_is_allowed(p, h))
         return;
-    if (has_all && http1_method(h) == HTTP1_OPTIONS)
+    if (is_client_port && http1_method(h) == HTTP1_OPTIONS)
         http1_respond_text(h, 200, NULL, NULL, slice_of("", 0));
     else if (redirect(h))
         return;
-    else if (has_all && (path_begins(h, "/v3/") || path_begins(h, "/v3beta/")))
+    else if (is_client_port && (path_has_prefix(h, "/v3/") || path_has_prefix(h, "/v3beta/")))
         gateway_on_request(&p->gateway, h);
-    else if (has_all && console_on_request(console_mode_now(p), h))
+    else if (is_client_port && console_on_request(console_mode_now(p), h))
         return;
-    else if (has_all && path_is(h, "/version"))
-        answer_version(p, h);
-    else if (has_all && path_is(h, "/debug/vars") && is_get(h))
-        answer_written(p, h, "application/json; charset=utf-8", &p->vars, metrics_write_json);
+    else if (is_client_port && path_is(h, "/version"))
+        respond_version(p, h);
+    else if (is_client_port && path_is(h, "/debug/vars") && is_get(h))
+        respond_rendered(p, h, "application/json; charset=utf-8", &p->vars, metrics_write_json);
     else if (path_is(h, "/metrics"))
-        answer_written(p, h, "text/plain; version=0.0.4; charset=utf-8", &p->metrics,
-                       metrics_write);
+        respond_rendered(p, h, "text/plain; version=0.0.4; charset=utf-8", &p->metrics,
+                         metrics_write);
     else if (h->status == 0 && !probes_on_request(&p->probes, h))
-        answer_not_found(h);
+        respond_not_found(h);
 }
 
 bool pages_init(struct pages *p, struct services *services, const struct loop_counters *loop)

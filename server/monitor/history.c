@@ -21,7 +21,7 @@ struct totals {
 struct history {
     const struct loop_counters *loop;
     struct totals last;
-    uint64_t sample_count; /* of all times; the ring holds the last of them */
+    uint64_t sample_count; /* ever taken; the ring holds the newest */
     uint64_t reign_count;
     Holdfastpb__Sample samples[HISTORY_SAMPLES];
     Holdfastpb__Reign reigns[HISTORY_REIGNS];
@@ -42,7 +42,7 @@ void history_free(struct history *h)
 
 /* ---- writing ---- */
 
-static void histogram_join(struct histogram *to, const struct histogram *from)
+static void histogram_merge(struct histogram *to, const struct histogram *from)
 {
     for (size_t i = 0; i <= HISTOGRAM_BOUNDS; i++)
         to->counts[i] += from->counts[i];
@@ -59,7 +59,7 @@ static void read_calls(struct totals *t, const struct grpc_server *grpc)
             continue;
         *(methods[i].access == API_READS_KEYS ? &t->reads : &t->writes) += counters[i].started;
         if (!(methods[i].traits & API_SERVER_STREAMS))
-            histogram_join(&t->calls, &counters[i].times);
+            histogram_merge(&t->calls, &counters[i].times);
     }
 }
 
@@ -132,9 +132,9 @@ bool history_fill(const struct history *h, uint64_t after_ms, struct arena *a,
     if (!response->samples || !response->reigns)
         return false;
     for (; sample < h->sample_count; sample++) {
-        const Holdfastpb__Sample *one = &h->samples[sample % HISTORY_SAMPLES];
-        if (one->unix_ms > after_ms) /* packing only reads it */
-            response->samples[response->n_samples++] = (Holdfastpb__Sample *)(uintptr_t)one;
+        const Holdfastpb__Sample *entry = &h->samples[sample % HISTORY_SAMPLES];
+        if (entry->unix_ms > after_ms) /* packing only reads it */
+            response->samples[response->n_samples++] = (Holdfastpb__Sample *)(uintptr_t)entry;
     }
     for (; reign < h->reign_count; reign++)
         response->reigns[response->n_reigns++] =

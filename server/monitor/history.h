@@ -1,11 +1,12 @@
-/* history.h: what this member did in the last hour, so that an operator who opens the console sees
- * what led to the present.
+/* history.h: this member's statistics for the last hour, so that the console can show what led up
+ * to the current state.
  *
- * Lost at a restart; Prometheus is for more. Times are Unix times, for people.
+ * The history is lost on restart; use Prometheus for longer retention. Timestamps are Unix times,
+ * for display only.
  *
- * Owner:    the pages. Thread: the loop's.
- * Bounds:   HISTORY_SAMPLES samples and HISTORY_REIGNS changes of the leader; the oldest give way.
- */
+ * Owner:    the monitoring endpoints (endpoints.h).
+ * Thread:   the event loop.
+ * Bounds:   ring buffers of HISTORY_SAMPLES samples and HISTORY_LEADER_CHANGES leader changes. */
 #ifndef SERVER_MONITOR_HISTORY_H
 #define SERVER_MONITOR_HISTORY_H
 
@@ -21,14 +22,15 @@ enum {
 struct history;
 struct loop_counters;
 
-/* `loop` is borrowed, and may be NULL. Returns NULL if there is no memory. */
+/* `loop` is borrowed and may be NULL. Returns NULL if out of memory. */
 struct history *history_new(const struct loop_counters *loop);
 void history_free(struct history *h);
 
-/* Notes a new leader at once, and all else once in HISTORY_STEP_MS. */
+/* Records a leader change immediately, and a sample every HISTORY_STEP_MS. */
 void history_turn_end(struct history *h, const struct services *s, const struct grpc_server *grpc);
 
-/* Fills in reigns, and samples newer than after_ms; both live in the arena. False: it is full. */
+/* Fills in the leader changes, and the samples newer than after_ms. Both arrays are allocated in
+ * the arena; returns false if it is full. */
 bool history_fill(const struct history *h, uint64_t after_ms, struct arena *a,
                   Holdfastpb__MemberStatsResponse *response);
 

@@ -13,7 +13,7 @@
 #include "server/monitor/metrics_internal.h"
 #include "server/monitor/process.h"
 
-/* ---- values, all as of one moment ---- */
+/* ---- a consistent snapshot of all values ---- */
 
 struct values {
     struct node_status status;
@@ -64,11 +64,11 @@ struct values {
     struct archive_status archive;
     uint64_t archive_behind_us;
     uint64_t is_standby;
-    uint64_t standby_quiet_us;
+    uint64_t standby_behind_us;
     uint64_t standby_follows_member;
     struct log_sender_counters log_sender;
     uint64_t archive_base_age_us;
-    uint64_t archive_proof_age_us;
+    uint64_t archive_verification_age_us;
     uint64_t archive_alarm;
     uint64_t archive_seen_s;
     struct process_usage process;
@@ -91,7 +91,7 @@ static void read_standby(struct values *v, const struct standby *standby)
         return;
     struct standby_status status = standby_status(standby);
     v->is_standby = true;
-    v->standby_quiet_us = status.behind_ms * 1000;
+    v->standby_behind_us = status.behind_ms * 1000;
     v->standby_follows_member = status.member[0] != '\0';
 }
 
@@ -104,7 +104,7 @@ static void read_archive(struct values *v, const struct archives *archive)
     v->archive_seen_s = v->archive.seen_ms / 1000;
     v->archive_behind_us = v->archive.behind_ms * 1000;
     v->archive_base_age_us = v->archive.base_age_ms * 1000;
-    v->archive_proof_age_us = v->archive.verification_age_ms * 1000;
+    v->archive_verification_age_us = v->archive.verification_age_ms * 1000;
 }
 
 static void read_values(const struct pages *p, struct values *v)
@@ -178,144 +178,154 @@ enum metric_type {
 struct metric {
     const char *name;
     enum metric_type type;
-    size_t offset; /* in struct values: a uint64_t, or TIMES: a struct histogram */
+    size_t offset; /* in struct values: a uint64_t, or a struct histogram for TIMES */
     const char *help;
 };
 
 #define AT(member) offsetof(struct values, member)
 
 static const struct metric metrics[] = {
-    { "etcd_server_has_leader", GAUGE, AT(has_leader), "Whether a leader is known: 1 or 0." },
-    { "etcd_server_is_leader", GAUGE, AT(is_leader), "Whether this member leads: 1 or 0." },
-    { "etcd_server_is_learner", GAUGE, AT(is_learner), "Whether this member has no vote: 1 or 0." },
+    { "etcd_server_has_leader", GAUGE, AT(has_leader), "Whether a leader is known (1 or 0)." },
+    { "etcd_server_is_leader", GAUGE, AT(is_leader),
+      "Whether this member is the leader (1 or 0)." },
+    { "etcd_server_is_learner", GAUGE, AT(is_learner),
+      "Whether this member is a learner (1 or 0)." },
     { "etcd_server_leader_changes_seen_total", COUNTER, AT(node.leader_changes),
-      "Changes of the leader that this member has seen." },
+      "Number of leader changes seen by this member." },
     { "etcd_server_proposals_committed_total", GAUGE, AT(status.commit_index),
-      "The index up to which entries are committed." },
+      "Index of the last committed log entry." },
     { "etcd_server_proposals_applied_total", GAUGE, AT(status.applied_index),
-      "The index up to which entries are applied here." },
-    { "etcd_server_proposals_pending", GAUGE, AT(writes_waiting), "Writes that wait here." },
+      "Index of the last log entry applied by this member." },
+    { "etcd_server_proposals_pending", GAUGE, AT(writes_waiting), "Number of pending writes." },
     { "etcd_server_proposals_failed_total", COUNTER, AT(node.proposals_failed),
-      "Writes that ended without a result." },
-    { "etcd_server_health_success", COUNTER, AT(health_passed), "Questions to /health: healthy." },
+      "Number of writes that ended without a result." },
+    { "etcd_server_health_success", COUNTER, AT(health_passed),
+      "Number of successful /health checks." },
     { "etcd_server_health_failures", COUNTER, AT(health_failed),
-      "Questions to /health: not healthy." },
+      "Number of failed /health checks." },
     { "etcd_disk_wal_fsync_duration_seconds", TIMES, AT(node.journal_times),
-      "A write to the journal, until it is durable." },
+      "Latency of journal writes, including fsync." },
     { "etcd_disk_backend_commit_duration_seconds", TIMES, AT(node.commit_times),
-      "A commit of the store, without the rests that it takes." },
+      "Latency of store commits, excluding deliberate pauses." },
     { "etcd_disk_wal_write_bytes_total", GAUGE, AT(node.journal_written_bytes),
       "Bytes written to the journal." },
-    { "etcd_mvcc_db_total_size_in_bytes", GAUGE, AT(status.db_bytes), "Size of the store's file." },
+    { "etcd_mvcc_db_total_size_in_bytes", GAUGE, AT(status.db_bytes),
+      "Size of the store file in bytes." },
     { "etcd_mvcc_db_total_size_in_use_in_bytes", GAUGE, AT(status.db_in_use_bytes),
-      "What of it is in use." },
+      "Bytes of the store file that are in use." },
     { "etcd_server_quota_backend_bytes", GAUGE, AT(status.quota_bytes),
-      "How much of it may be in use before puts are refused; 0: any." },
-    { "etcd_mvcc_db_open_read_transactions", GAUGE, AT(views_open), "Reads under way." },
-    { "etcd_debugging_mvcc_current_revision", GAUGE, AT(revision), "The newest revision." },
+      "Store size in use at which puts are refused; 0 if there is no quota." },
+    { "etcd_mvcc_db_open_read_transactions", GAUGE, AT(views_open), "Number of open read views." },
+    { "etcd_debugging_mvcc_current_revision", GAUGE, AT(revision), "Current revision." },
     { "etcd_debugging_mvcc_compact_revision", GAUGE, AT(compact_revision),
-      "The revision of the last compaction." },
+      "Revision of the last compaction." },
     { "etcd_network_client_grpc_received_bytes_total", COUNTER, AT(grpc.connections.received_bytes),
       "Bytes received from clients." },
     { "etcd_network_client_grpc_sent_bytes_total", COUNTER, AT(grpc.connections.sent_bytes),
       "Bytes sent to clients." },
     { "etcd_network_peer_received_bytes_total", COUNTER, AT(node.peers.received_bytes),
-      "Bytes received from members." },
+      "Bytes received from peers." },
     { "etcd_network_peer_sent_bytes_total", COUNTER, AT(node.peers.sent_bytes),
-      "Bytes sent to members." },
+      "Bytes sent to peers." },
     { "etcd_network_peer_sent_failures_total", COUNTER, AT(peer_failures),
-      "Members that could not be reached, or fell silent." },
+      "Number of peer connections that could not be established or timed out." },
     { "etcd_network_peer_round_trip_time_seconds", TIMES, AT(node.peers.round_trips),
-      "From a ping to its answer, to all members." },
-    { "process_cpu_seconds_total", SECONDS, AT(process.cpu_us), "CPU time of this process." },
-    { "process_start_time_seconds", GAUGE, AT(started_s), "When it began, since 1970." },
+      "Round-trip time of pings, across all peers." },
+    { "process_cpu_seconds_total", SECONDS, AT(process.cpu_us),
+      "Total user and system CPU time in seconds." },
+    { "process_start_time_seconds", GAUGE, AT(started_s),
+      "Start time of the process, in seconds since the Unix epoch." },
     { "process_virtual_memory_bytes", GAUGE, AT(process.virtual_bytes),
-      "Addresses that it uses; most are LMDB's map, which takes no memory." },
-    { "process_resident_memory_bytes", GAUGE, AT(process.resident_bytes), "Memory that it holds." },
-    { "process_open_fds", GAUGE, AT(process.fds_open), "Its open file descriptors." },
-    { "process_max_fds", GAUGE, AT(process.fds_max), "How many it may have." },
+      "Virtual memory size in bytes; mostly LMDB's map, which reserves only address space." },
+    { "process_resident_memory_bytes", GAUGE, AT(process.resident_bytes),
+      "Resident memory size in bytes." },
+    { "process_open_fds", GAUGE, AT(process.fds_open), "Number of open file descriptors." },
+    { "process_max_fds", GAUGE, AT(process.fds_max), "Maximum number of open file descriptors." },
 
     { "holdfast_apply_duration_seconds", TIMES, AT(node.apply_times),
-      "Applying what was committed, each time." },
+      "Time spent applying committed entries, per event loop turn." },
     { "holdfast_flush_duration_seconds", TIMES, AT(node.flush_times),
-      "A flush to the store, which nobody waits for and which paces itself." },
+      "Duration of memtable flushes, which are paced and run in the background." },
     { "holdfast_background_deletes_total", COUNTER, AT(node.deletes_passed),
-      "Deletes of so many keys that later writes went on meanwhile." },
-    { "holdfast_flushes_total", COUNTER, AT(node.flushes), "Flushes to the store." },
-    { "holdfast_journal_writes_total", COUNTER, AT(node.journal_writes), "Writes to the journal." },
+      "Number of large range deletes that continued while later writes were applied." },
+    { "holdfast_flushes_total", COUNTER, AT(node.flushes), "Number of memtable flushes." },
+    { "holdfast_journal_writes_total", COUNTER, AT(node.journal_writes),
+      "Number of journal writes." },
     { "holdfast_journal_segments", GAUGE, AT(node.journal_segments),
-      "Segments of the journal in use." },
-    { "holdfast_memtable_bytes", GAUGE, AT(memtable_bytes), "Records that are not flushed yet." },
+      "Number of journal segments in use." },
+    { "holdfast_memtable_bytes", GAUGE, AT(memtable_bytes),
+      "Bytes in memtables, not yet flushed." },
     { "holdfast_state_differs", GAUGE, AT(state_differs),
-      "Whether the state's hash differed from another member's." },
+      "Whether this member's state hash has differed from another member's." },
     { "holdfast_alarm_corrupt", GAUGE, AT(alarm_corrupt),
-      "Whether this member's state is wrong, so that it refuses its clients." },
+      "Whether this member has the CORRUPT alarm and rejects client requests." },
     { "holdfast_alarm_moved", GAUGE, AT(alarm_moved),
-      "Whether the cluster refuses writes because another cluster has taken over." },
+      "Whether the cluster rejects writes because another cluster has superseded it." },
     { "holdfast_alarm_nospace", GAUGE, AT(alarm_nospace),
-      "Whether the cluster refuses puts for want of space." },
+      "Whether the cluster rejects puts because of the NOSPACE alarm." },
     { "holdfast_disk_low", GAUGE, AT(disk_low), "Whether this member's disk is nearly full." },
     { "holdfast_disk_free_bytes", GAUGE, AT(disk_free_bytes),
-      "Free space on the disk with the data directory." },
+      "Free space on the disk that holds the data directory." },
     { "holdfast_old_data_bytes", GAUGE, AT(old_data_bytes),
-      "Data directories beside this one that were set aside, and that nobody has deleted." },
-    { "holdfast_writes_waiting", GAUGE, AT(writes_waiting), "Writes that wait here." },
-    { "holdfast_reads_waiting", GAUGE, AT(reads_waiting), "Linearizable reads that wait here." },
-    { "holdfast_reads_served_total", COUNTER, AT(node.reads_served), "Linearizable reads." },
-    { "holdfast_waiting_max", GAUGE, AT(waiting_max), "How many of each may." },
+      "Disk space used by former data directories that were set aside and not yet deleted." },
+    { "holdfast_writes_waiting", GAUGE, AT(writes_waiting), "Number of pending writes." },
+    { "holdfast_reads_waiting", GAUGE, AT(reads_waiting), "Number of pending linearizable reads." },
+    { "holdfast_reads_served_total", COUNTER, AT(node.reads_served), "Linearizable reads served." },
+    { "holdfast_waiting_max", GAUGE, AT(waiting_max),
+      "Limit on pending writes, and on pending reads." },
     { "holdfast_requests_refused_total", COUNTER, AT(node.requests_refused),
-      "Writes and reads refused: too many waited." },
+      "Writes and reads refused because too many were pending." },
     { "holdfast_requests_timed_out_total", COUNTER, AT(node.requests_timed_out),
-      "Writes and reads that waited too long." },
+      "Writes and reads that timed out." },
     { "holdfast_forwards_refused_total", COUNTER, AT(node.forwards_refused),
-      "Writes of other members refused: not the leader, or no room." },
+      "Forwarded writes refused because this member was not the leader or had no capacity." },
     { "holdfast_raft_refused_total", COUNTER, AT(node.raft_refused),
-      "Events that raft refused: proposals without room, impossible messages." },
+      "Events rejected by Raft: proposals over capacity, and invalid messages." },
     { "holdfast_configs_applied_total", COUNTER, AT(node.configs_applied),
-      "Changes of the membership, both steps of a joint one." },
+      "Membership changes applied; a joint consensus change counts twice." },
     { "holdfast_leader_transfers_total", COUNTER, AT(node.transfers),
-      "Leadership handed over on request." },
+      "Successful leadership transfers requested on this member." },
     { "holdfast_removed_members_refused_total", COUNTER, AT(node.removed_refused),
-      "Connections of members that were removed." },
+      "Connections refused from removed members." },
     { "holdfast_repairs_started_total", COUNTER, AT(node.repairs_started),
-      "Repairs of lost data from other members." },
+      "Repairs of damaged data from the leader that were started." },
     { "holdfast_repairs_finished_total", COUNTER, AT(node.repairs_finished),
-      "Those that are over." },
+      "Repairs of damaged data that were completed." },
     { "holdfast_snapshots_sent_total", COUNTER, AT(node.snapshots_sent), "Snapshots sent." },
     { "holdfast_snapshots_received_total", COUNTER, AT(node.snapshots_received),
       "Snapshots received and installed." },
     { "holdfast_snapshots_failed_total", COUNTER, AT(node.snapshots_failed),
-      "Snapshots that failed, either way." },
+      "Snapshots that failed while being sent or received." },
     { "holdfast_cold_reads_total", COUNTER, AT(cold_reads),
-      "Short reads that ran as jobs, since pages were not in memory." },
+      "Short reads that ran on a worker thread because their pages were not in memory." },
     { "holdfast_cold_writes_total", COUNTER, AT(node.entries_read_ahead),
-      "Writes whose pages were read by jobs before they were applied." },
-    { "holdfast_read_jobs_running", GAUGE, AT(jobs_running), "Long reads under way." },
-    { "holdfast_read_jobs_waiting", GAUGE, AT(read_waits), "Long reads that wait for one to end." },
+      "Writes whose pages were read ahead before they were applied." },
+    { "holdfast_read_jobs_running", GAUGE, AT(jobs_running), "Long reads in progress." },
+    { "holdfast_read_jobs_waiting", GAUGE, AT(read_waits), "Long reads waiting for a permit." },
     { "holdfast_read_jobs_refused_total", COUNTER, AT(jobs_refused),
-      "Long reads refused: too many waited." },
+      "Long reads refused because too many were waiting." },
     { "holdfast_views_refused_total", COUNTER, AT(views_refused),
-      "Reads refused: too many were under way." },
+      "Reads refused because too many views were open." },
     { "holdfast_snapshots_refused_total", COUNTER, AT(snapshots_refused),
-      "Snapshot files refused: too many clients were getting one." },
+      "Snapshot downloads refused because too many were in progress." },
     { "holdfast_lock_cleanups_refused_total", COUNTER, AT(lock_cleanups_refused),
-      "Keys of cancelled lock or election calls left to their leases: too many writes waited." },
+      "Keys of cancelled lock or election requests left to expire because of write overload." },
 
     { "holdfast_auth_state_known", GAUGE, AT(auth_is_known),
-      "Whether this process has an authentication state with which it serves clients: 1 or 0." },
+      "Whether this node has an authentication state that lets it serve clients (1 or 0)." },
     { "holdfast_auth_state_refused_total", COUNTER, AT(auth_unknown_refused),
       "Requests refused while holdfast_auth_state_known was 0." },
     { "holdfast_low_disk_reads_aborted_total", COUNTER, AT(low_disk_aborts),
       "Long reads aborted because they kept a nearly full disk from reusing space." },
     { "etcd_debugging_auth_revision", GAUGE, AT(auth_revision),
-      "Changes of users and roles so far." },
-    { "holdfast_sessions", GAUGE, AT(sessions), "Tokens that clients have shown here lately." },
+      "Current revision of the users and roles." },
+    { "holdfast_sessions", GAUGE, AT(sessions), "Auth tokens recently used on this member." },
     { "holdfast_logins_failed_total", COUNTER, AT(logins_failed),
-      "Logins with a wrong name or password." },
+      "Logins with a wrong user name or password." },
     { "holdfast_password_guesses_total", COUNTER, AT(password_guesses),
       "Distinct wrong passwords. A client that repeats a stale password counts once." },
     { "holdfast_logins_waiting", GAUGE, AT(logins_waiting),
-      "Logins that are waiting for a rate limit or for bcrypt." },
+      "Logins waiting for a rate limit or for bcrypt." },
     { "holdfast_logins_refused_total", COUNTER, AT(logins_refused),
       "Logins refused after too many wrong passwords for the user or from the address." },
     { "holdfast_passwords_refused_total", COUNTER, AT(passwords_refused),
@@ -323,150 +333,152 @@ static const struct metric metrics[] = {
 
     { "etcd_debugging_mvcc_watcher_total", GAUGE, AT(hub.watchers), "Watches." },
     { "etcd_debugging_mvcc_slow_watcher_total", GAUGE, AT(hub.behind),
-      "Watches that have not got all events yet." },
+      "Number of watchers that are catching up on past events." },
     { "holdfast_watches_lost_total", COUNTER, AT(hub.lost),
-      "Watches cancelled: what they wanted was compacted." },
-    { "holdfast_watch_events_total", COUNTER, AT(hub.events), "Events for watches." },
+      "Watches cancelled because their next events had been compacted." },
+    { "holdfast_watch_events_total", COUNTER, AT(hub.events), "Events delivered to watchers." },
     { "holdfast_watch_history_reads_total", COUNTER, AT(hub.history_reads),
-      "Reads of history, each for some watches." },
+      "History reads for watchers that are catching up; one read can serve several." },
 
-    { "holdfast_connections_open", GAUGE, AT(grpc.connections.open), "Connections of clients." },
+    { "holdfast_connections_open", GAUGE, AT(grpc.connections.open), "Open client connections." },
     { "holdfast_connections_max", GAUGE, AT(usage.connections_max),
-      "How many connections of clients may be open." },
+      "Maximum number of client connections." },
     { "holdfast_connections_accepted_total", COUNTER, AT(grpc.connections.accepted),
-      "Connections accepted." },
+      "Client connections accepted." },
     { "holdfast_connections_refused_total", COUNTER, AT(grpc.connections.refused),
-      "Connections refused: too many were open." },
+      "Client connections refused because too many were open." },
     { "holdfast_connections_evicted_total", COUNTER, AT(grpc.connections.evicted),
-      "Connections closed to reclaim resources, above all anonymous ones." },
+      "Connections closed to reclaim resources, anonymous ones first." },
     { "holdfast_connections_deferred_total", COUNTER, AT(grpc.connections.deferred),
-      "Times that a connection's input had to wait for its share of the event loop." },
+      "Times a connection's input had to wait for its share of the event loop." },
     { "holdfast_connections_broken_total", COUNTER, AT(grpc.connections.broken),
-      "Connections ended for bad bytes." },
+      "Connections closed because of a protocol error." },
     { "holdfast_connections_stalled_total", COUNTER, AT(grpc.connections.stalled),
-      "Connections ended: the client did not read." },
+      "Connections closed because the client stopped reading." },
     { "holdfast_connections_silent_total", COUNTER, AT(grpc.connections.silent),
-      "Connections ended: the client said nothing." },
+      "Connections closed because of a handshake or keepalive timeout." },
     { "holdfast_connections_pinging_total", COUNTER, AT(grpc.connections.pinging),
-      "Connections ended: too many pings." },
+      "Connections closed because the client sent too many pings." },
     { "holdfast_connections_held_total", COUNTER, AT(grpc.connections.held),
-      "How often a connection was not read for a while, for want of room." },
-    { "holdfast_calls_open", GAUGE, AT(grpc.calls_open), "Calls under way." },
-    { "holdfast_calls_max", GAUGE, AT(usage.calls_max), "How many calls may be under way." },
+      "Times reading from a connection was paused for backpressure." },
+    { "holdfast_calls_open", GAUGE, AT(grpc.calls_open), "RPCs in progress." },
+    { "holdfast_calls_max", GAUGE, AT(usage.calls_max), "Maximum number of concurrent RPCs." },
     { "holdfast_calls_slow_total", COUNTER, AT(slow_calls),
-      "Calls above --warning-unary-request-duration, but no streams." },
-    { "holdfast_calls_started_total", COUNTER, AT(grpc.calls_started), "Calls begun." },
+      "Unary RPCs that took longer than --warning-unary-request-duration." },
+    { "holdfast_calls_started_total", COUNTER, AT(grpc.calls_started), "RPCs started." },
     { "holdfast_calls_busy_total", COUNTER, AT(grpc.calls_busy),
-      "Calls refused: too many requests." },
+      "RPCs refused with a too-many-requests error." },
     { "holdfast_calls_too_large_total", COUNTER, AT(grpc.calls_too_large),
-      "Calls refused: too large a message." },
+      "RPCs refused because a message was too large." },
     { "holdfast_calls_refused_total", COUNTER, AT(grpc.calls_refused),
-      "Calls refused: no memory for more requests, or too many on a connection." },
+      "RPCs refused by a limit on concurrent RPCs, streams per connection or buffer memory." },
     { "holdfast_responses_refused_total", COUNTER, AT(grpc.responses_refused),
-      "Answers refused: too many bytes waited for clients." },
+      "Responses refused because too many bytes were queued for clients." },
     { "holdfast_request_bytes", GAUGE, AT(usage.request_bytes),
-      "Requests that are being received, or wait for an answer." },
+      "Bytes of requests that are being received or are awaiting a response." },
     { "holdfast_request_bytes_max", GAUGE, AT(usage.request_bytes_max),
-      "How large these may be together." },
+      "Limit on holdfast_request_bytes." },
     { "holdfast_response_bytes", GAUGE, AT(usage.response_bytes),
-      "Answers that wait for clients to take them." },
+      "Bytes of responses queued for clients." },
     { "holdfast_response_bytes_max", GAUGE, AT(usage.response_bytes_max),
-      "How large these may be together." },
+      "Limit on holdfast_response_bytes." },
     { "holdfast_calls_malformed_total", COUNTER, AT(grpc.calls_malformed),
-      "Requests that were reset for what their headers or their length say." },
+      "Requests reset because of invalid headers or an invalid length." },
     { "holdfast_calls_stalled_total", COUNTER, AT(grpc.calls_stalled),
-      "Requests that were ended because their clients had stopped sending them." },
+      "Requests aborted because the client stopped sending them." },
     { "holdfast_calls_anonymous_expired_total", COUNTER, AT(grpc.calls_anonymous),
-      "Calls without valid credentials that were ended at their deadline." },
+      "RPCs without valid credentials that were aborted at their deadline." },
     { "holdfast_calls_gone_total", COUNTER, AT(grpc.calls_gone),
-      "Calls that ended without an answer: cancelled, too late, or lost." },
+      "RPCs that ended without a response: cancelled, timed out or disconnected." },
 
-    { "holdfast_audit_lines_total", COUNTER, AT(audit.lines), "Lines of the audit log written." },
+    { "holdfast_audit_lines_total", COUNTER, AT(audit.lines), "Audit log lines written." },
     { "holdfast_audit_lines_lost_total", COUNTER, AT(audit.lost),
-      "Lines of the audit log that were lost, because it could not be written." },
+      "Audit log lines dropped because they could not be written." },
     { "holdfast_audit_lines_suppressed_total", COUNTER, AT(audit.suppressed),
-      "Audit lines of anonymous or denied calls that exceeded their rate limit." },
+      "Audit log lines of anonymous or denied requests suppressed by the rate limit." },
     { "holdfast_audit_calls_refused_total", COUNTER, AT(audit.refused),
-      "Calls refused because the audit log could not be written." },
+      "Requests refused because the audit log could not be written." },
     { "holdfast_audit_failing", GAUGE, AT(audit.is_failing),
       "Whether the last write to the audit log failed." },
 
     { "holdfast_peer_frames_sent_total", COUNTER, AT(node.peers.frames_sent),
-      "Frames sent to members." },
+      "Frames sent to peers." },
     { "holdfast_peer_frames_received_total", COUNTER, AT(node.peers.frames_received),
-      "Frames received from members." },
+      "Frames received from peers." },
     { "holdfast_peer_frames_dropped_total", COUNTER, AT(node.peers.frames_dropped),
-      "Frames dropped: too many waited for a member." },
+      "Frames dropped because a peer's send queue was full." },
     { "holdfast_peer_frames_bad_total", COUNTER, AT(node.peers.frames_bad),
-      "Frames that were malformed." },
+      "Malformed frames received from peers." },
     { "holdfast_peer_hellos_refused_total", COUNTER, AT(node.peers.hellos_refused),
-      "Members refused at the handshake." },
+      "Peer handshakes refused." },
     { "holdfast_peer_connects_total", COUNTER, AT(node.peers.connects),
-      "Links to members established." },
+      "Peer connections established." },
     { "holdfast_peer_dials_failed_total", COUNTER, AT(node.peers.dials_failed),
-      "Attempts to reach a member that failed." },
+      "Failed attempts to connect to a peer." },
     { "holdfast_peer_authentications_failed_total", COUNTER, AT(node.peers.authentications_failed),
-      "Requests at the peer port whose sender could not prove its identity." },
+      "Requests on the peer port that failed authentication." },
     { "holdfast_peer_accepts_refused_total", COUNTER, AT(node.peers.accepts_refused),
-      "Connections of members refused: too many." },
+      "Peer connections refused because too many were open." },
     { "holdfast_peer_connections_silent_total", COUNTER, AT(node.peers.connections_silent),
-      "Links given up: no answer." },
+      "Peer connections closed because of a timeout." },
 
-    { "holdfast_standby", GAUGE, AT(is_standby), "1 on a standby, which follows another cluster." },
-    { "holdfast_standby_behind_seconds", AGE, AT(standby_quiet_us),
+    { "holdfast_standby", GAUGE, AT(is_standby), "Whether this node is a standby (1 or 0)." },
+    { "holdfast_standby_behind_seconds", AGE, AT(standby_behind_us),
       "Time since this standby last caught up with its source, or started; 0 on members." },
     { "holdfast_standby_follows_member", GAUGE, AT(standby_follows_member),
-      "1 on a standby that reads the log from a member, and so is ahead of the archive." },
+      "Whether this standby streams the log from a member, ahead of the archive (1 or 0)." },
     { "holdfast_standby_sent_bytes_total", COUNTER, AT(log_sender.sent_bytes),
-      "Bytes of the log that this member has given to standbys, as they were sent." },
+      "Bytes of log sent to standbys, as transmitted." },
     { "holdfast_standby_refused_total", COUNTER, AT(log_sender.refused),
-      "Queries of standbys that this member refused, since too many were under way." },
+      "Standby requests refused because too many were in progress." },
     { "holdfast_archive_behind_seconds", AGE, AT(archive_behind_us),
-      "Age of the oldest change that the backup repository lacks; 0 without --backup-repository." },
+      "Age of the oldest change that is not yet archived; 0 without --backup-repository." },
     { "holdfast_archive_base_age_seconds", AGE, AT(archive_base_age_us),
-      "Age of the newest complete state in the backup repository; 0: there is none." },
-    { "holdfast_archive_verification_age_seconds", AGE, AT(archive_proof_age_us),
-      "On the leader: time since somebody last opened the backup and found it good." },
+      "Age of the newest base backup in the repository; 0 if there is none." },
+    { "holdfast_archive_verification_age_seconds", AGE, AT(archive_verification_age_us),
+      "On the leader: time since the backup was last verified successfully." },
     { "holdfast_archive_seen_timestamp_seconds", GAUGE, AT(archive_seen_s),
-      "On the leader: the newest restorable moment that its last look at the repository saw." },
+      "On the leader: latest restorable time found by its last scan of the repository." },
     { "holdfast_archive_waiting_bytes", GAUGE, AT(archive.waiting_bytes),
-      "Log that this member, as leader, has to put into the backup repository." },
+      "On the leader: bytes of log waiting to be archived." },
     { "holdfast_archive_segments_total", COUNTER, AT(archive.counters.segments),
-      "Pieces of the log put into the backup repository." },
+      "Log segments uploaded to the backup repository." },
     { "holdfast_archive_segment_bytes_total", COUNTER, AT(archive.counters.segment_bytes),
-      "Their bytes." },
+      "Bytes of log segments uploaded to the backup repository." },
     { "holdfast_archive_bases_total", COUNTER, AT(archive.counters.bases),
-      "Complete states put into the backup repository." },
+      "Base backups uploaded to the backup repository." },
     { "holdfast_archive_base_bytes_total", COUNTER, AT(archive.counters.base_bytes),
-      "Their bytes." },
+      "Bytes of base backups uploaded to the backup repository." },
     { "holdfast_archive_bases_abandoned_total", COUNTER, AT(archive.counters.bases_abandoned),
-      "Base backups that were abandoned so that the store could reclaim space." },
+      "Base backups abandoned so that the store could reclaim space." },
     { "holdfast_archive_anomalies_total", COUNTER, AT(archive.counters.suspicions),
-      "Complete states of this member that showed a mass deletion, rewrite or growth." },
+      "Base backups from this member that showed a mass deletion, rewrite or growth." },
     { "holdfast_archive_alarm", GAUGE, AT(archive_alarm),
-      "1 on the leader while the backup shows a suspicious change that nobody has accepted." },
+      "On the leader: whether a detected backup anomaly has not been accepted yet (1 or 0)." },
     { "holdfast_archive_fence_check_failing", GAUGE, AT(archive.failing_fence_checks),
       "On the leader: repositories whose check for a promoted standby fails or is overdue." },
     { "holdfast_archive_failures_total", COUNTER, AT(archive.counters.failures),
-      "Calls of the backup repository that failed, and were repeated." },
+      "Backup repository operations that failed and were retried." },
     { "holdfast_archive_conflicts_total", COUNTER, AT(archive.counters.conflicts),
-      "Pieces of the log that another leader had put already." },
+      "Log segments that another leader had already uploaded." },
     { "holdfast_archive_gaps_total", COUNTER, AT(archive.counters.gaps),
-      "Times that the log had to be trimmed before the backup repository had it." },
+      "Times the log had to be trimmed before it was archived." },
 
-    { "holdfast_loop_turns_total", COUNTER, AT(loop.turns), "Turns of the event loop." },
+    { "holdfast_loop_turns_total", COUNTER, AT(loop.turns), "Event loop iterations." },
     { "holdfast_loop_turn_duration_seconds", TIMES, AT(loop.turn_times),
-      "One turn of the event loop. Everybody waits for a long one." },
-    { "holdfast_loop_completions_total", COUNTER, AT(loop.completions), "Operations completed." },
+      "Duration of an event loop iteration. A long one delays all requests." },
+    { "holdfast_loop_completions_total", COUNTER, AT(loop.completions),
+      "I/O operations completed." },
     { "holdfast_loop_operations_refused_total", COUNTER, AT(loop.operations_refused),
-      "Operations refused: too many in flight." },
+      "I/O operations refused because too many were in flight." },
     { "holdfast_loop_timers_refused_total", COUNTER, AT(loop.timers_refused),
-      "Timers refused: too many." },
+      "Timers refused because too many were set." },
     { "holdfast_loop_recv_without_buffer_total", COUNTER, AT(loop.recv_without_buffer),
       "Receives that found all shared buffers in use." },
     { "holdfast_loop_accept_pauses_total", COUNTER, AT(loop.accept_pauses),
-      "How often accepting failed and rested." },
-    { "holdfast_loop_jobs_total", COUNTER, AT(loop.jobs_started), "Jobs of other threads." },
+      "Times the event loop backed off after a failed accept." },
+    { "holdfast_loop_jobs_total", COUNTER, AT(loop.jobs_started),
+      "Jobs started on worker threads." },
 };
 
 static uint64_t value_of(const struct values *v, const struct metric *m)
@@ -481,7 +493,7 @@ static const struct histogram *times_of(const struct values *v, const struct met
     return (const void *)((const uint8_t *)v + m->offset);
 }
 
-/* Whether the value is in microseconds, which are shown as seconds. */
+/* Returns whether the value is stored in microseconds and shown in seconds. */
 static bool is_time(const struct metric *m)
 {
     return m->type == SECONDS || m->type == AGE;
@@ -496,7 +508,7 @@ static void write_value(FILE *out, const struct metric *m, const struct values *
         fprintf(out, "%" PRIu64, value);
 }
 
-/* ---- Prometheus' text ---- */
+/* ---- Prometheus text format ---- */
 
 void metrics_write_head(FILE *out, const char *name, const char *type, const char *help)
 {
@@ -542,14 +554,16 @@ static void write_metric(FILE *out, const struct metric *m, const struct values 
 
 static void write_identity(FILE *out, const struct pages *p, const struct values *v)
 {
-    metrics_write_head(out, "etcd_server_id", "gauge", "1, with this member's id.");
+    metrics_write_head(out, "etcd_server_id", "gauge", "Always 1; the label has this member's ID.");
     fprintf(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n", v->status.member_id);
-    metrics_write_head(out, "etcd_server_version", "gauge", "1, with the version of the API.");
+    metrics_write_head(out, "etcd_server_version", "gauge",
+                       "Always 1; the label has the API version.");
     fprintf(out, "etcd_server_version{server_version=\"%s\"} 1\n", p->api->options.version);
     metrics_write_head(out, "etcd_cluster_version", "gauge",
-                       "1, with the version that members agree on.");
+                       "Always 1; the label has the cluster version.");
     fprintf(out, "etcd_cluster_version{cluster_version=\"%.3s\"} 1\n", SERVICE_STORAGE_VERSION);
-    metrics_write_head(out, "holdfast_version", "gauge", "1, with the program's own version.");
+    metrics_write_head(out, "holdfast_version", "gauge",
+                       "Always 1; the label has Holdfast's version.");
     fprintf(out, "holdfast_version{version=\"%s\"} 1\n", HOLDFAST_VERSION);
 }
 
@@ -559,7 +573,7 @@ static void write_tls(FILE *out, const struct pages *p)
     if (!p->tls_clients && !p->tls_members)
         return;
     metrics_write_head(out, name, "gauge",
-                       "Until the certificate in use expires; below 0: it has.");
+                       "Days until the certificate in use expires; negative if it has expired.");
     if (p->tls_clients)
         fprintf(out, "%s{of=\"clients\"} %" PRId64 "\n", name, tls_days_left(p->tls_clients));
     if (p->tls_members)
@@ -609,7 +623,7 @@ void metrics_write_json(const struct pages *p, FILE *out)
 bool metrics_fill(const struct pages *p, struct arena *a, Holdfastpb__MemberStatsResponse *to)
 {
     enum { ROWS = sizeof metrics / sizeof metrics[0] };
-    struct values *v = arena_alloc(a, sizeof *v); /* the histograms stay in it */
+    struct values *v = arena_alloc(a, sizeof *v); /* the response points into it */
     Holdfastpb__Statistic *stats = arena_alloc(a, ROWS * sizeof *stats);
     Holdfastpb__Times *times = arena_alloc(a, ROWS * sizeof *times);
     to->stats = arena_alloc(a, ROWS * sizeof *to->stats);
@@ -620,16 +634,16 @@ bool metrics_fill(const struct pages *p, struct arena *a, Holdfastpb__MemberStat
     for (size_t i = 0; i < ROWS; i++) {
         char *name = (char *)(uintptr_t)metrics[i].name; /* packing only reads it */
         if (metrics[i].type == TIMES) {
-            Holdfastpb__Times *one = &times[to->n_times];
-            metrics_fill_times(one, times_of(v, &metrics[i]));
-            one->name = name;
-            to->times[to->n_times++] = one;
+            Holdfastpb__Times *entry = &times[to->n_times];
+            metrics_fill_times(entry, times_of(v, &metrics[i]));
+            entry->name = name;
+            to->times[to->n_times++] = entry;
         } else {
-            Holdfastpb__Statistic *one = &stats[to->n_stats];
-            holdfastpb__statistic__init(one);
-            one->name = name;
-            one->value = value_of(v, &metrics[i]);
-            to->stats[to->n_stats++] = one;
+            Holdfastpb__Statistic *entry = &stats[to->n_stats];
+            holdfastpb__statistic__init(entry);
+            entry->name = name;
+            entry->value = value_of(v, &metrics[i]);
+            to->stats[to->n_stats++] = entry;
         }
     }
     return true;
@@ -647,7 +661,7 @@ void metrics_fill_times(Holdfastpb__Times *to, const struct histogram *from)
 
 void metrics_log(const struct pages *p)
 {
-    enum { LINE_FIELDS = 20 }; /* so that no line is cut */
+    enum { LINE_FIELDS = 20 }; /* so that no line is truncated */
     struct log_field fields[LINE_FIELDS + 1];
     size_t count = 0;
     struct values v;

@@ -1,12 +1,12 @@
-/* What etcd counts and Holdfast does not need for itself. Dashboards and alerts that were made for
- * etcd ask for it, also those that are not etcd's own. */
+/* Metrics that exist only for compatibility with etcd's dashboards and alerts, including
+ * third-party ones. */
 #include <inttypes.h>
 
 #include "server/monitor/metrics_internal.h"
 #include "server/monitor/process.h"
 #include "server/services/methods.h"
 
-/* About the 100 ms after which etcd calls an apply slow. */
+/* The bucket bound nearest to etcd's 100 ms threshold for a slow apply. */
 enum { SLOW_APPLY_NS = 128000000 };
 
 static const struct grpc_method_counters *calls_of(const struct pages *p, const char *path)
@@ -36,7 +36,7 @@ static uint64_t times_past(const struct histogram *h, uint64_t bound_ns)
     return count;
 }
 
-/* Counts a block of the store at a time, like a client's request for the count of all keys. */
+/* Counts live keys one store block at a time, like a client's count-only request for all keys. */
 static uint64_t keys_live(struct node *node)
 {
     struct kv_view *view;
@@ -55,21 +55,22 @@ static uint64_t keys_live(struct node *node)
 static void write_checks(FILE *out, const struct probes *p)
 {
     metrics_write_head(out, "etcd_server_healthcheck", "gauge",
-                       "What came of a check last: 1 or 0.");
-    for (enum probe_page page = 0; page < PROBE_HEALTH; page++) {
+                       "Result of the most recent health check (1 or 0).");
+    for (enum probe_page endpoint = 0; endpoint < PROBE_HEALTH; endpoint++) {
         for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
-            const struct probe_tally *t = &p->tallies[page][check];
+            const struct probe_tally *t = &p->tallies[endpoint][check];
             if (t->passed + t->failed > 0)
                 fprintf(out, "etcd_server_healthcheck{name=\"%s\",type=\"%s\"} %d\n",
-                        probe_check_name(check), probe_page_name(page), t->last_passed);
+                        probe_check_name(check), probe_page_name(endpoint), t->last_passed);
         }
     }
-    metrics_write_head(out, "etcd_server_healthchecks_total", "counter", "Checks made, by result.");
-    for (enum probe_page page = 0; page < PROBE_HEALTH; page++) {
+    metrics_write_head(out, "etcd_server_healthchecks_total", "counter",
+                       "Health checks, by result.");
+    for (enum probe_page endpoint = 0; endpoint < PROBE_HEALTH; endpoint++) {
         for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
-            const struct probe_tally *t = &p->tallies[page][check];
+            const struct probe_tally *t = &p->tallies[endpoint][check];
             const char *name = probe_check_name(check);
-            const char *type = probe_page_name(page);
+            const char *type = probe_page_name(endpoint);
             if (t->passed > 0)
                 fprintf(out,
                         "etcd_server_healthchecks_total{name=\"%s\",status=\"success\",type=\"%s\"}"
@@ -98,37 +99,42 @@ void metrics_write_etcd(const struct pages *p, FILE *out)
         const char *help;
         uint64_t value;
     } rows[] = {
-        { "etcd_mvcc_put_total", "counter", "Puts applied, also in transactions.", machine->puts },
-        { "etcd_mvcc_delete_total", "counter", "Deletes applied, also in transactions.",
+        { "etcd_mvcc_put_total", "counter", "Puts applied, including those in transactions.",
+          machine->puts },
+        { "etcd_mvcc_delete_total", "counter", "Deletes applied, including those in transactions.",
           machine->deletes },
         { "etcd_mvcc_txn_total", "counter", "Transactions applied.", machine->txns },
-        { "etcd_mvcc_range_total", "counter", "Ranges read here.", ranges->finished[GRPC_OK] },
-        { "etcd_debugging_mvcc_total_put_size_in_bytes", "gauge", "Keys and values of these puts.",
-          machine->put_bytes },
-        { "etcd_debugging_mvcc_keys_total", "gauge", "Keys that exist.", keys_live(node) },
-        { "etcd_debugging_mvcc_events_total", "counter", "Events for watches.",
+        { "etcd_mvcc_range_total", "counter", "Range requests served by this member.",
+          ranges->finished[GRPC_OK] },
+        { "etcd_debugging_mvcc_total_put_size_in_bytes", "gauge",
+          "Total size of the keys and values put.", machine->put_bytes },
+        { "etcd_debugging_mvcc_keys_total", "gauge", "Number of live keys.", keys_live(node) },
+        { "etcd_debugging_mvcc_events_total", "counter", "Events delivered to watchers.",
           hub_counters(p->services->watches.hub).events },
-        { "etcd_debugging_mvcc_watch_stream_total", "gauge", "Streams with watches.",
+        { "etcd_debugging_mvcc_watch_stream_total", "gauge", "Open watch streams.",
           calls_open(calls_of(p, "/etcdserverpb.Watch/Watch")) },
         { "etcd_debugging_lease_granted_total", "counter", "Leases granted.",
           machine->leases_granted },
         { "etcd_debugging_lease_revoked_total", "counter", "Leases revoked or expired.",
           machine->leases_ended },
-        { "etcd_debugging_lease_renewed_total", "counter", "Keepalives answered here.",
+        { "etcd_debugging_lease_renewed_total", "counter",
+          "Lease keepalives served by this member.",
           calls_of(p, "/etcdserverpb.Lease/LeaseKeepAlive")->sent },
         { "etcd_debugging_server_lease_expired_total", "counter",
-          "Leases that this member found expired, as leader.", counters.leases_expired },
-        { "etcd_server_slow_apply_total", "counter", "How often applying took longer than 128 ms.",
+          "Leases that this member expired while it was the leader.", counters.leases_expired },
+        { "etcd_server_slow_apply_total", "counter", "Applies that took longer than 128 ms.",
           times_past(&counters.apply_times, SLOW_APPLY_NS) },
         { "etcd_server_slow_read_indexes_total", "counter",
-          "Linearizable reads that no leader confirmed in time.", counters.reads_timed_out },
+          "Linearizable reads that timed out waiting for the leader's confirmation.",
+          counters.reads_timed_out },
         { "etcd_server_read_indexes_failed_total", "counter",
-          "Linearizable reads that no leader confirmed in time.", counters.reads_timed_out },
+          "Linearizable reads that timed out waiting for the leader's confirmation.",
+          counters.reads_timed_out },
         { "etcd_server_heartbeat_send_failures_total", "counter",
-          "Heartbeats sent late by a whole interval or more: this member was overloaded.",
+          "Heartbeats sent at least one interval late, which indicates an overloaded leader.",
           counters.heartbeats_late },
-        { "os_fd_used", "gauge", "Open file descriptors.", process.fds_open },
-        { "os_fd_limit", "gauge", "How many there may be.", process.fds_max },
+        { "os_fd_used", "gauge", "Number of open file descriptors.", process.fds_open },
+        { "os_fd_limit", "gauge", "Maximum number of open file descriptors.", process.fds_max },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         metrics_write_head(out, rows[i].name, rows[i].type, rows[i].help);

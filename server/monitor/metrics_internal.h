@@ -1,4 +1,4 @@
-/* metrics_internal.h: Prometheus' text, for the files of metrics.h. */
+/* metrics_internal.h: helpers for the Prometheus text format, shared only by metrics*.c. */
 #ifndef SERVER_MONITOR_METRICS_INTERNAL_H
 #define SERVER_MONITOR_METRICS_INTERNAL_H
 
@@ -10,11 +10,11 @@
 
 void metrics_write_head(FILE *out, const char *name, const char *type, const char *help);
 
-/* labels: "", or a list in which each label is followed by a comma. */
+/* `labels` is empty, or a list in which each label is followed by a comma. */
 void metrics_write_times(FILE *out, const char *name, const char *labels,
                          const struct histogram *h);
 
-/* counters: one for each of service_methods. */
+/* `counters` has one element for each of service_methods. */
 void metrics_write_methods(FILE *out, const struct grpc_method_counters *counters);
 
 void metrics_write_etcd(const struct pages *p, FILE *out);

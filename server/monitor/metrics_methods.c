@@ -1,4 +1,4 @@
-/* The metrics that have a row for each method. */
+/* Per-method gRPC metrics. */
 #include <inttypes.h>
 
 #include "rpc/http/grpc_codec.h"
@@ -54,7 +54,7 @@ void metrics_write_methods(FILE *out, const struct grpc_method_counters *counter
 {
     static const struct method_metric rows[] = {
         { "grpc_server_started_total", offsetof(struct grpc_method_counters, started),
-          "Calls begun." },
+          "RPCs started." },
         { "grpc_server_msg_received_total", offsetof(struct grpc_method_counters, received),
           "Messages received." },
         { "grpc_server_msg_sent_total", offsetof(struct grpc_method_counters, sent),
@@ -65,7 +65,7 @@ void metrics_write_methods(FILE *out, const struct grpc_method_counters *counter
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         write_method_counter(out, &rows[i], counters);
 
-    metrics_write_head(out, "grpc_server_handled_total", "counter", "Calls ended, by status.");
+    metrics_write_head(out, "grpc_server_handled_total", "counter", "RPCs completed, by status.");
     for (size_t i = 0; i < count; i++) {
         for (size_t status = 0; status < GRPC_STATUS_COUNT; status++)
             if (status == GRPC_OK || counters[i].finished[status] > 0)
@@ -75,7 +75,7 @@ void metrics_write_methods(FILE *out, const struct grpc_method_counters *counter
                         counters[i].finished[status]);
     }
     metrics_write_head(out, "grpc_server_handling_seconds", "histogram",
-                       "Calls, from begin to end.");
+                       "Latency of RPCs, from start to completion.");
     for (size_t i = 0; i < count; i++) {
         if (counters[i].started > 0)
             metrics_write_times(out, "grpc_server_handling_seconds", labels_of(&methods[i]).text,

@@ -19,12 +19,12 @@ static const char *const check_names[] = {
     [PROBE_LINEARIZABLE_READ] = "linearizable_read",
     [PROBE_NON_LEARNER] = "non_learner",
 };
-static const char *const page_names[] = {
+static const char *const endpoint_names[] = {
     [PROBE_LIVEZ] = "livez",
     [PROBE_READYZ] = "readyz",
     [PROBE_HEALTH] = "health",
 };
-static const unsigned page_checks[] = {
+static const unsigned endpoint_checks[] = {
     [PROBE_LIVEZ] = 1 << PROBE_SERIALIZABLE_READ,
     [PROBE_READYZ] = (1 << PROBE_CHECK_COUNT) - 1,
 };
@@ -34,17 +34,17 @@ const char *probe_check_name(enum probe_check check)
     return check_names[check];
 }
 
-const char *probe_page_name(enum probe_page page)
+const char *probe_page_name(enum probe_page endpoint)
 {
-    return page_names[page];
+    return endpoint_names[endpoint];
 }
 
-/* One request, until it is answered. */
+/* A request in progress. */
 struct probe {
     struct read read;
     struct probes *probes;
     struct http1 *http;
-    enum probe_page page;
+    enum probe_page endpoint;
     unsigned checks;
     bool is_reading;
     bool is_verbose;
@@ -62,7 +62,7 @@ static const char *check_serializable_read(struct api *api)
     return err == KV_OK || err == KV_E_BUSY ? NULL : kv_strerror(err);
 }
 
-/* A restart does not help, so this is no matter of liveness. */
+/* A restart does not help, so this does not affect liveness. */
 static bool lacks_auth(const struct api *api)
 {
     return node_auth_refusal(api->options.node) == ETCD_E_NO_AUTH;
@@ -76,15 +76,16 @@ static bool is_learner(const struct api *api)
     return self && (self->roles & RAFT_LEARNER);
 }
 
-/* NULL: passed. `read_error` is the result of the linearizable read. */
+/* Returns NULL if the check passes, or else the reason. `read_error` is the result of the
+ * linearizable read. */
 static const char *check_run(const struct probe *p, enum probe_check check,
                              enum etcd_error read_error)
 {
     struct api *api = p->probes->api;
     switch (check) {
     case PROBE_SERIALIZABLE_READ:
-        return p->page == PROBE_READYZ && lacks_auth(api) ? etcd_error_text(ETCD_E_NO_AUTH)
-                                                          : check_serializable_read(api);
+        return p->endpoint == PROBE_READYZ && lacks_auth(api) ? etcd_error_text(ETCD_E_NO_AUTH)
+                                                              : check_serializable_read(api);
     case PROBE_DATA_CORRUPTION:
         return node_is_out(api->options.node) ? "alarm activated: CORRUPT" : NULL;
     case PROBE_LINEARIZABLE_READ:
@@ -97,15 +98,15 @@ static const char *check_run(const struct probe *p, enum probe_check check,
     return NULL;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-static void answer_unavailable(struct http1 *h, struct slice text)
+static void respond_unavailable(struct http1 *h, struct slice text)
 {
     http1_respond_text(h, 503, text_type, no_sniffing, text);
 }
 
-/* /health: gives at most one reason. */
-static void answer_health(struct probe *p, const char *reason, const char *detail)
+/* Responds to /health, with at most one reason. */
+static void respond_health(struct probe *p, const char *reason, const char *detail)
 {
     char text[REPORT_BYTES_MAX];
     int size = snprintf(text, sizeof text, "{\"health\":\"%s\",\"reason\":\"%s%s\"}%s",
@@ -114,7 +115,7 @@ static void answer_health(struct probe *p, const char *reason, const char *detai
     ASSERT(size > 0 && (size_t)size < sizeof text);
     *(reason ? &p->probes->health_failed : &p->probes->health_passed) += 1;
     if (reason)
-        answer_unavailable(p->http, slice_of(text, (size_t)size));
+        respond_unavailable(p->http, slice_of(text, (size_t)size));
     else
         http1_respond_text(p->http, 200, text_type, NULL, slice_of(text, (size_t)size));
 }
@@ -125,7 +126,7 @@ static void write_warnings(const struct api *api, struct buffer *out)
         buffer_add_format(out, "[!]%s\n", *warning);
 }
 
-/* What would be left if all members were lost now. */
+/* Reports what could be restored if all members were lost now. */
 static void write_backup(const struct archives *archive, struct buffer *out)
 {
     char time[LOG_TIME_BYTES];
@@ -134,7 +135,7 @@ static void write_backup(const struct archives *archive, struct buffer *out)
     if (status.restorable_ms > 0)
         buffer_add_format(out, "[+]backup restorable until %s\n", time);
     else
-        buffer_add_text(out, "[!]backup has no complete state yet\n");
+        buffer_add_text(out, "[!]backup has no base backup yet\n");
     log_time_format(status.seen_ms, time);
     if (status.seen_ms > 0)
         buffer_add_format(out, "[+]backup seen in the repository until %s\n", time);
@@ -145,14 +146,14 @@ static void write_backup(const struct archives *archive, struct buffer *out)
         buffer_add_format(out, "[!]fence check is failing: %s\n", status.fence_trouble);
 }
 
-/* /livez, /readyz: a line for each check when one failed, or on request. */
-static void answer_checks(struct probe *p, enum etcd_error read_error)
+/* Responds to /livez or /readyz, with a line per check if one failed or ?verbose is set. */
+static void respond_checks(struct probe *p, enum etcd_error read_error)
 {
     char storage[REPORT_BYTES_MAX];
     struct buffer text = buffer_text(storage, sizeof storage);
     bool passed = true;
     for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
-        struct probe_tally *tally = &p->probes->tallies[p->page][check];
+        struct probe_tally *tally = &p->probes->tallies[p->endpoint][check];
         if (!(p->checks >> check & 1))
             continue;
         const char *why = check_run(p, check, read_error);
@@ -166,19 +167,19 @@ static void answer_checks(struct probe *p, enum etcd_error read_error)
     }
     if (passed && !p->is_verbose)
         buffer_truncate(&text, 0);
-    else if (p->page == PROBE_READYZ)
+    else if (p->endpoint == PROBE_READYZ)
         write_warnings(p->probes->api, &text);
-    if (text.size > 0 && p->page == PROBE_READYZ && p->probes->archive)
+    if (text.size > 0 && p->endpoint == PROBE_READYZ && p->probes->archive)
         write_backup(p->probes->archive, &text);
     buffer_add_text(&text, passed ? "ok\n" : "\n");
     if (passed)
         http1_respond_text(p->http, 200, text_type, no_sniffing, buffer_slice(&text));
     else
-        answer_unavailable(p->http, buffer_slice(&text));
+        respond_unavailable(p->http, buffer_slice(&text));
 }
 
-/* A probe takes no BUDGET_READS: its connection bounds it, and it must neither be refused nor
- * displace a read. */
+/* A probe is not charged to BUDGET_READS: its connection bounds it, and it must neither be refused
+ * nor displace a read. */
 static void reading_set(struct probe *p, bool is_reading)
 {
     p->probes->api->probes_waiting += is_reading - p->is_reading;
@@ -189,12 +190,12 @@ static void on_read(struct read *read, enum etcd_error error)
 {
     struct probe *p = LIST_ENTRY(read, struct probe, read);
     reading_set(p, false);
-    if (p->page != PROBE_HEALTH)
-        answer_checks(p, error);
+    if (p->endpoint != PROBE_HEALTH)
+        respond_checks(p, error);
     else if (error == ETCD_OK)
-        answer_health(p, NULL, NULL);
+        respond_health(p, NULL, NULL);
     else
-        answer_health(p, "RANGE ERROR:", etcd_error_text(error));
+        respond_health(p, "RANGE ERROR:", etcd_error_text(error));
 }
 
 static void read_begin(struct probe *p)
@@ -216,19 +217,18 @@ static void on_closed(struct http1 *h)
 
 static const struct http1_handler handler = { .closed = on_closed };
 
-/* ---- questions ---- */
+/* ---- requests ---- */
 
 static bool is_text(struct slice a, const char *text)
 {
     return slice_equal(a, slice_of_text(text));
 }
 
-/* ?exclude=CORRUPT, ?exclude=NOSPACE, ?serializable=true */
-static void ask_health(struct probe *p, struct slice query)
+/* Handles /health, which accepts ?exclude=CORRUPT, ?exclude=NOSPACE and ?serializable=true. */
+static void handle_health(struct probe *p, struct slice query)
 {
     struct node_status status = node_status(p->probes->api->options.node);
-    bool is_corrupt = node_is_out(
-        p->probes->api->options.node); /* another member's alarm says nothing about this one */
+    bool is_corrupt = node_is_out(p->probes->api->options.node); /* ignores other members' alarms */
     bool lacks_space =
         machine_alarm_is_on(node_alarms(p->probes->api->options.node), 0, MACHINE_ALARM_NOSPACE);
     bool serializable = false;
@@ -242,17 +242,17 @@ static void ask_health(struct probe *p, struct slice query)
         serializable |= is_text(name, "serializable") && is_text(value, "true");
     }
     if (lacks_space)
-        answer_health(p, "ALARM NOSPACE", NULL);
+        respond_health(p, "ALARM NOSPACE", NULL);
     else if (is_corrupt)
-        answer_health(p, "ALARM CORRUPT", NULL);
+        respond_health(p, "ALARM CORRUPT", NULL);
     else if (!serializable && lacks_auth(p->probes->api))
-        answer_health(p, "RANGE ERROR:", etcd_error_text(ETCD_E_NO_AUTH));
+        respond_health(p, "RANGE ERROR:", etcd_error_text(ETCD_E_NO_AUTH));
     else if (!serializable && status.raft.leader == 0)
-        answer_health(p, "RAFT NO LEADER", NULL);
+        respond_health(p, "RAFT NO LEADER", NULL);
     else if (!serializable)
         read_begin(p);
     else
-        answer_health(p, check_serializable_read(p->probes->api), NULL);
+        respond_health(p, check_serializable_read(p->probes->api), NULL);
 }
 
 static void exclude(struct probe *p, struct slice name)
@@ -263,7 +263,7 @@ static void exclude(struct probe *p, struct slice name)
     }
 }
 
-static void ask_checks(struct probe *p, struct slice query)
+static void handle_checks(struct probe *p, struct slice query)
 {
     struct slice name;
     struct slice value;
@@ -275,20 +275,22 @@ static void ask_checks(struct probe *p, struct slice query)
     if (p->checks >> PROBE_LINEARIZABLE_READ & 1)
         read_begin(p);
     else
-        answer_checks(p, ETCD_OK);
+        respond_checks(p, ETCD_OK);
 }
 
-/* "/readyz" has all checks of the page, "/readyz/non_learner" one. 0: no such page. */
-static unsigned checks_of(struct slice path, enum probe_page page)
+/* Returns the checks that the path selects: all for "/readyz", one for "/readyz/non_learner", or 0
+ * if it does not match the endpoint. */
+static unsigned checks_of(struct slice path, enum probe_page endpoint)
 {
-    size_t size = strlen(page_names[page]);
-    if (path.size <= size || memcmp(path.data + 1, page_names[page], size) != 0)
+    size_t size = strlen(endpoint_names[endpoint]);
+    if (path.size <= size || memcmp(path.data + 1, endpoint_names[endpoint], size) != 0)
         return 0;
     struct slice rest = slice_of(path.data + 1 + size, path.size - 1 - size);
     if (rest.size == 0)
-        return page == PROBE_HEALTH ? 1 : page_checks[page];
-    for (enum probe_check check = 0; check < PROBE_CHECK_COUNT && page != PROBE_HEALTH; check++) {
-        if ((page_checks[page] >> check & 1) && rest.data[0] == '/' &&
+        return endpoint == PROBE_HEALTH ? 1 : endpoint_checks[endpoint];
+    for (enum probe_check check = 0; check < PROBE_CHECK_COUNT && endpoint != PROBE_HEALTH;
+         check++) {
+        if ((endpoint_checks[endpoint] >> check & 1) && rest.data[0] == '/' &&
             is_text(slice_of(rest.data + 1, rest.size - 1), check_names[check]))
             return 1u << check;
     }
@@ -297,10 +299,10 @@ static unsigned checks_of(struct slice path, enum probe_page page)
 
 bool probes_on_request(struct probes *probes, struct http1 *h)
 {
-    enum probe_page page = 0;
+    enum probe_page endpoint = 0;
     unsigned checks = 0;
-    while (page < PROBE_PAGE_COUNT && !(checks = checks_of(http1_path(h), page)))
-        page++;
+    while (endpoint < PROBE_PAGE_COUNT && !(checks = checks_of(http1_path(h), endpoint)))
+        endpoint++;
     if (checks == 0)
         return false;
     if (http1_method(h) != HTTP1_GET) {
@@ -310,14 +312,14 @@ bool probes_on_request(struct probes *probes, struct http1 *h)
     }
     struct probe *p = calloc(1, sizeof *p);
     if (!p) {
-        answer_unavailable(h, slice_of_text("out of memory\n"));
+        respond_unavailable(h, slice_of_text("out of memory\n"));
         return true;
     }
-    *p = (struct probe){ .probes = probes, .http = h, .page = page, .checks = checks };
+    *p = (struct probe){ .probes = probes, .http = h, .endpoint = endpoint, .checks = checks };
     http1_handle(h, &handler, p);
-    if (page == PROBE_HEALTH)
-        ask_health(p, http1_query(h));
+    if (endpoint == PROBE_HEALTH)
+        handle_health(p, http1_query(h));
     else
-        ask_checks(p, http1_query(h));
+        handle_checks(p, http1_query(h));
     return true;
 }

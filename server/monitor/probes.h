@@ -1,11 +1,11 @@
-/* probes.h: /health, /livez and /readyz, as in etcd: the checks that an orchestrator makes.
+/* probes.h: the health checks /health, /livez and /readyz, as in etcd.
  *
- * /livez fails only when a restart helps: when this member cannot read its own data. It does not
- * fail when the quorum is lost, or healthy members would be killed for that. /readyz also makes a
- * linearizable read.
+ * /livez fails only if a restart would help, that is, if this member cannot read its own data. It
+ * does not fail on a loss of quorum, or the orchestrator would kill healthy members. /readyz also
+ * performs a linearizable read.
  *
- * Owner:    the pages own struct probes; each request has its own memory until it is answered.
- * Thread:   the loop's. */
+ * Owner:    the monitoring endpoints (endpoints.h). Each request is allocated separately.
+ * Thread:   the event loop. */
 #ifndef SERVER_MONITOR_PROBES_H
 #define SERVER_MONITOR_PROBES_H
 
@@ -23,7 +23,7 @@ enum probe_check {
 };
 enum probe_page { PROBE_LIVEZ, PROBE_READYZ, PROBE_HEALTH, PROBE_PAGE_COUNT };
 
-/* How often a check was made for a page, and with which results. */
+/* The results of one check on one endpoint. */
 struct probe_tally {
     uint64_t passed;
     uint64_t failed;
@@ -39,9 +39,9 @@ struct probes {
 };
 
 const char *probe_check_name(enum probe_check check);
-const char *probe_page_name(enum probe_page page);
+const char *probe_page_name(enum probe_page endpoint);
 
-/* Takes over a request for one of these pages. False: the request is for another page. */
+/* Handles a request for one of these endpoints. Returns false for any other path. */
 bool probes_on_request(struct probes *p, struct http1 *h);
 
 #endif

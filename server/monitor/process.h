@@ -1,12 +1,12 @@
-/* process.h: what this process takes of the machine.
+/* process.h: this process's resource usage.
  *
- * Reads only the kernel's own files, which are not on a disk. Thread: any. */
+ * Thread: any. Reads only from procfs, so it does not wait for a disk. */
 #ifndef SERVER_MONITOR_PROCESS_H
 #define SERVER_MONITOR_PROCESS_H
 
 #include <stdint.h>
 
-/* 0: the kernel does not say. */
+/* A field is 0 if the kernel does not report it. */
 struct process_usage {
     uint64_t cpu_us;
     uint64_t virtual_bytes;

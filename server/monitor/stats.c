@@ -43,9 +43,9 @@ static bool fill_methods(const struct pages *p, struct arena *a,
 
 static int compare_slowest(const void *a, const void *b)
 {
-    const Holdfastpb__SlowRequest *const *one = a;
-    const Holdfastpb__SlowRequest *const *other = b;
-    return ((*one)->took_us < (*other)->took_us) - ((*one)->took_us > (*other)->took_us);
+    const Holdfastpb__SlowRequest *const *left = a;
+    const Holdfastpb__SlowRequest *const *right = b;
+    return ((*left)->took_us < (*right)->took_us) - ((*left)->took_us > (*right)->took_us);
 }
 
 static bool fill_slowest(const struct api *api, struct arena *a,
@@ -102,8 +102,8 @@ static bool fill(void *owner, uint64_t after_ms, struct arena *a,
            fill_backup(p->archive, a, to) && history_fill(p->history, after_ms, a, to);
 }
 
-static bool tell(void *owner, const Holdfastpb__MemberStatsRequest *request, struct arena *a,
-                 struct slice *ret_bytes)
+static bool on_peer_request(void *owner, const Holdfastpb__MemberStatsRequest *request,
+                            struct arena *a, struct slice *ret_bytes)
 {
     Holdfastpb__MemberStatsResponse response = HOLDFASTPB__MEMBER_STATS_RESPONSE__INIT;
     return fill(owner, request->after_ms, a, &response) &&
@@ -114,7 +114,7 @@ void stats_begin(struct pages *p)
 {
     p->services->fill_stats = fill;
     p->services->stats_owner = p;
-    node_tell_stats(p->api->options.node, tell, p);
+    node_tell_stats(p->api->options.node, on_peer_request, p);
 }
 
 void stats_end(struct pages *p)

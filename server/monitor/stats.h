@@ -1,13 +1,14 @@
-/* stats.h: what a member says about itself, to clients and to other members: its metrics, its
- * last hour (history.h), its slowest calls (slow.h).
+/* stats.h: the statistics that a member reports to clients and peers: its metrics, its last hour
+ * (history.h) and its slowest requests (slow.h).
  *
- * Owner: the pages. Thread: the loop's. */
+ * Owner:  the monitoring endpoints (endpoints.h).
+ * Thread: the event loop. */
 #ifndef SERVER_MONITOR_STATS_H
 #define SERVER_MONITOR_STATS_H
 
 #include "server/monitor/endpoints.h"
 
-/* From here on, until stats_end, other members get an answer, too. */
+/* Serves statistics requests from clients and peers until stats_end. */
 void stats_begin(struct pages *p);
 void stats_end(struct pages *p);
 

@@ -111,7 +111,7 @@ def the_region_comes_back(cluster, second):
         wait_until(lambda n=node: holdfastctl(
             n.endpoint, "get", "--consistency=s", "after", "--print-value-only", check=False
         ).stdout == b"all\n", "the first region does not follow")
-    copied = sum("begins again with a new copy" in node.log for node in cluster.nodes)
+    copied = sum("with a new copy" in node.log for node in cluster.nodes)
     say(f"the first region is back, as a standby; {copied} of its members needed a new copy")
     said = holdfastctl(cluster.endpoints, "standby", "switch", "--from", second.endpoints)
     stood = said.stdout.decode().split("were paused for ")[1].split(".")[0]

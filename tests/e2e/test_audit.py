@@ -316,7 +316,7 @@ def test_writes_can_depend_on_the_log():
         node.start().wait_ready()
         for _ in range(3):
             etcdctl(node.endpoint, "put", "a", "b")
-        node.wait_for("the audit log cannot be written")
+        node.wait_for("cannot write the audit log")
         node.stop()
 
 

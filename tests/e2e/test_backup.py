@@ -45,7 +45,7 @@ def test_a_member_refuses_the_recovery_key(backup):
                            str(backup.recovery)]) as made:
         node = made.nodes[0].start()
         assert node.wait_exit() == 2
-        assert "members only need the file" in node.log
+        assert "members need only the file" in node.log
 
 
 def test_verify_finds_what_was_changed(saved, backup, tmp_path):

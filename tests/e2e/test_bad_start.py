@@ -50,20 +50,19 @@ def test_a_directory_of_etcd_is_not_taken_for_blank(tmp_path):
 PEER = "http://127.0.0.1:1"
 
 BAD_FLAGS = {
-    "unknown flag": (["--dta-dir", "x"], "unknown flag --dta-dir; the nearest known one is "
-                                         "--data-dir"),
+    "unknown flag": (["--dta-dir", "x"], "unknown flag --dta-dir; did you mean --data-dir?"),
     "no flag": (["serve"], '"serve" is not a flag'),
-    "no value": (["--name"], "--name needs a value"),
+    "no value": (["--name"], "--name requires a value"),
     "no scheme": (["--listen-client-urls", "127.0.0.1:2379"],
                   "--listen-client-urls: \"127.0.0.1:2379\""),
     "no port": (["--listen-peer-urls", "http://127.0.0.1"], "must include a port"),
     "port too large": (["--listen-peer-urls", "http://127.0.0.1:70000"], "must be a number from 0 to 65535"),
     "path": (["--listen-client-urls", "http://127.0.0.1:2379/x"], "must not contain a path"),
-    "https": (["--listen-client-urls", "https://127.0.0.1:2379"], "must be given for https"),
+    "https": (["--listen-client-urls", "https://127.0.0.1:2379"], "required for https"),
     "https peer": (["--listen-peer-urls", "https://127.0.0.1:2380"],
-                   "--peer-cert-file, --peer-key-file: must be given"),
-    "no number": (["--election-timeout", "fast"], "\"fast\" is not a whole number"),
-    "negative": (["--heartbeat-interval", "-5"], "\"-5\" is not a whole number"),
+                   "--peer-cert-file, --peer-key-file: required for"),
+    "no number": (["--election-timeout", "fast"], "\"fast\" is not a non-negative integer"),
+    "negative": (["--heartbeat-interval", "-5"], "\"-5\" is not a non-negative integer"),
     "too large": (["--heartbeat-interval", "99999999999999999999999"], "--heartbeat-interval"),
     "out of range": (["--heartbeat-interval", "0"], "is not between 1 and 10000"),
     "timeout below heartbeats": (["--heartbeat-interval", "500", "--election-timeout", "1000"],
@@ -81,7 +80,7 @@ BAD_FLAGS = {
     "no URL in the cluster": (["--name", "n1", "--initial-cluster", "n1="], "--initial-cluster"),
     "TLS flag": (["--cert-file", "c.pem"], "certificate and key must be given together"),
     "no certificate": (["--cert-file", "absent.crt", "--key-file", "absent.key"], "absent.crt"),
-    "no fsync": (["--unsafe-no-fsync"], "does not acknowledge what it has not synced"),
+    "no fsync": (["--unsafe-no-fsync"], "always synced before they are acknowledged"),
     "file missing": (["--config-file", "absent.yaml"], "absent.yaml: No such file"),
 }
 
@@ -101,10 +100,10 @@ def test_bad_environment(tmp_path):
 
 
 BAD_FILES = {
-    "unknown name": ("nmae: n1\n", "file.yaml:1: unknown name nmae; the nearest known one is name"),
+    "unknown name": ("nmae: n1\n", "file.yaml:1: unknown key nmae; did you mean name?"),
     "section": ("name: n1\nother-section:\n  cert-file: c\n", "file.yaml:"),
-    "no pair": ("# fine\n\nname\n", "file.yaml:3: not a"),
-    "bad value": ("election-timeout: soon\n", "election-timeout: \"soon\" is not a whole number"),
+    "no pair": ("# fine\n\nname\n", "file.yaml:3: expected a"),
+    "bad value": ("election-timeout: soon\n", "election-timeout: \"soon\" is not a non-negative integer"),
     "binary": ("\x00\x01\x02\n", "file.yaml:1:"),
 }
 

@@ -98,4 +98,4 @@ def test_members_and_clients_find_the_cluster(node_class, suffix, flags):
         node.stop()
         node.data_dir += ".new"
         assert node.start().wait_exit() == 2
-        assert f"--discovery-srv: the SRV records of {DOMAIN} for etcd-server: " in node.log
+        assert f"--discovery-srv: cannot use the etcd-server SRV records of {DOMAIN}: " in node.log

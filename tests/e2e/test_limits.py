@@ -165,7 +165,7 @@ def test_connections_leave_descriptors_for_the_node():
     """The journal needs new files while idle clients have all the connections that there are."""
     with Cluster(1, FAST, node_class=NodeOfFewFiles) as cluster, contextlib.ExitStack() as stack:
         node = cluster.start().nodes[0]
-        node.wait_for("few file descriptors")
+        node.wait_for("the file descriptor limit is low")
         with Rpc(node) as rpc:
             rpc.put(b"k", b"before")
             idle = [stack.enter_context(raw(node)) for _ in range(300)]

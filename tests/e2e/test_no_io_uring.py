@@ -17,7 +17,7 @@ def test_a_cluster_serves_and_keeps_what_it_acknowledged():
     with Cluster(node_class=ForbiddenNode) as cluster:
         cluster.start()
         for node in cluster.nodes:
-            assert "epoll takes its place" in node.log
+            assert "falling back to epoll" in node.log
         for i in range(20):
             etcdctl(cluster.endpoints, "put", f"key{i}", f"value{i}")
         leader = leader_of(cluster)

@@ -64,7 +64,7 @@ class Demo:
         ports = {usual: address.split(":")[1] for usual, (_, address, _) in
                  zip(("2379", "22379", "32379"), members)}
         text = re.sub(r"\b[23]?2379\b", lambda port: ports[port[0]], text)
-        leader = re.search(r"(n\d) leads", self.log.read_text())[1]
+        leader = re.search(r"(n\d) is the leader", self.log.read_text())[1]
         process = next(process for name, _, process in members if name == leader)
         return text.replace("$PWD/build", BUILD).replace("PROCESS", process)
 

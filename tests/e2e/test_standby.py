@@ -210,7 +210,7 @@ def test_another_standby_goes_on(archived, standby, other):
                .returncode == 0, "it takes no writes")
     wait_until(lambda: has_value(other, "key001", "new"), "it does not follow the new cluster")
     assert status(other)["header"]["revision"] == revision_of(standby.endpoint)
-    assert "begins again with a new copy" not in other.log
+    assert "with a new copy" not in other.log
 
 
 def test_a_planted_segment_does_not_block_a_group(archived, standbys, repository):
@@ -409,14 +409,14 @@ def test_roles_change_and_change_back(archived, standby, repository):
     for node in archived.nodes:
         wait_until(lambda n=node: has_value(n, "key001", "here"), "it does not follow")
         assert "another cluster has taken over: this member restarts as its standby" in node.log
-        assert "begins again with a new copy" not in node.log
+        assert "with a new copy" not in node.log
 
     revision = revision_of(standby.endpoint)
     said = holdfastctl(archived.endpoints, "standby", "switch", "--from", standby.endpoint)
     assert f"Switched at revision {revision}".encode() in said.stdout
     holdfastctl(archived.endpoints, "put", "key002", "back again")
     wait_until(lambda: has_value(standby, "key002", "back again"), "it does not follow")
-    assert "begins again with a new copy" not in standby.log
+    assert "with a new copy" not in standby.log
 
 
 def test_the_old_cluster_does_not_hide_the_new_one(archived, standby):
@@ -534,7 +534,7 @@ def test_the_log_that_it_needs_is_gone(archived, standby, repository):
     wait_until(lambda: has_value(standby, "key001", "newer"), "it does not follow")
     assert "it begins again with a new copy" in standby.log
     wait_until(lambda: metric(standby, "holdfast_old_data_bytes") > 0, "it forgets the old data")
-    assert "old data still takes room" in standby.log
+    assert "old data is using disk space" in standby.log
 
 
 def test_its_own_data_is_damaged(archived, standby):
@@ -542,8 +542,8 @@ def test_its_own_data_is_damaged(archived, standby):
     standby.stop()
     with open(pathlib.Path(standby.data_dir, "store", "data.mdb"), "r+b") as store:
         store.write(b"x" * 16384)
-    standby.start().wait_for("the data of this standby is damaged").wait_ready()
-    assert "this standby cannot use its data" in standby.log
+    standby.start().wait_for("the standby's data is damaged").wait_ready()
+    assert "cannot open the standby's data" in standby.log
     wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
 
 

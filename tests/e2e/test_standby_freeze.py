@@ -244,7 +244,7 @@ def test_a_base_backup_does_not_replace_a_longer_log(site):
         segment.unlink()
     standby.start()
     wait_until(lambda: "does not have the log" in status(standby), "it has found another source")
-    assert "making a new copy" not in standby.log
+    assert "creating a new copy" not in standby.log
     control(standby, "standby", "promote", "--without-archive")
     wait_until(lambda: b"kept" in control(standby, "get", "key", check=False).stdout, "its log is lost")
 

@@ -47,7 +47,7 @@ def test_roles_change_and_change_back(archived, repository):
                 writers.verify(new.nodes[0])
         wait_linked(group)
         for node in archived.nodes + group.nodes:
-            assert "begins again with a new copy" not in node.log
+            assert "with a new copy" not in node.log
 
 
 def test_a_wrong_url_is_named(archived, repository):

@@ -94,7 +94,7 @@ def test_data_is_kept_until_its_replacement_is_verified(site):
     rows = {path: path.read_bytes() for path in site.root.glob("*/*/base/*/*") if path.name != "manifest"}
     for path in rows:
         path.unlink()
-    site.standby.start().wait_for("cannot make a new copy")
+    site.standby.start().wait_for("cannot create a new copy")
     wait_until(lambda: site.read() == "old", "it does not serve its data")
     assert not site.copies()
     for path, content in rows.items():

@@ -97,7 +97,7 @@ def test_with_an_archive_and_a_standby(tmp_path):
             wait_followed(standby, cluster)
             run([HOLDFASTCTL, "backup", "drill", "--repository", url])
             standby.stop()
-            assert "begins again with a new copy" not in standby.log
+            assert "with a new copy" not in standby.log
             standby.program = NEXT
             standby.flags[-1] = cluster.peer_urls
             standby.start().wait_ready()
@@ -117,4 +117,4 @@ def test_with_an_archive_and_a_standby(tmp_path):
             assert refused.returncode != 0 and b"version" in refused.stdout + refused.stderr
             holdfastctl(standby.endpoint, "standby", "switch", "--from", cluster.endpoints)
             writers.verify(standby)
-        assert "begins again with a new copy" not in standby.log
+        assert "with a new copy" not in standby.log

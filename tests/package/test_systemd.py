@@ -84,7 +84,7 @@ def machines(debian):
 def test_a_cluster_by_the_page(machines):
     first = machines[0]
     first.sh(commands_after("**4. Start it**"))
-    wait_until(lambda: show(first, "StatusText") == "Waiting for a leader and a majority")
+    wait_until(lambda: show(first, "StatusText") == "Waiting for a leader and a quorum")
     assert show(first, "ActiveState") == "activating"
     start(machines)
     assert show(first, "StatusText") == "Serving clients"

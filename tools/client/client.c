@@ -17,7 +17,7 @@ enum { BACKOFF_MS_MIN = 10, BACKOFF_MS_MAX = 250 };
 
 struct endpoint {
     char given[CLIENT_ENDPOINT_BYTES_MAX];
-    char text[CLIENT_ENDPOINT_BYTES_MAX]; /* host and port, each ended by a NUL */
+    char text[CLIENT_ENDPOINT_BYTES_MAX]; /* host and port, each NUL-terminated */
     struct client_h2_target target;
 };
 
@@ -46,9 +46,8 @@ static void status_set(struct client_error *error, enum grpc_status code, const 
 {
     error->code = code;
     error->is_unsent = false;
-    /* A text that does not fit is cut, since it is only for people. */
     IGNORE(snprintf(error->message, sizeof error->message, "%s%s", text, detail) < 0,
-           "a cut text still says enough");
+           "a truncated message is acceptable");
 }
 
 static bool is_given(const char *text)
@@ -56,9 +55,8 @@ static bool is_given(const char *text)
     return text && text[0] != '\0';
 }
 
-/* Removes the scheme from *rest. As in etcd's client, the options decide for an endpoint without a
- * scheme. */
-static void scheme_take(char **rest, const struct client_tls *tls, bool *ret_tls, bool *ret_unix)
+/* Strips the scheme from *rest. Without a scheme, the options decide, as in etcd's client. */
+static void scheme_strip(char **rest, const struct client_tls *tls, bool *ret_tls, bool *ret_unix)
 {
     static const struct {
         const char *prefix;
@@ -142,11 +140,11 @@ static bool endpoint_init(struct client *c, struct endpoint *e, const char *give
     memcpy(e->text, given, size + 1);
     char *rest = e->text;
     bool is_tls, is_unix;
-    scheme_take(&rest, &c->options.tls, &is_tls, &is_unix);
+    scheme_strip(&rest, &c->options.tls, &is_tls, &is_unix);
     e->target.host = rest;
     if (is_unix ? rest[0] == '\0' : !host_split(e, rest)) {
         status_set(ret_error, GRPC_INVALID_ARGUMENT,
-                   "an endpoint is host:port or http://host:port, not ", given);
+                   "an endpoint must be host:port or http://host:port, not ", given);
         return false;
     }
     if (is_tls && !tls_ready(c, ret_error))
@@ -178,7 +176,7 @@ bool client_open(struct client **ret_client, const struct client_options *option
         return false;
     }
     c->options = *options;
-    c->options.endpoints = NULL; /* borrowed; the texts of `tls` are only read below, too */
+    c->options.endpoints = NULL; /* borrowed; so are the strings in `tls`, read only below */
     for (size_t i = 0; i < options->endpoint_count; i++) {
         if (!endpoint_init(c, &c->endpoints[i], options->endpoints[i], ret_error)) {
             client_close(c);
@@ -225,9 +223,9 @@ static bool client_connect(struct client *c, uint64_t deadline_ms, struct client
     return ok;
 }
 
-/* Moves on to the next endpoint. After a whole round of failures it first pauses, longer each time,
- * to let the cluster come back. False: the deadline passes before the next attempt. */
-static bool client_move_on(struct client *c, uint64_t deadline_ms)
+/* Switches to the next endpoint. After a full round of failures, backs off exponentially first.
+ * Returns false if the deadline passes before the next attempt. */
+static bool client_next_endpoint(struct client *c, uint64_t deadline_ms)
 {
     client_h2_close(c->h2);
     c->h2 = NULL;
@@ -240,13 +238,13 @@ static bool client_move_on(struct client *c, uint64_t deadline_ms)
         return false;
     uint64_t left_ms = deadline_ms - now_ms;
     uint64_t wait_ms = c->backoff_ms < left_ms ? c->backoff_ms : left_ms;
-    IGNORE(poll(NULL, 0, (int)wait_ms) < 0, "an interrupted pause is a shorter pause");
+    IGNORE(poll(NULL, 0, (int)wait_ms) < 0, "an interrupted sleep is only shorter");
     c->backoff_ms = c->backoff_ms * 2 < BACKOFF_MS_MAX ? c->backoff_ms * 2 : BACKOFF_MS_MAX;
     return client_now_ms() < deadline_ms;
 }
 
-static bool call_may_repeat(const struct client_method *method,
-                            const struct client_h2_result *result)
+static bool call_may_retry(const struct client_method *method,
+                           const struct client_h2_result *result)
 {
     if (result->error.code != GRPC_UNAVAILABLE)
         return false;
@@ -285,26 +283,26 @@ static bool client_call_packed(struct client *c, const struct client_method *met
     struct client_error cause = { .message = "" };
     for (size_t failures = 0;; failures++) {
         client_attempt(c, method, request, deadline_ms, ret_result);
-        /* The deadline cuts the last attempt off: its error does not say what is wrong. But the
-         * earlier cause would hide that a write may have been made. */
+        /* A timeout of the last attempt says nothing about the real problem, so report the earlier
+         * cause. Not for a write, since that would hide that it may have taken effect. */
         if (ret_result->error.code == GRPC_DEADLINE_EXCEEDED && method->reads_only &&
             failures >= c->options.endpoint_count)
             break;
-        if (!call_may_repeat(method, ret_result))
+        if (!call_may_retry(method, ret_result))
             return ret_result->error.code == GRPC_OK;
         if (failures == 0 || client_now_ms() < deadline_ms) {
             memcpy(name, client_endpoint(c), sizeof name);
             cause = ret_result->error;
         }
-        if (!client_move_on(c, deadline_ms))
+        if (!client_next_endpoint(c, deadline_ms))
             break;
     }
-    /* An error from the server itself is returned as it is. Otherwise the error is etcd's text
-     * for a missed deadline, followed by the cause. */
+    /* Return an error from the server unchanged. Otherwise use etcd's text for a missed deadline,
+     * followed by the cause. */
     if (!ret_result->from_server) {
         IGNORE(snprintf(ret_result->error.message, sizeof ret_result->error.message,
                         "context deadline exceeded: %s: %.400s", name, cause.message) < 0,
-               "a cut text still says enough");
+               "a truncated message is acceptable");
         ret_result->error.code = GRPC_DEADLINE_EXCEEDED;
     }
     return false;
@@ -366,13 +364,13 @@ bool client_log_in(struct client *c, const char *user, const char *password,
     c->password = password;
     if (client_renew_token(c, ret_error))
         return true;
-    /* When authentication is off, a user name has no effect and is accepted. */
+    /* If authentication is disabled, the credentials are ignored. */
     return strcmp(ret_error->message, "etcdserver: authentication is not enabled") == 0;
 }
 
-/* Without a token, because the last log-in failed or because there were no users then, the server
- * misses the name. When users or roles have changed since, it may refuse the old token. */
-static bool lacks_token(const struct client *c, const struct client_error *error)
+/* Returns whether the error calls for a new login. Either there is no token, because the last login
+ * failed or authentication was disabled then, or the token is no longer valid. */
+static bool needs_login(const struct client *c, const struct client_error *error)
 {
     return c->user != NULL &&
            (strcmp(error->message, "etcdserver: invalid auth token") == 0 ||
@@ -386,7 +384,7 @@ bool client_call(struct client *c, const struct client_method *method,
 {
     if (client_call_once(c, method, request, ret_response, ret_error))
         return true;
-    return lacks_token(c, ret_error) && client_renew_token(c, ret_error) &&
+    return needs_login(c, ret_error) && client_renew_token(c, ret_error) &&
            client_call_once(c, method, request, ret_response, ret_error);
 }
 
@@ -397,7 +395,7 @@ bool client_give_connection(struct client *c, struct client_h2 **ret_h2, const c
     c->backoff_ms = BACKOFF_MS_MIN;
     c->failed_in_round = 0;
     while (!client_connect(c, deadline_ms, ret_error)) {
-        if (!client_move_on(c, deadline_ms))
+        if (!client_next_endpoint(c, deadline_ms))
             return false;
     }
     *ret_h2 = c->h2;

@@ -1,4 +1,4 @@
-/* client_internal.h: the parts of a client that the streams opened with it use. */
+/* client_internal.h: the parts of a client that stream.c needs. */
 #ifndef TOOLS_CLIENT_CLIENT_INTERNAL_H
 #define TOOLS_CLIENT_CLIENT_INTERNAL_H
 
@@ -7,8 +7,8 @@
 
 struct client_h2;
 
-/* Connects to an endpoint that answers, and gives the connection to the caller. The token belongs
- * to the client, is valid until its next call, and may be NULL. */
+/* Connects to a reachable endpoint and hands the connection to the caller. The token, which may be
+ * NULL, belongs to the client and is valid until its next call. */
 bool client_give_connection(struct client *c, struct client_h2 **ret_h2, const char **ret_token,
                             struct client_error *ret_error) MUST_USE;
 

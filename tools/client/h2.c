@@ -57,8 +57,8 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     return 0;
 }
 
-/* Makes room for `more` bytes of messages: the largest message and the bytes that one read may add
- * after it. */
+/* Reserves `more` bytes in the response buffer, which may hold the largest message plus one
+ * read. */
 static bool response_reserve(struct client_h2 *h2, size_t more)
 {
     struct call *call = &h2->call;
@@ -115,7 +115,7 @@ void client_error_set(struct client_error *error, enum grpc_status code, const c
 {
     error->code = code;
     IGNORE(snprintf(error->message, sizeof error->message, "%s", text) < 0,
-           "a cut text still says enough");
+           "a truncated message is acceptable");
 }
 
 static int wait_ms(uint64_t deadline_ms)
@@ -201,19 +201,19 @@ static int target_connect(const struct client_h2_target *target, uint64_t deadli
     return fd;
 }
 
-static bool shake_hands(struct client_socket *s, uint64_t deadline_ms,
-                        struct client_error *ret_error)
+static bool tls_handshake(struct client_socket *s, uint64_t deadline_ms,
+                          struct client_error *ret_error)
 {
-    enum wire_handshake greeting = client_socket_greet(s);
-    while (greeting == WIRE_HANDSHAKE_PENDING && client_socket_wait(s->fd, POLLIN, deadline_ms))
-        greeting = client_socket_greet(s);
-    if (greeting == WIRE_HANDSHAKE_DONE)
+    enum wire_handshake handshake = client_socket_greet(s);
+    while (handshake == WIRE_HANDSHAKE_PENDING && client_socket_wait(s->fd, POLLIN, deadline_ms))
+        handshake = client_socket_greet(s);
+    if (handshake == WIRE_HANDSHAKE_DONE)
         return true;
     const char *why = client_socket_why(s);
     char text[CLIENT_ERROR_BYTES_MAX];
     IGNORE(snprintf(text, sizeof text, "TLS handshake: %s",
-                    why[0] ? why : "the server does not answer in TLS") < 0,
-           "a cut text still says enough");
+                    why[0] ? why : "the server did not respond with TLS") < 0,
+           "a truncated message is acceptable");
     client_error_set(ret_error, GRPC_UNAVAILABLE, text);
     return false;
 }
@@ -242,8 +242,8 @@ static bool session_open(struct client_h2 *h2)
 
 static bool authority_set(struct client_h2 *h2, const struct client_h2_target *target)
 {
-    const char *shape = strchr(target->host, ':') != NULL ? "[%s]:%s" : "%s:%s";
-    int size = target->port ? snprintf(h2->authority, sizeof h2->authority, shape, target->host,
+    const char *format = strchr(target->host, ':') != NULL ? "[%s]:%s" : "%s:%s";
+    int size = target->port ? snprintf(h2->authority, sizeof h2->authority, format, target->host,
                                        target->port)
                             : snprintf(h2->authority, sizeof h2->authority, "localhost");
     return size > 0 && (size_t)size < sizeof h2->authority;
@@ -253,7 +253,7 @@ static bool connection_open(struct client_h2 *h2, const struct client_h2_target 
                             uint64_t deadline_ms, struct client_error *ret_error)
 {
     if (!authority_set(h2, target)) {
-        client_error_set(ret_error, GRPC_INVALID_ARGUMENT, "the host's name is too long");
+        client_error_set(ret_error, GRPC_INVALID_ARGUMENT, "the host name is too long");
         return false;
     }
     int fd = target_connect(target, deadline_ms, ret_error);
@@ -264,7 +264,7 @@ static bool connection_open(struct client_h2 *h2, const struct client_h2_target 
         client_error_set(ret_error, GRPC_RESOURCE_EXHAUSTED, "out of memory");
         return false;
     }
-    return shake_hands(&h2->socket, deadline_ms, ret_error);
+    return tls_handshake(&h2->socket, deadline_ms, ret_error);
 }
 
 bool client_h2_open(struct client_h2 **ret_h2, const struct client_h2_target *target,
@@ -299,7 +299,7 @@ void client_h2_close(struct client_h2 *h2)
     free(h2);
 }
 
-/* ---- moving bytes ---- */
+/* ---- I/O ---- */
 
 static void h2_fail(struct client_h2 *h2, int socket_errno)
 {
@@ -308,7 +308,6 @@ static void h2_fail(struct client_h2 *h2, int socket_errno)
     h2->socket_errno = socket_errno;
 }
 
-/* Writes nghttp2's bytes until there are no more or the socket accepts no more. */
 void client_h2_flush(struct client_h2 *h2)
 {
     while (!h2->has_ended && !h2->cannot_send) {
@@ -324,7 +323,7 @@ void client_h2_flush(struct client_h2 *h2)
         if (sent < 0 && errno == EINTR)
             continue;
         if (sent < 0 && errno != EAGAIN) {
-            /* Keep reading: the server may have answered before it closed. */
+            /* Keep reading: the server may have responded before it closed. */
             h2->broken = true;
             h2->cannot_send = true;
             h2->out_bytes = 0;
@@ -336,8 +335,8 @@ void client_h2_flush(struct client_h2 *h2)
     }
 }
 
-/* Reads what has arrived, up to the end of the call or its next message. mem_recv does not touch
- * the bytes that mem_send returned, so some of those may still wait for the socket. */
+/* Reads available input, up to the end of the call or its next message. mem_recv leaves the bytes
+ * from mem_send intact, so some of them may still be unsent. */
 void client_h2_read(struct client_h2 *h2)
 {
     uint8_t buffer[READ_BYTES];
@@ -355,7 +354,7 @@ void client_h2_read(struct client_h2 *h2)
             return;
         }
         if (nghttp2_session_mem_recv(h2->session, buffer, (size_t)got) < 0) {
-            client_h2_flush(h2); /* send the GOAWAY that says what was wrong */
+            client_h2_flush(h2); /* send the GOAWAY that reports the error */
             h2_fail(h2, EPROTO);
         }
         if (h2->call.closed || client_h2_has_message(h2))

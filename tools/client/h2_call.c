@@ -143,8 +143,8 @@ static bool message_take(struct client_h2 *h2, struct slice *ret_message)
     return true;
 }
 
-/* Waits until the socket can send or receive, and moves the bytes. */
-static bool bytes_move(struct client_h2 *h2, uint64_t deadline_ms)
+/* Waits until the socket is ready, then reads and writes what it can. */
+static bool socket_pump(struct client_h2 *h2, uint64_t deadline_ms)
 {
     bool wants_out =
         !h2->cannot_send && (h2->out_bytes > 0 || nghttp2_session_want_write(h2->session));
@@ -162,7 +162,7 @@ bool client_h2_receive(struct client_h2 *h2, uint64_t deadline_ms, struct slice 
     for (;;) {
         if (message_take(h2, ret_message))
             return true;
-        if (client_h2_has_ended(h2) || !bytes_move(h2, deadline_ms))
+        if (client_h2_has_ended(h2) || !socket_pump(h2, deadline_ms))
             return false;
     }
 }
@@ -177,7 +177,7 @@ int client_h2_fd(const struct client_h2 *h2)
     return h2->socket.fd;
 }
 
-/* ---- the end ---- */
+/* ---- completion ---- */
 
 static enum grpc_status status_of_http(int http_status)
 {
@@ -195,7 +195,7 @@ static enum grpc_status status_of_http(int http_status)
     case 503:
     case 504:
         return GRPC_UNAVAILABLE;
-    default: /* the number comes from the server, so it may be any */
+    default: /* the server may send any status */
         return GRPC_UNKNOWN;
     }
 }
@@ -227,7 +227,7 @@ static void call_finish_closed(struct client_h2 *h2, struct client_h2_result *re
                          call->grpc_message);
     } else if (call->http_status > 0 && call->http_status != 200) {
         client_error_set(&result->error, status_of_http(call->http_status),
-                         "the endpoint answered, but not as a gRPC server");
+                         "the endpoint responded, but is not a gRPC server");
     } else {
         client_error_set(&result->error, GRPC_UNAVAILABLE, "the server ended the stream early");
         result->reached_server = !call_was_refused(h2);
@@ -242,8 +242,8 @@ static void call_finish_lost(struct client_h2 *h2, struct client_h2_result *resu
         why = h2->socket_errno == 0 ? "closed by the server" : strerror(h2->socket_errno);
     result->error.code = GRPC_UNAVAILABLE;
     IGNORE(snprintf(result->error.message, sizeof result->error.message,
-                    "the connection was lost before the answer (%s)", why) < 0,
-           "a cut text still says enough");
+                    "the connection was lost before the response arrived (%s)", why) < 0,
+           "a truncated message is acceptable");
 }
 
 void client_h2_finish(struct client_h2 *h2, struct client_h2_result *ret_result)
@@ -265,12 +265,13 @@ static void message_check(const struct client_h2 *h2, struct slice message,
                           struct client_h2_result *result)
 {
     if (message.data == NULL && h2->response.size == 0)
-        client_error_set(&result->error, GRPC_INTERNAL, "the server answered OK without a message");
+        client_error_set(&result->error, GRPC_INTERNAL, "the server returned OK without a message");
     else if (message.data == NULL || h2->call.taken_bytes != h2->response.size)
-        client_error_set(&result->error, GRPC_INTERNAL, "the server's message has a wrong length");
+        client_error_set(&result->error, GRPC_INTERNAL,
+                         "the server's message has the wrong length");
     else if (message.data[-CLIENT_FRAME_HEADER_BYTES] != 0)
         client_error_set(&result->error, GRPC_INTERNAL,
-                         "the server's message is compressed, unasked");
+                         "the server's message is unexpectedly compressed");
     else
         result->message = message;
 }
@@ -280,7 +281,7 @@ void client_h2_call(struct client_h2 *h2, const struct client_h2_request *reques
 {
     if (!client_h2_begin(h2, request)) {
         *ret_result = (struct client_h2_result){ 0 };
-        client_error_set(&ret_result->error, GRPC_UNAVAILABLE, "no stream could be opened");
+        client_error_set(&ret_result->error, GRPC_UNAVAILABLE, "cannot open a stream");
         return;
     }
     if (!client_h2_send(h2, message, true)) {
@@ -290,8 +291,9 @@ void client_h2_call(struct client_h2 *h2, const struct client_h2_request *reques
         return;
     }
     struct slice response = { 0 };
-    IGNORE(client_h2_receive(h2, request->deadline_ms, &response), "the status says the same");
-    while (!client_h2_has_ended(h2) && bytes_move(h2, request->deadline_ms))
+    IGNORE(client_h2_receive(h2, request->deadline_ms, &response),
+           "the status reports any failure");
+    while (!client_h2_has_ended(h2) && socket_pump(h2, request->deadline_ms))
         continue;
     client_h2_finish(h2, ret_result);
     if (ret_result->error.code == GRPC_OK)

@@ -1,4 +1,4 @@
-/* h2_internal.h: shared by h2.c (the connection and its bytes) and h2_call.c (a call on it). */
+/* h2_internal.h: shared by h2.c (the connection and its I/O) and h2_call.c (a call on it). */
 #ifndef TOOLS_CLIENT_H2_INTERNAL_H
 #define TOOLS_CLIENT_H2_INTERNAL_H
 
@@ -12,14 +12,14 @@ enum {
     CLIENT_AUTHORITY_BYTES_MAX = 320,
 };
 
-/* One call. It lives in the connection, since nghttp2's callbacks find it there. */
+/* One call. It is embedded in the connection, where nghttp2's callbacks find it. */
 struct call {
     int32_t stream_id;          /* 0: no stream */
     size_t sent_bytes;          /* of client_h2.request */
     bool request_ends;          /* the request is complete */
     bool is_deferred;           /* nghttp2 waits for more request bytes */
     uint64_t receive_bytes_max; /* for one message */
-    size_t taken_bytes;         /* of client_h2.response, by the caller */
+    size_t taken_bytes;         /* of client_h2.response, consumed by the caller */
     int http_status;
     int grpc_status; /* -1: none received */
     bool too_large;
@@ -33,7 +33,7 @@ struct client_h2 {
     struct client_socket socket;
     bool is_secure;
     nghttp2_session *session;
-    bool broken; /* the connection takes no more calls */
+    bool broken; /* the connection accepts no more calls */
     bool cannot_send;
     bool has_ended; /* the peer closed, or the socket failed */
     int socket_errno;
@@ -48,14 +48,14 @@ struct client_h2 {
 
 void client_error_set(struct client_error *error, enum grpc_status code, const char *text);
 
-/* False: the deadline passed first. */
+/* Returns false if the deadline passes first. */
 bool client_socket_wait(int fd, short events, uint64_t deadline_ms);
 
-/* Writes nghttp2's bytes until there are no more or the socket accepts no more. */
+/* Writes nghttp2's pending output until none is left or the socket would block. */
 void client_h2_flush(struct client_h2 *h2);
 void client_h2_read(struct client_h2 *h2);
 
-/* Whether a whole message waits to be taken, or a message that is too large has begun. */
+/* Returns whether a complete message, or the header of an oversized one, is buffered. */
 bool client_h2_has_message(const struct client_h2 *h2);
 
 #endif

@@ -1,4 +1,4 @@
-/* methods.h: the RPCs that the client knows, one per row. */
+/* methods.h: the table of RPCs that the client supports. */
 #ifndef TOOLS_CLIENT_METHODS_H
 #define TOOLS_CLIENT_METHODS_H
 
@@ -9,13 +9,13 @@ struct client_method {
     const char *path;
     const ProtobufCMessageDescriptor *request;
     const ProtobufCMessageDescriptor *response;
-    bool reads_only; /* safe to repeat after any failure */
+    bool reads_only; /* safe to retry after any failure */
 };
 
-/* It shares the request type of a range, so it has no row of its own. */
+/* Not in the table, because it shares its request type with Range. */
 extern const struct client_method client_kv_range_stream;
 
-/* The columns: name, path, common prefix of the request and response types, reads_only. */
+/* Columns: name, path, common prefix of the request and response types, reads_only. */
 #define CLIENT_METHODS(X)                                                                          \
     X(kv_range, "etcdserverpb.KV/Range", etcdserverpb__range_, true)                               \
     X(kv_put, "etcdserverpb.KV/Put", etcdserverpb__put_, false)                                    \

@@ -12,6 +12,6 @@ struct slice secret_take(struct slice text, char mark)
     if (!copy)
         return text;
     secret += mark != '\0';
-    memset((char *)(uintptr_t)secret, 0, strlen(secret)); /* main may change its arguments */
+    memset((char *)(uintptr_t)secret, 0, strlen(secret)); /* argv is writable */
     return slice_of(copy, text.size);
 }

@@ -1,14 +1,14 @@
-/* secret.h: takes passwords off the command line, which `ps` shows to everybody on the machine.
+/* secret.h: removes passwords from the command line, where `ps` would show them to all users.
  *
- * Owner:    copies live as long as the program.
- * Errors:   without memory for a copy, the password stays where it is. */
+ * Owner:    copies live until the program exits.
+ * Errors:   if there is no memory for a copy, the password is left in place. */
 #ifndef TOOLS_CLIENT_SECRET_H
 #define TOOLS_CLIENT_SECRET_H
 
 #include "base/slice.h"
 
-/* The text is an argument of main, with its NUL. Returns a copy, and blanks the original behind the
- * first `mark`; 0: all of it. */
+/* Returns a copy of `text`, a NUL-terminated argument of main, and blanks the original after the
+ * first `mark`, or entirely if `mark` is 0. */
 struct slice secret_take(struct slice text, char mark);
 
 #endif

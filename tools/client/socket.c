@@ -7,7 +7,7 @@
 
 #include "base/buffer.h"
 
-enum { RECORD_BYTES = 16 << 10, PIECE_BYTES = 64 << 10 };
+enum { RECORD_BYTES = 16 << 10, CHUNK_BYTES = 64 << 10 };
 
 bool client_socket_open(struct client_socket *s, int fd, struct wire_filter *filter,
                         const char *host)
@@ -30,7 +30,7 @@ void client_socket_close(struct client_socket *s)
     *s = (struct client_socket){ .fd = -1 };
 }
 
-/* False: errno is set. */
+/* Returns false with errno set on failure. */
 static bool out_flush(struct client_socket *s)
 {
     while (s->out_sent < s->out.size) {
@@ -54,7 +54,7 @@ static bool out_load(struct client_socket *s)
 }
 
 /* Reads from the socket into the filter. Returns the same as recv(2). */
-static ssize_t take_more(struct client_socket *s)
+static ssize_t read_more(struct client_socket *s)
 {
     uint8_t bytes[RECORD_BYTES];
     ssize_t size = recv(s->fd, bytes, sizeof bytes, 0);
@@ -70,13 +70,13 @@ enum wire_handshake client_socket_greet(struct client_socket *s)
     if (!s->state)
         return WIRE_HANDSHAKE_DONE;
     for (;;) {
-        enum wire_handshake greeting = s->ops->handshake(s->state);
-        /* A handshake fits into any socket's send buffer. */
+        enum wire_handshake handshake_state = s->ops->handshake(s->state);
+        /* A handshake fits in any socket's send buffer. */
         if (!out_load(s))
             return WIRE_HANDSHAKE_FAILED;
-        if (greeting != WIRE_HANDSHAKE_PENDING)
-            return greeting;
-        ssize_t size = take_more(s);
+        if (handshake_state != WIRE_HANDSHAKE_PENDING)
+            return handshake_state;
+        ssize_t size = read_more(s);
         if (size < 0 && (errno == EAGAIN || errno == EINTR))
             return WIRE_HANDSHAKE_PENDING;
         if (size <= 0)
@@ -96,12 +96,12 @@ ssize_t client_socket_send(struct client_socket *s, const void *bytes, size_t si
     if (!out_flush(s))
         return -1;
     if (s->accepted == 0) {
-        size_t piece = size < PIECE_BYTES ? size : PIECE_BYTES;
-        if (!s->ops->write(s->state, slice_of(bytes, piece))) {
+        size_t chunk = size < CHUNK_BYTES ? size : CHUNK_BYTES;
+        if (!s->ops->write(s->state, slice_of(bytes, chunk))) {
             errno = EPROTO;
             return -1;
         }
-        s->accepted = piece;
+        s->accepted = chunk;
         if (!out_load(s))
             return -1;
     }
@@ -123,7 +123,7 @@ ssize_t client_socket_recv(struct client_socket *s, void *to, size_t size)
             return got == -ESHUTDOWN ? 0 : -1;
         }
         s->is_drained = true;
-        ssize_t taken = take_more(s);
+        ssize_t taken = read_more(s);
         if (taken <= 0)
             return taken;
         s->is_drained = false;

@@ -1,10 +1,10 @@
-/* stream.h: a call with many messages each way, on its own connection.
+/* stream.h: a streaming call on its own connection.
  *
- * Owner:    the caller closes it, which cancels a call that has not ended. The client is needed
- *           only to open it.
+ * Owner:    the caller. Closing the stream cancels a call in progress. The client is needed only to
+ *           open it.
  * Thread:   one at a time.
- * Bounds:   one message of the client's receive_bytes_max; later ones wait in the socket.
- * Errors:   as for a call, in struct client_error, once the stream has ended. */
+ * Bounds:   buffers one message of up to receive_bytes_max; later ones wait in the socket.
+ * Errors:   in struct client_error, as for a unary call, once the stream has ended. */
 #ifndef TOOLS_CLIENT_STREAM_H
 #define TOOLS_CLIENT_STREAM_H
 
@@ -15,28 +15,28 @@ struct client_stream;
 
 enum client_stream_event {
     CLIENT_STREAM_MESSAGE,
-    CLIENT_STREAM_QUIET, /* no message came by the deadline */
-    CLIENT_STREAM_ENDED, /* the error says why; GRPC_OK: the stream ended normally */
+    CLIENT_STREAM_QUIET, /* no message arrived by the deadline */
+    CLIENT_STREAM_ENDED, /* see the error; GRPC_OK: the stream ended normally */
 };
 
-/* Connects with the client's time-outs and endpoints. The stream itself has no deadline. */
+/* Connects using the client's timeouts and endpoints. The stream itself has no deadline. */
 bool client_stream_open(struct client *c, const struct client_method *method,
                         struct client_stream **ret_stream, struct client_error *ret_error) MUST_USE;
 
-void client_stream_close(struct client_stream *s); /* NULL is fine */
+void client_stream_close(struct client_stream *s); /* accepts NULL */
 
-/* is_last: nothing more will be sent. False: the stream has ended, or out of memory;
- * client_stream_next says which. */
+/* Sends a message; is_last closes the request. Returns false if the stream has ended or if out of
+ * memory; client_stream_next tells which. */
 bool client_stream_send(struct client_stream *s, const ProtobufCMessage *message, bool is_last);
 
-/* The response belongs to the caller, as with client_call. deadline_ms UINT64_MAX: waits without
- * limit. */
+/* Waits for the next response, indefinitely if deadline_ms is UINT64_MAX. The response belongs to
+ * the caller, as with client_call. */
 enum client_stream_event client_stream_next(struct client_stream *s, uint64_t deadline_ms,
                                             ProtobufCMessage **ret_response,
                                             struct client_error *ret_error);
 
-/* The socket, for polling it together with others. Messages may already have been read from it. So
- * before polling, call client_stream_next with deadline 0 until it returns CLIENT_STREAM_QUIET. */
+/* Returns the socket, for polling. Messages may already be buffered, so before polling, call
+ * client_stream_next with deadline 0 until it returns CLIENT_STREAM_QUIET. */
 int client_stream_fd(const struct client_stream *s);
 
 #endif

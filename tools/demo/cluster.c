@@ -5,21 +5,21 @@
 #include "tools/client/client.h"
 #include "tools/demo/demo.h"
 
-/* A killed node stays away long enough for the user to see that the others go on. */
+/* A killed node stays down long enough for the user to see that the others keep serving. */
 enum { LOST_MS = 10000 };
 
-static const uint16_t usual_ports[DEMO_NODE_COUNT] = { 2379, 22379, 32379 };
+static const uint16_t default_ports[DEMO_NODE_COUNT] = { 2379, 22379, 32379 };
 
-static void introduce(const struct demo_nodes *nodes, const struct demo_node *leader)
+static void print_overview(const struct demo_nodes *nodes, const struct demo_node *leader)
 {
     for (size_t i = 0; i < DEMO_NODE_COUNT; i++) {
         const struct demo_node *node = &nodes->items[i];
         demo_say(DEMO_PLAIN, "%s  http://%s  process %d  log: %s", node->name, node->endpoint,
                  (int)node->pid, node->log_path);
-        if (node->client_port != usual_ports[i])
-            demo_say(DEMO_BOLD, "    port %u was taken", usual_ports[i]);
+        if (node->client_port != default_ports[i])
+            demo_say(DEMO_BOLD, "    port %u was in use", default_ports[i]);
     }
-    demo_say(DEMO_GOOD, "%s leads. Try:", leader->name);
+    demo_say(DEMO_GOOD, "%s is the leader. Try:", leader->name);
     printf("\n    export ETCDCTL_ENDPOINTS=%s,%s,%s\n", nodes->items[0].endpoint,
            nodes->items[1].endpoint, nodes->items[2].endpoint);
     /* holdfastctl is next to holdfastd in the build directory. */
@@ -28,18 +28,19 @@ static void introduce(const struct demo_nodes *nodes, const struct demo_node *le
     bool is_ours =
         size >= strlen(daemon) && strcmp(nodes->server + size - strlen(daemon), daemon) == 0;
     const char *ctl = is_ours ? "build/holdfastctl" : "etcdctl";
-    printf("    %s put greeting hello && %s get greeting\n    %s endpoint status -w table\n\n"
-           "Kill a node with kill -9, and the others go on. Ctrl-C stops all three.\n",
+    printf("    %s put greeting hello && %s get greeting\n"
+           "    %s endpoint status -w table\n\n"
+           "Kill a node with kill -9, and the others keep serving. Ctrl-C stops all three.\n",
            ctl, ctl, ctl);
     fflush(stdout);
 }
 
-/* Starts a node again that the user killed, LOST_MS after its end. `lost_ms`: when it was found
- * dead, or 0. False: it cannot be started. */
-static bool revive(struct demo_nodes *nodes, struct demo_node *node, uint64_t *lost_ms)
+/* Restarts a node LOST_MS after the user killed it. *lost_ms is when it was found dead, or 0.
+ * Returns false if it cannot be started. */
+static bool restart_if_due(struct demo_nodes *nodes, struct demo_node *node, uint64_t *lost_ms)
 {
     if (node->pid != 0 && !demo_node_is_alive(node)) {
-        demo_say(DEMO_BAD, "%s is gone; the others go on, and it starts again in %d seconds",
+        demo_say(DEMO_BAD, "%s is down; the others keep serving, and it restarts in %d seconds",
                  node->name, LOST_MS / 1000);
         *lost_ms = client_now_ms();
     }
@@ -47,7 +48,7 @@ static bool revive(struct demo_nodes *nodes, struct demo_node *node, uint64_t *l
         return true;
     if (!demo_node_start(nodes, node))
         return false;
-    demo_say(DEMO_GOOD, "%s runs again as process %d", node->name, (int)node->pid);
+    demo_say(DEMO_GOOD, "%s restarted as process %d", node->name, (int)node->pid);
     return true;
 }
 
@@ -61,10 +62,10 @@ int demo_cluster_run(struct demo_nodes *nodes)
     struct demo_node *leader = demo_wait_ready(nodes, &term);
     if (leader == NULL)
         return demo_is_interrupted() ? EXIT_SUCCESS : EXIT_FAILURE;
-    introduce(nodes, leader);
+    print_overview(nodes, leader);
     while (!demo_is_interrupted()) {
         for (size_t i = 0; i < DEMO_NODE_COUNT; i++) {
-            if (!revive(nodes, &nodes->items[i], &lost_ms[i]))
+            if (!restart_if_due(nodes, &nodes->items[i], &lost_ms[i]))
                 return EXIT_FAILURE;
         }
         demo_wait_signal();

@@ -1,7 +1,7 @@
 /* demo.h: the two modes of holdfast-demo, and its output.
  *
- * Thread: the main one.
- * Errors: an exit code; the cause has been printed. */
+ * Thread: the main thread.
+ * Errors: an exit code, after printing the cause. */
 #ifndef TOOLS_DEMO_DEMO_H
 #define TOOLS_DEMO_DEMO_H
 
@@ -9,28 +9,28 @@
 
 #include "tools/demo/node.h"
 
-/* Runs three nodes, kills the leader and then a follower with kill -9 under load, and checks the
- * data. Returns 0 when all checks held. */
+/* Runs three nodes under load, kills the leader and then a follower with kill -9, and verifies the
+ * data. Returns 0 if all checks pass. */
 int demo_story_run(struct demo_nodes *nodes);
 
 /* Runs three nodes until Ctrl-C. */
 int demo_cluster_run(struct demo_nodes *nodes);
 
-/* Whether Ctrl-C or SIGTERM came. */
+/* Returns whether SIGINT or SIGTERM was received. */
 bool demo_is_interrupted(void);
 
-/* Pauses between two checks of a changing state. A signal ends the pause early. */
+/* Sleeps for one polling interval, or until a signal arrives. */
 void demo_poll_pause(void);
 
-/* Waits for one second, or until Ctrl-C, SIGTERM or the end of a node. */
+/* Waits for one second, or until SIGINT, SIGTERM or the exit of a node. */
 void demo_wait_signal(void);
 
 enum demo_mood { DEMO_PLAIN, DEMO_BOLD, DEMO_GOOD, DEMO_BAD };
 
-/* Prints one line with the time since the start. Colours are used only on a terminal. */
+/* Prints a line, prefixed with the elapsed time. Colours are used only on a terminal. */
 void demo_say(enum demo_mood mood, const char *format, ...) PRINTF_FORMAT(2, 3);
 
-/* Waits until every node answers and one of them leads. */
+/* Waits until every node responds, and returns the leader. */
 struct demo_node *demo_wait_ready(struct demo_nodes *nodes, uint64_t *ret_term);
 
 #endif

@@ -14,7 +14,7 @@
 enum {
     KEY_BYTES_MAX = 32,
     VALUE_BYTES_MAX = 64,
-    /* Short, so that a write lost with its leader does not hide that other writes succeed again. */
+    /* Short, so that a write lost with its leader does not hide how quickly writes resume. */
     WRITE_TIMEOUT_MS = 400,
     READ_TIMEOUT_MS = 10000,
     PAGE_KEYS = 1000,
@@ -32,15 +32,15 @@ static uint64_t now_us(void)
 
 static void key_format(char *ret_key, uint32_t writer, uint32_t number)
 {
-    int made = snprintf(ret_key, KEY_BYTES_MAX, "demo/%" PRIu32 "/%08" PRIu32, writer, number);
-    ASSERT(made > 0 && made < KEY_BYTES_MAX);
+    int size = snprintf(ret_key, KEY_BYTES_MAX, "demo/%" PRIu32 "/%08" PRIu32, writer, number);
+    ASSERT(size > 0 && size < KEY_BYTES_MAX);
 }
 
 static void value_format(char *ret_value, uint32_t writer, uint32_t number)
 {
-    int made = snprintf(ret_value, VALUE_BYTES_MAX, "write %" PRIu32 " of writer %" PRIu32, number,
+    int size = snprintf(ret_value, VALUE_BYTES_MAX, "write %" PRIu32 " of writer %" PRIu32, number,
                         writer);
-    ASSERT(made > 0 && made < VALUE_BYTES_MAX);
+    ASSERT(size > 0 && size < VALUE_BYTES_MAX);
 }
 
 static ProtobufCBinaryData pb_of_text(const char *text)
@@ -87,7 +87,7 @@ static bool write_one(struct client *client, uint32_t writer, uint32_t number)
     return true;
 }
 
-/* Counts one outcome. False: the writer must stop. */
+/* Counts one outcome. Returns false if the writer must stop. */
 static bool outcome_count(struct demo_load *load, bool acknowledged)
 {
     pthread_mutex_lock(&load->lock);
@@ -100,9 +100,9 @@ static bool outcome_count(struct demo_load *load, bool acknowledged)
     } else {
         load->unknown_count++;
     }
-    bool goes_on = !load->stops;
+    bool continues = !load->stops;
     pthread_mutex_unlock(&load->lock);
-    return goes_on;
+    return continues;
 }
 
 static void *writer_run(void *argument)
@@ -113,7 +113,7 @@ static void *writer_run(void *argument)
     if (client == NULL)
         return NULL;
     for (uint32_t number = 0; number < DEMO_WRITE_COUNT_MAX; number++) {
-        /* A failed write is not repeated, since it may have taken effect. The next write uses
+        /* A failed write is not retried, since it may have taken effect. The next write uses
          * another key, so each acknowledgement stands for exactly one write. */
         bool acknowledged = write_one(client, w->id, number);
         w->acknowledged[number] = acknowledged;
@@ -214,7 +214,7 @@ static void found_note(struct demo_found *found, const struct demo_load *load,
         slice_equal(slice_of(kv->value.data, kv->value.len), slice_of_text(value));
 }
 
-/* Reads the writers' keys page by page. Each page begins after the last key of the previous one. */
+/* Reads the writers' keys with pagination. */
 static bool found_read(struct demo_found *found, const struct demo_load *load,
                        struct client *client, int64_t revision)
 {
@@ -229,7 +229,7 @@ static bool found_read(struct demo_found *found, const struct demo_load *load,
         request.range_end = pb_of_text(key_end);
         request.limit = PAGE_KEYS;
         request.revision = revision;
-        request.serializable = true; /* read this node's own state without asking the others */
+        request.serializable = true; /* read only this node's local state */
         if (!client_call(client, &client_kv_range, &request.base, &response, &error)) {
             fprintf(stderr, "demo: reading from %s: %s\n", client_endpoint(client), error.message);
             return false;

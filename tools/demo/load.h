@@ -1,9 +1,9 @@
-/* load.h: writers that record which writes were acknowledged, and the check of the data afterwards.
+/* load.h: writers that record which writes were acknowledged, and a final check of the data.
  *
- * Owner:    demo_load_start's writers run until demo_load_stop; the record lives until
+ * Owner:    the writers run from demo_load_start to demo_load_stop; their records live until
  *           demo_load_done.
  * Thread:   one per writer; the functions here are for the main thread.
- * Bounds:   DEMO_WRITE_COUNT_MAX writes per writer, which then ends. */
+ * Bounds:   each writer stops after DEMO_WRITE_COUNT_MAX writes. */
 #ifndef TOOLS_DEMO_LOAD_H
 #define TOOLS_DEMO_LOAD_H
 
@@ -22,8 +22,8 @@ struct demo_writer {
     uint32_t id;
     pthread_t thread;
     bool is_running;
-    uint8_t *acknowledged; /* 0 or 1, by the write's number */
-    uint32_t write_count;  /* writes begun; the main thread reads it after the writer has ended */
+    uint8_t *acknowledged; /* 0 or 1, indexed by write number */
+    uint32_t write_count;  /* writes started; read only after the writer has exited */
 };
 
 struct demo_load {
@@ -33,7 +33,7 @@ struct demo_load {
     bool stops;
     uint64_t acknowledged_count;
     uint64_t unknown_count; /* not acknowledged, and possibly written */
-    uint64_t last_us;       /* when the last acknowledgement came */
+    uint64_t last_us;       /* time of the last acknowledgement */
     uint64_t gap_us;        /* longest time without an acknowledgement since demo_load_watch */
 };
 
@@ -41,8 +41,7 @@ bool demo_load_start(struct demo_load *load, const struct demo_nodes *nodes) MUS
 
 uint64_t demo_load_acknowledged(struct demo_load *load);
 
-/* Starts to measure the longest time without an acknowledged write. demo_load_gap_ms returns the
- * longest since then. */
+/* Starts measuring the longest gap between acknowledged writes, which demo_load_gap_ms returns. */
 void demo_load_watch(struct demo_load *load);
 uint64_t demo_load_gap_ms(struct demo_load *load);
 
@@ -50,7 +49,7 @@ void demo_load_stop(struct demo_load *load);
 void demo_load_done(struct demo_load *load);
 
 /* Reads all keys at `revision` from this node only. *ret_missing counts acknowledged writes that
- * are missing or have another value. False: the node could not be read. */
+ * are missing or have the wrong value. Returns false if the read fails. */
 bool demo_load_verify(const struct demo_load *load, const struct demo_node *node, int64_t revision,
                       uint64_t *ret_present, uint64_t *ret_missing) MUST_USE;
 

@@ -41,12 +41,12 @@ bool demo_is_interrupted(void)
 
 void demo_poll_pause(void)
 {
-    IGNORE(poll(NULL, 0, POLL_MS) < 0, "an interrupted pause is a shorter pause");
+    IGNORE(poll(NULL, 0, POLL_MS) < 0, "an interrupted sleep is only shorter");
 }
 
 void demo_wait_signal(void)
 {
-    IGNORE(poll(NULL, 0, SIGNAL_MS) < 0, "a signal is what ends it early");
+    IGNORE(poll(NULL, 0, SIGNAL_MS) < 0, "a signal is meant to interrupt it");
 }
 
 void demo_say(enum demo_mood mood, const char *format, ...)
@@ -108,18 +108,18 @@ static int entry_remove(const char *path, const struct stat *status, int type, s
 static bool directory_make(const char *wanted, char *ret_path, size_t size)
 {
     const char *temporary = getenv("TMPDIR");
-    int made = wanted != NULL
-                   ? snprintf(ret_path, size, "%s", wanted)
-                   : snprintf(ret_path, size, "%s/holdfast-XXXXXX",
-                              temporary != NULL && *temporary != '\0' ? temporary : "/tmp");
-    if (made < 0 || (size_t)made >= size) {
-        fputs("demo: the directory's name is too long\n", stderr);
+    int length = wanted != NULL
+                     ? snprintf(ret_path, size, "%s", wanted)
+                     : snprintf(ret_path, size, "%s/holdfast-XXXXXX",
+                                temporary != NULL && *temporary != '\0' ? temporary : "/tmp");
+    if (length < 0 || (size_t)length >= size) {
+        fputs("demo: the directory name is too long\n", stderr);
         return false;
     }
     bool ok =
         wanted != NULL ? mkdir(ret_path, 0700) == 0 || errno == EEXIST : mkdtemp(ret_path) != NULL;
     if (!ok)
-        fprintf(stderr, "demo: cannot make %s: %s\n", ret_path, strerror(errno));
+        fprintf(stderr, "demo: cannot create %s: %s\n", ret_path, strerror(errno));
     return ok;
 }
 
@@ -136,11 +136,11 @@ static const char usage[] =
     "usage: holdfast-demo [--cluster] [--server PROGRAM] [--data-dir DIR]\n"
     "\n"
     "Without --cluster: starts three nodes on loopback, writes to them, kills the leader and\n"
-    "then a follower, restarts both, and checks that nothing acknowledged is lost.\n"
-    "With --cluster: keeps the three nodes in the foreground until Ctrl-C.\n"
+    "then a follower, restarts both, and checks that no acknowledged write is lost.\n"
+    "With --cluster: runs the three nodes in the foreground until Ctrl-C.\n"
     "\n"
-    "  --server PROGRAM  default: holdfastd beside this program\n"
-    "  --data-dir DIR    default: a temporary directory, removed at the end\n";
+    "  --server PROGRAM  default: holdfastd in this program's directory\n"
+    "  --data-dir DIR    default: a temporary directory, removed on exit\n";
 
 static const struct flag *const flags[] = {
     FLAG_FIELD(struct demo_options, cluster, "cluster", FLAG_BOOL, NULL, ""),
@@ -162,8 +162,8 @@ static bool server_find(char *ret_path, size_t size)
     if (slash == NULL)
         return false;
     *slash = '\0';
-    int made = snprintf(ret_path, size, "%s/holdfastd", self);
-    return made > 0 && (size_t)made < size;
+    int length = snprintf(ret_path, size, "%s/holdfastd", self);
+    return length > 0 && (size_t)length < size;
 }
 
 int main(int argc, char **argv)
@@ -183,7 +183,7 @@ int main(int argc, char **argv)
         return EXIT_SUCCESS;
     }
     if (options.server == NULL && !server_find(server, sizeof server)) {
-        fputs("demo: cannot find holdfastd; say where with --server\n", stderr);
+        fputs("demo: cannot find holdfastd; specify its path with --server\n", stderr);
         return EXIT_FAILURE;
     }
     const struct sigaction action = { .sa_handler = on_signal };

@@ -20,8 +20,7 @@
 #include "tools/client/client.h"
 
 enum {
-    /* Below the kernel's range for outgoing connections, since a port must still be free when a
-     * node is restarted on it. */
+    /* Below the ephemeral port range, so that a port is still free when its node restarts. */
     PORT_MIN = 10000,
     PORT_MAX = 32000,
     PORT_STEP = 7,
@@ -44,7 +43,8 @@ static bool port_is_free(uint16_t port)
     if (fd < 0)
         return false;
     int one = 1;
-    IGNORE(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) != 0, "bind will tell");
+    IGNORE(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) != 0,
+           "bind reports any problem");
     bool is_free = bind(fd, (const struct sockaddr *)&address, sizeof address) == 0;
     close(fd);
     return is_free;
@@ -59,8 +59,8 @@ static bool port_is_ours(const struct demo_nodes *nodes, uint16_t port)
     return false;
 }
 
-/* The first free port, starting at `port`; 0 when there is none. */
-static uint16_t port_take(const struct demo_nodes *nodes, uint32_t port)
+/* Returns the first free port at or above `port`, or 0 if there is none. */
+static uint16_t port_find_free(const struct demo_nodes *nodes, uint32_t port)
 {
     for (; port <= UINT16_MAX; port++) {
         if (!port_is_ours(nodes, (uint16_t)port) && port_is_free((uint16_t)port))
@@ -71,13 +71,13 @@ static uint16_t port_take(const struct demo_nodes *nodes, uint32_t port)
 
 static bool ports_choose(struct demo_nodes *nodes, bool fixed_ports)
 {
-    /* Two demos that run at once start their search at different ports. */
+    /* Concurrent demos start their search at different ports. */
     uint32_t from = PORT_MIN + (uint32_t)getpid() * PORT_STEP % (uint32_t)(PORT_MAX - PORT_MIN);
     for (size_t i = 0; i < DEMO_NODE_COUNT; i++) {
         struct demo_node *node = &nodes->items[i];
-        node->client_port = port_take(nodes, fixed_ports ? fixed_client_ports[i] : from);
-        node->peer_port =
-            port_take(nodes, fixed_ports ? fixed_client_ports[i] + 1u : node->client_port + 1u);
+        node->client_port = port_find_free(nodes, fixed_ports ? fixed_client_ports[i] : from);
+        node->peer_port = port_find_free(nodes, fixed_ports ? fixed_client_ports[i] + 1u
+                                                            : node->client_port + 1u);
         if (node->client_port == 0 || node->peer_port == 0) {
             fputs("demo: no free ports on 127.0.0.1\n", stderr);
             return false;
@@ -88,9 +88,9 @@ static bool ports_choose(struct demo_nodes *nodes, bool fixed_ports)
 
 /* ---- names and paths ---- */
 
-static bool text_fits(int made, size_t room)
+static bool text_fits(int length, size_t capacity)
 {
-    return made >= 0 && (size_t)made < room;
+    return length >= 0 && (size_t)length < capacity;
 }
 
 bool demo_nodes_init(struct demo_nodes *nodes, const char *server, const char *directory,
@@ -120,7 +120,7 @@ bool demo_nodes_init(struct demo_nodes *nodes, const char *server, const char *d
         buffer_add_format(&initial, "%s%s=http://127.0.0.1:%u", i == 0 ? "" : ",", node->name,
                           node->peer_port);
         if (!fits || initial.has_overflowed) {
-            fprintf(stderr, "demo: the directory's name is too long: %s\n", directory);
+            fprintf(stderr, "demo: the directory name is too long: %s\n", directory);
             return false;
         }
     }
@@ -135,8 +135,8 @@ static void node_exec(const struct demo_nodes *nodes, const struct demo_node *no
     char client_url[64];
     char peer_url[64];
     int log = open(node->log_path, O_WRONLY | O_CREAT | O_APPEND, 0644);
-    /* The node gets its own process group. So Ctrl-C reaches only this program, which then stops
-     * the nodes in order. */
+    /* Give the node its own process group, so that Ctrl-C reaches only this program, which then
+     * shuts the nodes down cleanly. */
     bool ok = text_fits(snprintf(client_url, sizeof client_url, "http://%s", node->endpoint),
                         sizeof client_url) &&
               text_fits(snprintf(peer_url, sizeof peer_url, "http://127.0.0.1:%u", node->peer_port),
@@ -198,7 +198,7 @@ void demo_nodes_stop(struct demo_nodes *nodes)
             if (process_has_ended(node->pid, &status))
                 node->pid = 0;
             else
-                IGNORE(poll(NULL, 0, POLL_MS) < 0, "an interrupted pause is a shorter pause");
+                IGNORE(poll(NULL, 0, POLL_MS) < 0, "an interrupted sleep is only shorter");
         }
         demo_node_kill(node);
     }
@@ -215,7 +215,7 @@ static void log_tail_print(const struct demo_node *node)
     size_t size = fread(tail, 1, LOG_TAIL_BYTES, log);
     tail[size] = '\0';
     fclose(log);
-    fprintf(stderr, "---- the end of %s ----\n%s\n", node->log_path, tail);
+    fprintf(stderr, "---- tail of %s ----\n%s\n", node->log_path, tail);
 }
 
 bool demo_node_is_alive(struct demo_node *node)
@@ -227,14 +227,14 @@ bool demo_node_is_alive(struct demo_node *node)
         return true;
     node->pid = 0;
     if (WIFSIGNALED(status))
-        fprintf(stderr, "demo: %s was ended by signal %d\n", node->name, WTERMSIG(status));
+        fprintf(stderr, "demo: %s was killed by signal %d\n", node->name, WTERMSIG(status));
     else
-        fprintf(stderr, "demo: %s ended by itself with code %d\n", node->name, WEXITSTATUS(status));
+        fprintf(stderr, "demo: %s exited with code %d\n", node->name, WEXITSTATUS(status));
     log_tail_print(node);
     return false;
 }
 
-/* ---- what nodes say ---- */
+/* ---- status ---- */
 
 bool demo_node_status(const struct demo_node *node, uint32_t timeout_ms,
                       struct demo_status *ret_status)

@@ -1,10 +1,10 @@
-/* node.h: server processes on loopback, for the demo and for the cluster in the foreground.
+/* node.h: manages server processes on loopback, for both modes of the demo.
  *
- * Owner:    the nodes own their processes; stop a node before dropping it. When this program dies
+ * Owner:    the nodes own their processes; stop a node before dropping it. If this program dies
  *           without stopping them, the kernel kills them.
- * Thread:   the main one, which started them (PR_SET_PDEATHSIG depends on the thread).
+ * Thread:   the main thread, which started them (PR_SET_PDEATHSIG is tied to the parent thread).
  * Bounds:   DEMO_NODE_COUNT nodes.
- * Errors:   false, after a line on stderr that says what happened and where the log is. */
+ * Errors:   false, after printing the cause and the log's path on stderr. */
 #ifndef TOOLS_DEMO_NODE_H
 #define TOOLS_DEMO_NODE_H
 
@@ -34,8 +34,8 @@ struct demo_nodes {
     struct demo_node items[DEMO_NODE_COUNT];
 };
 
-/* Sets names and paths, and finds free ports. `fixed_ports`: clients use 2379, 22379 and 32379, and
- * peers the port after each. Where one is taken, the next free port is used. */
+/* Sets names and paths, and finds free ports. With `fixed_ports`, the client ports are 2379, 22379
+ * and 32379, and each peer port is one higher. If a port is in use, the next free one is taken. */
 bool demo_nodes_init(struct demo_nodes *nodes, const char *server, const char *directory,
                      bool fixed_ports) MUST_USE;
 
@@ -44,12 +44,11 @@ bool demo_node_start(struct demo_nodes *nodes, struct demo_node *node) MUST_USE;
 /* Kills the process with SIGKILL and reaps it. */
 void demo_node_kill(struct demo_node *node);
 
-/* Sends SIGTERM to all nodes, so that they stop in parallel. Nodes that still run after ten seconds
- * get SIGKILL. */
+/* Sends SIGTERM to all nodes, so that they stop in parallel, and SIGKILL to any that are still
+ * running after ten seconds. */
 void demo_nodes_stop(struct demo_nodes *nodes);
 
-/* False when the process has ended by itself. The last lines of its log are then printed on
- * stderr. */
+/* Returns false if the process has exited, and then prints the tail of its log on stderr. */
 bool demo_node_is_alive(struct demo_node *node) MUST_USE;
 
 struct demo_status {
@@ -59,11 +58,11 @@ struct demo_status {
     int64_t revision;
 };
 
-/* Asks the node for its status. False: it did not answer in time. */
+/* Requests the node's status. Returns false if it does not respond in time. */
 bool demo_node_status(const struct demo_node *node, uint32_t timeout_ms,
                       struct demo_status *ret_status) MUST_USE;
 
-/* The node that a running node takes for the leader, if that node agrees; otherwise NULL. */
+/* Returns the running node that claims leadership in the highest term, or NULL. */
 struct demo_node *demo_nodes_leader(struct demo_nodes *nodes, uint64_t *ret_term);
 
 #endif

@@ -8,14 +8,14 @@
 #include "tools/demo/load.h"
 
 enum {
-    WRITES_PER_ACT = 500,
-    ACT_MS = 60000,
+    WRITES_PER_STEP = 500,
+    STEP_MS = 60000,
     STATUS_TIMEOUT_MS = 1000,
     CALL_TIMEOUT_MS = 10000,
 };
 
-/* Whether an act may continue to wait. If not, prints why. */
-static bool act_goes_on(uint64_t deadline_ms, const char *what)
+/* Returns whether a step may keep waiting. If not, prints the reason. */
+static bool step_may_wait(uint64_t deadline_ms, const char *what)
 {
     if (demo_is_interrupted()) {
         demo_say(DEMO_BAD, "interrupted");
@@ -23,17 +23,17 @@ static bool act_goes_on(uint64_t deadline_ms, const char *what)
     }
     if (client_now_ms() < deadline_ms)
         return true;
-    demo_say(DEMO_BAD, "%s: not within %d s", what, ACT_MS / 1000);
+    demo_say(DEMO_BAD, "%s within %d s", what, STEP_MS / 1000);
     return false;
 }
 
-/* Waits for another WRITES_PER_ACT acknowledged writes. */
+/* Waits for another WRITES_PER_STEP acknowledged writes. */
 static bool await_writes(struct demo_load *load)
 {
-    uint64_t wanted = demo_load_acknowledged(load) + WRITES_PER_ACT;
-    uint64_t deadline_ms = client_now_ms() + ACT_MS;
+    uint64_t wanted = demo_load_acknowledged(load) + WRITES_PER_STEP;
+    uint64_t deadline_ms = client_now_ms() + STEP_MS;
     while (demo_load_acknowledged(load) < wanted) {
-        if (!act_goes_on(deadline_ms, "no progress of the writers"))
+        if (!step_may_wait(deadline_ms, "the writers did not make progress"))
             return false;
         demo_poll_pause();
     }
@@ -42,12 +42,12 @@ static bool await_writes(struct demo_load *load)
 
 static struct demo_node *await_leader(struct demo_nodes *nodes, uint64_t *ret_term)
 {
-    uint64_t deadline_ms = client_now_ms() + ACT_MS;
+    uint64_t deadline_ms = client_now_ms() + STEP_MS;
     for (;;) {
         struct demo_node *leader = demo_nodes_leader(nodes, ret_term);
         if (leader != NULL)
             return leader;
-        if (!act_goes_on(deadline_ms, "no leader"))
+        if (!step_may_wait(deadline_ms, "no leader was elected"))
             return NULL;
         demo_poll_pause();
     }
@@ -56,7 +56,7 @@ static struct demo_node *await_leader(struct demo_nodes *nodes, uint64_t *ret_te
 /* Waits until the node has applied `revision`, the cluster's newest revision at the start. */
 static bool await_caught_up(struct demo_node *node, int64_t revision)
 {
-    uint64_t deadline_ms = client_now_ms() + ACT_MS;
+    uint64_t deadline_ms = client_now_ms() + STEP_MS;
     for (;;) {
         struct demo_status status;
         if (!demo_node_is_alive(node))
@@ -64,13 +64,13 @@ static bool await_caught_up(struct demo_node *node, int64_t revision)
         if (demo_node_status(node, STATUS_TIMEOUT_MS, &status) && status.leader_id != 0 &&
             status.revision >= revision)
             return true;
-        if (!act_goes_on(deadline_ms, "a node did not catch up"))
+        if (!step_may_wait(deadline_ms, "a node did not catch up"))
             return false;
         demo_poll_pause();
     }
 }
 
-/* Reads the newest revision from any node, confirmed by a majority. */
+/* Gets the current revision with a linearizable read from any node. */
 static bool newest_revision(const struct demo_nodes *nodes, int64_t *ret_revision)
 {
     const char *endpoints[DEMO_NODE_COUNT];
@@ -106,14 +106,14 @@ static bool node_restart(struct demo_nodes *nodes, struct demo_node *node)
     if (!newest_revision(nodes, &revision) || !demo_node_start(nodes, node) ||
         !await_caught_up(node, revision))
         return false;
-    demo_say(DEMO_PLAIN, "%s is back and has caught up after %" PRIu64 " ms", node->name,
+    demo_say(DEMO_PLAIN, "%s restarted and caught up in %" PRIu64 " ms", node->name,
              client_now_ms() - start_ms);
     return true;
 }
 
-/* ---- the acts ---- */
+/* ---- steps ---- */
 
-static bool act_start(struct demo_nodes *nodes)
+static bool step_start(struct demo_nodes *nodes)
 {
     uint64_t term = 0;
     uint64_t start_ms = client_now_ms();
@@ -127,12 +127,12 @@ static bool act_start(struct demo_nodes *nodes)
     demo_say(DEMO_PLAIN, "three nodes are up after %" PRIu64 " ms: %s, %s, %s",
              client_now_ms() - start_ms, nodes->items[0].endpoint, nodes->items[1].endpoint,
              nodes->items[2].endpoint);
-    demo_say(DEMO_BOLD, "%s leads (term %" PRIu64 ")", leader->name, term);
+    demo_say(DEMO_BOLD, "%s is the leader (term %" PRIu64 ")", leader->name, term);
     return true;
 }
 
-static bool act_kill_leader(struct demo_nodes *nodes, struct demo_load *load,
-                            struct demo_node **ret_killed)
+static bool step_kill_leader(struct demo_nodes *nodes, struct demo_load *load,
+                             struct demo_node **ret_killed)
 {
     uint64_t term = 0;
     struct demo_node *leader = await_leader(nodes, &term);
@@ -146,13 +146,13 @@ static bool act_kill_leader(struct demo_nodes *nodes, struct demo_load *load,
     struct demo_node *successor = await_leader(nodes, &term);
     if (successor == NULL || !await_writes(load))
         return false;
-    demo_say(DEMO_BOLD, "%s leads (term %" PRIu64 "); writes stood still for %" PRIu64 " ms",
+    demo_say(DEMO_BOLD, "%s is the new leader (term %" PRIu64 "); writes paused for %" PRIu64 " ms",
              successor->name, term, demo_load_gap_ms(load));
     return true;
 }
 
-static bool act_kill_follower(struct demo_nodes *nodes, struct demo_load *load,
-                              const struct demo_node *spared, struct demo_node **ret_killed)
+static bool step_kill_follower(struct demo_nodes *nodes, struct demo_load *load,
+                               const struct demo_node *spared, struct demo_node **ret_killed)
 {
     uint64_t term = 0;
     struct demo_node *leader = await_leader(nodes, &term);
@@ -171,20 +171,20 @@ static bool act_kill_follower(struct demo_nodes *nodes, struct demo_load *load,
     if (!await_writes(load))
         return false;
     demo_say(DEMO_PLAIN,
-             "%s goes on leading; the longest pause between two writes was %" PRIu64 " ms",
+             "%s is still the leader; the longest gap between writes was %" PRIu64 " ms",
              leader->name, demo_load_gap_ms(load));
     return true;
 }
 
-static bool act_under_load(struct demo_nodes *nodes, struct demo_load *load)
+static bool step_under_load(struct demo_nodes *nodes, struct demo_load *load)
 {
     struct demo_node *first = NULL;
     struct demo_node *second = NULL;
-    demo_say(DEMO_PLAIN, "%d writers begin, each with a connection and keys of its own",
+    demo_say(DEMO_PLAIN, "starting %d writers, each with its own connection and keys",
              DEMO_WRITER_COUNT);
-    return await_writes(load) && act_kill_leader(nodes, load, &first) &&
+    return await_writes(load) && step_kill_leader(nodes, load, &first) &&
            node_restart(nodes, first) && await_writes(load) &&
-           act_kill_follower(nodes, load, first, &second) && node_restart(nodes, second) &&
+           step_kill_follower(nodes, load, first, &second) && node_restart(nodes, second) &&
            await_writes(load);
 }
 
@@ -205,7 +205,7 @@ static bool hash_of(const struct demo_node *node, int64_t revision, uint32_t *re
               client_call(client, &client_maintenance_hash_kv, &request.base, &response, &error);
     client_close(client);
     if (!ok) {
-        demo_say(DEMO_BAD, "no hash from %s: %s", node->name, error.message);
+        demo_say(DEMO_BAD, "cannot get the hash from %s: %s", node->name, error.message);
         return false;
     }
     *ret_hash = ((const Etcdserverpb__HashKVResponse *)response)->hash;
@@ -213,53 +213,53 @@ static bool hash_of(const struct demo_node *node, int64_t revision, uint32_t *re
     return true;
 }
 
-/* Checks that every node by itself has all acknowledged writes, and that the hashes are equal. */
-static bool act_verify(struct demo_nodes *nodes, const struct demo_load *load)
+/* Checks that every node has all acknowledged writes locally, and that the hashes match. */
+static bool step_verify(struct demo_nodes *nodes, const struct demo_load *load)
 {
     int64_t revision = 0;
     uint32_t hashes[DEMO_NODE_COUNT] = { 0 };
-    bool held = newest_revision(nodes, &revision);
-    for (size_t i = 0; i < DEMO_NODE_COUNT && held; i++) {
+    bool passed = newest_revision(nodes, &revision);
+    for (size_t i = 0; i < DEMO_NODE_COUNT && passed; i++) {
         struct demo_node *node = &nodes->items[i];
         uint64_t present = 0;
         uint64_t missing = 0;
-        held = await_caught_up(node, revision) &&
-               demo_load_verify(load, node, revision, &present, &missing) &&
-               hash_of(node, revision, &hashes[i]);
-        if (!held)
+        passed = await_caught_up(node, revision) &&
+                 demo_load_verify(load, node, revision, &present, &missing) &&
+                 hash_of(node, revision, &hashes[i]);
+        if (!passed)
             break;
-        held = missing == 0;
-        demo_say(held ? DEMO_PLAIN : DEMO_BAD,
+        passed = missing == 0;
+        demo_say(passed ? DEMO_PLAIN : DEMO_BAD,
                  "%s has %" PRIu64 " keys, %" PRIu64
-                 " acknowledged ones are missing, hash %08" PRIx32,
+                 " acknowledged writes missing, hash %08" PRIx32 PRIx32,
                  node->name, present, missing, hashes[i]);
     }
-    if (held && (hashes[0] != hashes[1] || hashes[0] != hashes[2])) {
+    if (passed && (hashes[0] != hashes[1] || hashes[0] != hashes[2])) {
         demo_say(DEMO_BAD, "the hashes differ");
-        held = false;
+        passed = false;
     }
-    return held;
+    return passed;
 }
 
 int demo_story_run(struct demo_nodes *nodes)
 {
     struct demo_load load;
-    if (!act_start(nodes) || !demo_load_start(&load, nodes))
+    if (!step_start(nodes) || !demo_load_start(&load, nodes))
         return EXIT_FAILURE;
-    bool held = act_under_load(nodes, &load);
+    bool passed = step_under_load(nodes, &load);
     demo_load_stop(&load);
-    if (held) {
+    if (passed) {
         demo_say(DEMO_PLAIN,
-                 "the writers end: %" PRIu64 " writes acknowledged, %" PRIu64
+                 "writers stopped: %" PRIu64 " writes acknowledged, %" PRIu64
                  " with unknown outcome",
                  load.acknowledged_count, load.unknown_count);
-        held = act_verify(nodes, &load);
+        passed = step_verify(nodes, &load);
     }
-    if (held)
+    if (passed)
         demo_say(DEMO_GOOD,
                  "every acknowledged write is on every node, and their hashes are equal");
     else
         demo_say(DEMO_BAD, "the demo failed");
     demo_load_done(&load);
-    return held ? EXIT_SUCCESS : EXIT_FAILURE;
+    return passed ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -18,14 +18,14 @@ Test(backup_keys, fit_what_the_member_does)
         const char *says;          /* NULL: it is right */
     } rows[] = {
         { "a member", false, true, true, false, NULL },
-        { "a member that could read the backup", true, true, true, false, "members only need" },
+        { "a member that could read the backup", true, true, true, false, "members need only" },
         { "a standby", true, true, true, true, NULL },
         { "one that would write in clear", true, false, true, true,
           "cat recovery.key members.keys" },
         { "one that could not follow", false, true, true, true, "lacks the recovery key" },
-        { "one that could not sign its claim", true, false, false, true, "encrypt and sign" },
+        { "one that could not sign its claim", true, false, false, true, "encryption and signing" },
         { "a member that would not sign", false, false, true, false, "encrypt and sign" },
-        { "nothing to write or read", false, true, false, false, "needs --backup-repository" },
+        { "nothing to write or read", false, true, false, false, "requires --backup-repository" },
     };
     const struct signing_key signing = { .secret = { 1, 2, 3 } };
     char signs[KEYS_TEXT_BYTES], path[] = "/tmp/backup-keys-XXXXXX";
