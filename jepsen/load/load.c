@@ -42,7 +42,7 @@ struct client *load_client(const struct load *l, size_t first, const char *user,
         fprintf(stderr, "load: %s\n", error.message);
         exit(1);
     }
-    *ret_is_logged_in = !l->auth_is_enabled || client_log_in(client, user, user, &error);
+    *ret_is_logged_in = !l->auth_is_enabled || client_login(client, user, user, &error);
     return client;
 }
 

@@ -120,7 +120,7 @@ bool audit_file_is_due(const struct audit_file *f)
 {
     struct io *io = f->options.io;
     uint64_t now_us = io->ops->now_us(io);
-    if (f->is_socket || f->size == 0 || now_us < f->rests_until_us)
+    if (f->is_socket || f->size == 0 || now_us < f->backoff_until_us)
         return false;
     uint64_t age_ms = (now_us - f->begun_us) / 1000;
     return f->size >= f->options.rotate_bytes || age_ms >= f->options.rotate_after_ms;
@@ -157,7 +157,7 @@ int audit_file_rotate(struct audit_file *f)
             old_path(f, last - 1, from);
         int err = io->ops->file_rename(io, AT_FDCWD, last > 1 ? from : f->options.output, to);
         if (err != 0) {
-            f->rests_until_us = io->ops->now_us(io) + (uint64_t)AUDIT_ROTATE_AGAIN_MS * 1000;
+            f->backoff_until_us = io->ops->now_us(io) + (uint64_t)AUDIT_ROTATE_RETRY_MS * 1000;
             return err;
         }
     }

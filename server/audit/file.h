@@ -15,7 +15,7 @@
 #include "base/io.h"
 #include "server/audit/chain.h"
 
-enum { AUDIT_PATH_BYTES_MAX = 4096, AUDIT_ROTATE_AGAIN_MS = 60 * 1000 };
+enum { AUDIT_PATH_BYTES_MAX = 4096, AUDIT_ROTATE_RETRY_MS = 60 * 1000 };
 
 struct audit_file_options {
     struct io *io;
@@ -29,8 +29,8 @@ struct audit_file {
     struct audit_file_options options;
     int fd; /* negative: not open */
     uint64_t size;
-    uint64_t begun_us;       /* when the file was opened or created (now_us clock) */
-    uint64_t rests_until_us; /* backoff after a failed rotation */
+    uint64_t begun_us;         /* when the file was opened or created (now_us clock) */
+    uint64_t backoff_until_us; /* backoff after a failed rotation */
     bool is_socket;
     size_t sent_bytes; /* sent to the socket before a write failed; the retry skips them */
     struct sockaddr_un address;
@@ -44,7 +44,7 @@ int audit_file_open(struct audit_file *f, const struct audit_file_options *optio
 bool audit_file_is_due(const struct audit_file *f);
 
 /* Renames the file and creates a new one. After an error, the next write either goes to the old
- * file or creates the new one, and rotation is retried AUDIT_ROTATE_AGAIN_MS later. */
+ * file or creates the new one, and rotation is retried AUDIT_ROTATE_RETRY_MS later. */
 int audit_file_rotate(struct audit_file *f) MUST_USE;
 
 /* Writes complete, newline-terminated lines. */

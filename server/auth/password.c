@@ -32,7 +32,7 @@ bool password_hash(const char *password, uint32_t cost, const uint8_t salt[PASSW
     return ok;
 }
 
-void password_hash_of_nobody(uint32_t cost, char ret_hash[PASSWORD_HASH_BYTES + 1])
+void password_hash_dummy(uint32_t cost, char ret_hash[PASSWORD_HASH_BYTES + 1])
 {
     int size = snprintf(ret_hash, PASSWORD_HASH_BYTES + 1, "$2a$%02u$", cost);
     memset(ret_hash + size, '.', PASSWORD_HASH_BYTES - (size_t)size);

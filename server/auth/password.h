@@ -24,7 +24,7 @@ bool password_hash(const char *password, uint32_t cost, const uint8_t salt[PASSW
                    char ret_hash[PASSWORD_HASH_BYTES + 1]) MUST_USE;
 
 /* Builds a dummy hash that matches no password, but takes as long to check as a real one. */
-void password_hash_of_nobody(uint32_t cost, char ret_hash[PASSWORD_HASH_BYTES + 1]);
+void password_hash_dummy(uint32_t cost, char ret_hash[PASSWORD_HASH_BYTES + 1]);
 
 /* Also returns false if `hash` is not a bcrypt hash. */
 bool password_matches(const char *password, struct slice hash);

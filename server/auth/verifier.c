@@ -44,7 +44,7 @@ static void dispatch(struct verifier *v);
 static size_t key_count_of(const struct verifier_attempt *a)
 {
     _Static_assert(LOGIN_SCOPE_USER == LOGIN_SCOPE_COUNT - 1, "the optional scope is the last");
-    return a->is_familiar ? LOGIN_SCOPE_USER : LOGIN_SCOPE_COUNT;
+    return a->is_known ? LOGIN_SCOPE_USER : LOGIN_SCOPE_COUNT;
 }
 
 /* Counts the running checks that will be charged to the key if their passwords are wrong. */
@@ -60,8 +60,7 @@ static bool limits_allow(const struct verifier *v, const struct verifier_attempt
 {
     for (size_t i = 0; i < key_count_of(a); i++) {
         struct login_key key = a->keys[i];
-        uint32_t pending =
-            pending_charges(&v->familiar, key) + pending_charges(&v->unfamiliar, key);
+        uint32_t pending = pending_charges(&v->known, key) + pending_charges(&v->unknown, key);
         if (login_limit_remaining(&v->tables->limit, key, v->limit_clock_ms) <= pending)
             return false;
     }
@@ -189,7 +188,7 @@ static bool attempt_admit(struct verifier *v, struct verifier_attempt *a,
 /* Returns NULL if out of memory. */
 static struct verifier_group *group_get(struct verifier_queue *q, const struct verifier_attempt *a)
 {
-    uint64_t hash = a->is_familiar ? a->keys[LOGIN_SCOPE_USER].hash : 0;
+    uint64_t hash = a->is_known ? a->keys[LOGIN_SCOPE_USER].hash : 0;
     struct verifier_group *group = map_get(&q->groups_by_hash, hash);
     if (group)
         return group;
@@ -218,7 +217,7 @@ static struct verifier_source *source_get(struct verifier *v, struct verifier_gr
                                           const struct verifier_attempt *a)
 {
     struct map *sources = &group->queue->sources_by_hash;
-    uint64_t hash = a->keys[a->is_familiar ? LOGIN_SCOPE_PAIR : LOGIN_SCOPE_SOURCE].hash;
+    uint64_t hash = a->keys[a->is_known ? LOGIN_SCOPE_PAIR : LOGIN_SCOPE_SOURCE].hash;
     struct verifier_source *source = map_get(sources, hash);
     if (source)
         return source;
@@ -250,9 +249,9 @@ static void source_free_if_empty(struct verifier_source *source)
 /* Applies dynamic thresholds (rpc/wire/budget.h): a source must leave as many entries free as it
  * holds, plus, if it is known, as many as its user holds. A few dozen sources could still fill the
  * queue that way, so the last quarter is reserved for those that hold none. */
-static bool has_capacity(const struct verifier_source *source, bool is_familiar)
+static bool has_capacity(const struct verifier_source *source, bool is_known)
 {
-    uint64_t held = source->attempt_count + (is_familiar ? source->group->attempt_count : 0);
+    uint64_t held = source->attempt_count + (is_known ? source->group->attempt_count : 0);
     uint64_t left = VERIFIER_WAITING_MAX - source->group->queue->waiting;
     return held == 0 ? left > 0 : left > held + 1 && left > VERIFIER_WAITING_MAX / 4;
 }
@@ -269,7 +268,7 @@ static bool attempt_enqueue(struct verifier *v, struct verifier_queue *q,
     if (!group)
         return false;
     struct verifier_source *source = source_get(v, group, a);
-    if (!source || !has_capacity(source, a->is_familiar)) {
+    if (!source || !has_capacity(source, a->is_known)) {
         if (source)
             source_free_if_empty(source);
         group_free_if_empty(group);
@@ -396,8 +395,8 @@ static void queue_expire(struct verifier *v, struct verifier_queue *q, uint64_t 
 static void dispatch(struct verifier *v)
 {
     v->limit_clock_ms = io_now_ms(v->options.io);
-    queue_serve(v, &v->familiar);
-    queue_serve(v, &v->unfamiliar);
+    queue_serve(v, &v->known);
+    queue_serve(v, &v->unknown);
     finished_deliver(v);
 }
 
@@ -409,8 +408,8 @@ static void on_tick(void *owner)
     uint64_t now_ms = io_now_ms(v->options.io);
     IGNORE(io_timer_set(v->options.io, &v->tick, now_ms + VERIFIER_TICK_MS),
            "the timer just freed its heap slot; failing that, the next attempt sets it");
-    queue_expire(v, &v->familiar, now_ms);
-    queue_expire(v, &v->unfamiliar, now_ms);
+    queue_expire(v, &v->known, now_ms);
+    queue_expire(v, &v->unknown, now_ms);
     dispatch(v);
 }
 
@@ -430,7 +429,7 @@ static bool attempt_identify(const struct verifier *v, struct verifier_attempt *
     a->keys[LOGIN_SCOPE_PAIR] = (struct login_key){ LOGIN_SCOPE_PAIR, pair.words[0] };
     a->keys[LOGIN_SCOPE_SOURCE] = (struct login_key){ LOGIN_SCOPE_SOURCE, source.words[0] };
     a->keys[LOGIN_SCOPE_USER] = (struct login_key){ LOGIN_SCOPE_USER, user.words[0] };
-    a->is_familiar = fingerprint_cache_has(&v->tables->origins, a->origin);
+    a->is_known = fingerprint_cache_has(&v->tables->origins, a->origin);
     return true;
 }
 
@@ -445,7 +444,7 @@ void verifier_submit(struct verifier *v, struct verifier_attempt *a)
     }
     if (verifier_waiting(v) == 0)
         v->limit_clock_ms = io_now_ms(v->options.io);
-    struct verifier_queue *q = a->is_familiar ? &v->familiar : &v->unfamiliar;
+    struct verifier_queue *q = a->is_known ? &v->known : &v->unknown;
     struct verifier_slot *slot = slot_find_free(q);
     if (slot && limits_allow(v, a))
         attempt_admit(v, a, slot);
@@ -459,7 +458,7 @@ void verifier_submit(struct verifier *v, struct verifier_attempt *a)
  * charged, because clients can invent other pairs faster than the rate limit table drains. */
 static void abandoned_charge(struct verifier *v, const struct verifier_attempt *a)
 {
-    if (a->is_familiar && limits_allow(v, a) &&
+    if (a->is_known && limits_allow(v, a) &&
         fingerprint_cache_add(&v->tables->abandoned, a->credential))
         login_limit_charge(&v->tables->limit, a->keys[LOGIN_SCOPE_PAIR], v->limit_clock_ms);
 }
@@ -484,7 +483,7 @@ void verifier_cancel(struct verifier *v, struct verifier_attempt *a)
 
 uint64_t verifier_waiting(const struct verifier *v)
 {
-    return v->familiar.waiting + v->unfamiliar.waiting;
+    return v->known.waiting + v->unknown.waiting;
 }
 
 /* ---- open, close ---- */
@@ -515,8 +514,8 @@ bool verifier_open(struct verifier *v, const struct verifier_options *options)
     *v = (struct verifier){ .options = *options };
     v->user_secret = secret_make(options->io);
     v->source_secret = secret_make(options->io);
-    queue_init(&v->familiar, options->io);
-    queue_init(&v->unfamiliar, options->io);
+    queue_init(&v->known, options->io);
+    queue_init(&v->unknown, options->io);
     list_init(&v->finished);
     timer_init(&v->tick, on_tick, v);
     v->tables = calloc(1, sizeof *v->tables);
@@ -528,7 +527,7 @@ void verifier_close(struct verifier *v)
     ASSERT(v->jobs_running == 0);
     ASSERT(verifier_waiting(v) == 0);
     io_timer_cancel(v->options.io, &v->tick);
-    queue_done(&v->familiar);
-    queue_done(&v->unfamiliar);
+    queue_done(&v->known);
+    queue_done(&v->unknown);
     free(v->tables);
 }

@@ -62,7 +62,7 @@ struct verifier_attempt {
     struct login_key keys[LOGIN_SCOPE_COUNT];
     struct fingerprint credential; /* of user, hash and password */
     struct fingerprint origin;     /* of user, hash and source */
-    bool is_familiar;
+    bool is_known;
     uint64_t expiry_ms;
     enum verifier_result result;
     struct verifier_source *waits_in; /* or NULL */
@@ -102,8 +102,8 @@ struct verifier {
     struct fingerprint user_secret;
     struct fingerprint source_secret;
     struct verifier_tables *tables;
-    struct verifier_queue familiar;
-    struct verifier_queue unfamiliar;
+    struct verifier_queue known;
+    struct verifier_queue unknown;
     struct list finished; /* struct verifier_attempt */
     struct timer tick;
     uint64_t limit_clock_ms; /* the time at which rate limits are evaluated */

@@ -50,10 +50,10 @@ static void on_check(void *owner)
         a->quota_bytes == 0 || node_used_bytes(a->node) < a->quota_bytes / 1000 * CLEAR_PERMILLE;
     bool has_space = fits && !disk_is_low(a, node_status(a->node).member_id);
     if (!has_own_alarm(a) || !has_space) {
-        a->room_since_ms = 0;
-    } else if (a->room_since_ms == 0) {
-        a->room_since_ms = now_ms;
-    } else if (now_ms - a->room_since_ms >= CLEAR_AFTER_MS && !a->no_space.is_running) {
+        a->has_space_since_ms = 0;
+    } else if (a->has_space_since_ms == 0) {
+        a->has_space_since_ms = now_ms;
+    } else if (now_ms - a->has_space_since_ms >= CLEAR_AFTER_MS && !a->no_space.is_running) {
         LOG_INFOF("the store has free space again; clearing the NOSPACE alarm",
                   log_number("quota-bytes", a->quota_bytes));
         alarm_submit(a->node, &a->no_space, node_status(a->node).member_id, MACHINE_ALARM_NOSPACE,

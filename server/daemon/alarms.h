@@ -26,7 +26,7 @@ struct alarms {
     struct keyspace_counts counts; /* at the end of the last turn */
     bool is_stopped;
     struct timer timer;
-    uint64_t room_since_ms; /* 0: not enough space at the last check */
+    uint64_t has_space_since_ms; /* 0: not enough space at the last check */
     struct alarm_request no_space;
     struct alarm_request disks;
     struct alarm_request corrupt;

@@ -35,15 +35,15 @@ static void on_compacted(struct request *request)
 {
     struct auto_compaction *c = LIST_ENTRY(request, struct auto_compaction, request);
     enum etcd_error error = request->reply.error;
-    c->is_asking = false;
+    c->is_pending = false;
     if (error == ETCD_OK || error == ETCD_E_COMPACTED)
-        c->compacted_revision = c->asked_revision;
+        c->compacted_revision = c->requested_revision;
     arena_done(&c->arena);
 }
 
 static void compact(struct auto_compaction *c, int64_t revision)
 {
-    if (revision <= 0 || revision == c->compacted_revision || c->is_asking ||
+    if (revision <= 0 || revision == c->compacted_revision || c->is_pending ||
         node_status(c->node).raft.role != RAFT_LEADER)
         return;
     Etcdserverpb__CompactionRequest compaction = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
@@ -57,8 +57,8 @@ static void compact(struct auto_compaction *c, int64_t revision)
     c->request = (struct request){ .command = slice_of(c->command, size),
                                    .reply.arena = &c->arena,
                                    .done = on_compacted };
-    c->is_asking = true;
-    c->asked_revision = revision;
+    c->is_pending = true;
+    c->requested_revision = revision;
     LOG_INFOF("automatic compaction", log_number("revision", (uint64_t)revision));
     node_submit(c->node, &c->request);
 }

@@ -18,9 +18,9 @@ struct auto_compaction {
     struct timer timer;
     int64_t *samples; /* revisions, a ring of samples_max; NULL: none yet */
     size_t sample_count;
-    int64_t asked_revision;
+    int64_t requested_revision;
     int64_t compacted_revision;
-    bool is_asking;
+    bool is_pending;
     struct request request;
     struct arena arena;
     uint8_t command[32];

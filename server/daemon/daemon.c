@@ -62,7 +62,7 @@ struct daemon {
     char store_path[PATH_BYTES_MAX];
     struct node *node;
     struct services services;
-    struct pages pages;
+    struct monitor monitor;
     struct grpc_server *grpc;
     struct alarms alarms;
     struct auto_compaction auto_compaction;
@@ -305,7 +305,7 @@ static struct grpc_options grpc_options_of(struct daemon *d)
     const struct daemon_sizes *sizes = &d->options.sizes;
     struct grpc_options options = {
         .io = d->options.io,
-        .http1 = &d->pages.http1,
+        .http1 = &d->monitor.http1,
         .connection_count_max = sizes->connections_max,
         .stream_count_max = o->max_concurrent_streams < STREAMS_MAX
                                 ? (uint32_t)o->max_concurrent_streams
@@ -380,12 +380,12 @@ static bool open_archive(struct daemon *d)
         return true;
     d->archive = archives_open(&options, urls->texts, urls->count);
     add(d, COMPONENT_ARCHIVES, &archives_component, d->archive);
-    d->pages.archive = d->pages.probes.archive = d->archive;
+    d->monitor.archive = d->monitor.probes.archive = d->archive;
     if (!d->archive || d->start.kind == START_STANDBY)
         return d->archive;
     d->log_sender =
         log_sender_open(&(struct log_sender_options){ options.io, options.node, options.keys });
-    d->pages.log_sender = d->log_sender;
+    d->monitor.log_sender = d->log_sender;
     return add(d, COMPONENT_LOG_SENDER, &log_sender_component, d->log_sender);
 }
 
@@ -414,7 +414,7 @@ static bool open_role_driver(struct daemon *d)
     if (!add(d, COMPONENT_ROLE_DRIVER, &role_driver_component, driver))
         return false;
     d->services.api.options.standby = role_driver_standby(driver);
-    d->pages.standby = d->services.api.options.standby;
+    d->monitor.standby = d->services.api.options.standby;
     return true;
 }
 
@@ -439,7 +439,7 @@ static void server_turn_end(void *self)
     if (!d->grpc)
         return;
     services_turn_end(&d->services, d->grpc);
-    pages_turn_end(&d->pages);
+    monitor_turn_end(&d->monitor);
     grpc_server_flush(d->grpc);
 }
 
@@ -467,7 +467,7 @@ static bool server_is_idle(const void *self)
 static void server_free(void *self)
 {
     struct daemon *d = self;
-    pages_stop(&d->pages);
+    monitor_stop(&d->monitor);
 }
 
 static const struct component_ops server_component = {
@@ -505,24 +505,24 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         .audit_level = d->options.flags->audit_level,
     };
     bool is_open = services_open(&d->services, &services);
-    is_open &= pages_init(&d->pages, &d->services, d->options.loop);
+    is_open &= monitor_init(&d->monitor, &d->services, d->options.loop);
     add(d, COMPONENT_SERVICES, &services_component, &d->services);
     add(d, COMPONENT_SERVER, &server_component, d);
-    d->pages.origins = d->options.flags->cors;
-    d->pages.hosts = d->options.flags->host_whitelist;
-    d->pages.tls_clients = d->secure.clients;
-    d->pages.tls_members = d->secure.members;
-    d->pages.console = console_mode_of(d->options.flags->console);
+    d->monitor.origins = d->options.flags->cors;
+    d->monitor.hosts = d->options.flags->host_whitelist;
+    d->monitor.tls_clients = d->secure.clients;
+    d->monitor.tls_members = d->secure.members;
+    d->monitor.console = console_mode_of(d->options.flags->console);
     struct grpc_options options = grpc_options_of(d);
     if (is_open && grpc_server_open(&d->grpc, &options) == GRPC_SERVER_OK) {
         api_set_limits(&d->services.api, grpc_server_budget(d->grpc));
-        pages_serve(&d->pages, d->grpc, options.message_bytes_max);
+        monitor_serve(&d->monitor, d->grpc, options.message_bytes_max);
         const struct options *flags = d->options.flags;
         disk_space_open(&d->disk_space, &d->services, flags->data_dir, d->options.disk_space,
                         d->options.old_data);
         add(d, COMPONENT_DISK_SPACE, &disk_space_component, &d->disk_space);
-        d->pages.disk_free_bytes = &d->disk_space.free_bytes;
-        d->pages.old_data_bytes = &d->disk_space.old_bytes;
+        d->monitor.disk_free_bytes = &d->disk_space.free_bytes;
+        d->monitor.old_data_bytes = &d->disk_space.old_bytes;
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
         if (open_archive(d) && open_role_driver(d) && open_auto_compaction(d))
@@ -609,7 +609,7 @@ struct node *daemon_node(const struct daemon *d)
     return d->node;
 }
 
-const struct pages *daemon_pages(const struct daemon *d)
+const struct monitor *daemon_monitor(const struct daemon *d)
 {
-    return &d->pages;
+    return &d->monitor;
 }

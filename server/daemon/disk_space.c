@@ -46,11 +46,11 @@ void disk_space_prepare(struct io *io, const char *data_dir, int64_t (*measure)(
 static void measure_run(struct io_job *job)
 {
     struct disk_space *r = LIST_ENTRY(job, struct disk_space, job);
-    r->room_bytes = r->measure(r->data_dir);
+    r->measured_bytes = r->measure(r->data_dir);
     r->old_bytes_found = r->measure_old ? r->measure_old(r->data_dir) : 0;
-    if (r->room_bytes >= RECOVERED_BYTES)
+    if (r->measured_bytes >= RECOVERED_BYTES)
         reserve_change(r->io, r->data_dir, true);
-    else if (r->room_bytes >= 0 && r->room_bytes < RESERVE_BYTES / 2)
+    else if (r->measured_bytes >= 0 && r->measured_bytes < RESERVE_BYTES / 2)
         reserve_change(r->io, r->data_dir, false);
 }
 
@@ -59,10 +59,10 @@ static void update_alarm(struct disk_space *r)
 {
     uint64_t self = node_status(r->node).member_id;
     bool is_on = machine_alarm_is_on(node_alarms(r->node), self, MACHINE_ALARM_DISK);
-    if (r->room_bytes < 0 || is_on == r->is_low || r->alarm.is_running)
+    if (r->measured_bytes < 0 || is_on == r->is_low || r->alarm.is_running)
         return;
     if (r->is_low)
-        LOG_WARNF("the disk is nearly full", log_number("room-bytes", (uint64_t)r->room_bytes),
+        LOG_WARNF("the disk is nearly full", log_number("room-bytes", (uint64_t)r->measured_bytes),
                   log_number("reserved-bytes", node_flush_owed_bytes(r->node)));
     alarm_submit(r->node, &r->alarm, self, MACHINE_ALARM_DISK, r->is_low);
 }
@@ -80,7 +80,7 @@ static void old_data_report(struct disk_space *r)
 static void schedule_check(struct disk_space *r)
 {
     int64_t in_ms = (r->spare_bytes - LOW_BYTES) / FILL_BYTES_PER_MS;
-    if (r->room_bytes < 0 || in_ms > CHECK_MS_MAX)
+    if (r->measured_bytes < 0 || in_ms > CHECK_MS_MAX)
         in_ms = CHECK_MS_MAX;
     else if (in_ms < CHECK_MS_MIN)
         in_ms = CHECK_MS_MIN;
@@ -94,12 +94,12 @@ static void measure_done(struct io_job *job)
     r->is_measuring = false;
     if (!r->node)
         return; /* stopped */
-    r->free_bytes = r->room_bytes;
-    r->spare_bytes = r->room_bytes - (int64_t)node_flush_owed_bytes(r->node);
+    r->free_bytes = r->measured_bytes;
+    r->spare_bytes = r->measured_bytes - (int64_t)node_flush_owed_bytes(r->node);
     r->is_low = r->spare_bytes < (r->is_low ? RECOVERED_BYTES : LOW_BYTES);
-    if (r->room_bytes >= 0)
-        node_flush_on_disk_space(r->node, r->room_bytes > KEPT_FREE_BYTES
-                                              ? (uint64_t)(r->room_bytes - KEPT_FREE_BYTES)
+    if (r->measured_bytes >= 0)
+        node_flush_on_disk_space(r->node, r->measured_bytes > KEPT_FREE_BYTES
+                                              ? (uint64_t)(r->measured_bytes - KEPT_FREE_BYTES)
                                               : 0);
     update_alarm(r);
     old_data_report(r);
@@ -135,13 +135,13 @@ static void measure_if_grown(struct disk_space *r)
 static void abort_views_if_low(struct disk_space *r)
 {
     if (node_flush_disk_space(r->node) > 0) {
-        r->has_ended_views = false;
+        r->has_aborted_views = false;
         return;
     }
     uint64_t flushes = node_counters(r->node).flushes;
-    if (!r->has_ended_views || flushes != r->flushes)
+    if (!r->has_aborted_views || flushes != r->flushes)
         api_jobs_abort_views(&r->services->api);
-    r->has_ended_views = true;
+    r->has_aborted_views = true;
     r->flushes = flushes;
     services_abort_snapshots(r->services);
 }

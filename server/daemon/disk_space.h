@@ -30,7 +30,7 @@ struct disk_space {
     struct timer timer;
     struct io_job job;
     bool is_measuring;
-    int64_t room_bytes;                            /* written by the job */
+    int64_t measured_bytes;                        /* written by the job */
     int64_t free_bytes;                            /* last measurement, for the event loop */
     uint64_t (*measure_old)(const char *data_dir); /* see old_data.h; NULL: not measured */
     uint64_t old_bytes_found;
@@ -38,8 +38,8 @@ struct disk_space {
     uint64_t claimed_bytes; /* used or owed when the last measurement started */
     int64_t spare_bytes;    /* free and not owed, as of the last measurement */
     bool is_low;
-    bool has_ended_views; /* since the disk became low */
-    uint64_t flushes;     /* the node's flush count when views were last aborted */
+    bool has_aborted_views; /* since the disk became low */
+    uint64_t flushes;       /* the node's flush count when views were last aborted */
     struct alarm_request alarm;
 };
 

@@ -151,9 +151,9 @@ static enum exit_code join_retry(struct join *join, const struct options *flags,
     }
 }
 
-enum exit_code join_ask(struct join *join, struct io *io, const struct options *flags,
-                        bool (*backoff)(void *owner, uint32_t ms), void *owner, bool *ret_gave_up,
-                        struct error *error)
+enum exit_code join_cluster(struct join *join, struct io *io, const struct options *flags,
+                            bool (*backoff)(void *owner, uint32_t ms), void *owner,
+                            bool *ret_gave_up, struct error *error)
 {
     *join = (struct join){ 0 };
     membership_init(&join->cluster);

@@ -31,9 +31,9 @@ bool join_mark_spare(const char *data_dir) MUST_USE;
  * directory or --initial-cluster already determines its identity. Rejects an etcd data directory,
  * so that an empty cluster cannot replace its keys. `backoff` sleeps between attempts; if it
  * returns false, this gives up and sets *ret_gave_up. Always call join_done afterwards. */
-enum exit_code join_ask(struct join *join, struct io *io, const struct options *flags,
-                        bool (*backoff)(void *owner, uint32_t ms), void *owner, bool *ret_gave_up,
-                        struct error *error) MUST_USE;
+enum exit_code join_cluster(struct join *join, struct io *io, const struct options *flags,
+                            bool (*backoff)(void *owner, uint32_t ms), void *owner,
+                            bool *ret_gave_up, struct error *error) MUST_USE;
 void join_done(struct join *join);
 
 #endif

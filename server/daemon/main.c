@@ -172,7 +172,7 @@ static void on_closed(void *owner)
 
 static void handle_signal(struct main *m, uint32_t signal_number)
 {
-    metrics_log(daemon_pages(m->daemon));
+    metrics_log(daemon_monitor(m->daemon));
     if (signal_number == SIGUSR1)
         return;
     m->is_stopping = true;
@@ -526,7 +526,7 @@ static enum exit_code open_daemon(struct main *m)
     struct error error = { 0 };
     forbid_dumps(&m->options);
     enum exit_code code =
-        join_ask(&m->join, loop_io(m->loop), &m->options, backoff, m, &m->is_stopping, &error);
+        join_cluster(&m->join, loop_io(m->loop), &m->options, backoff, m, &m->is_stopping, &error);
     if (code == EXIT_CODE_OK && !m->is_stopping)
         code = bootstrap_copy(m, &error);
     if (code != EXIT_CODE_OK)

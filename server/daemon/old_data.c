@@ -61,7 +61,7 @@ void old_data_prune(const char *data_dir)
         return;
     size_t left = found.gl_pathc;
     for (int pass = 0; pass < 2; pass++) {
-        for (size_t i = 0; i < found.gl_pathc && left > OLD_DATA_STRAYED_MAX; i++) {
+        for (size_t i = 0; i < found.gl_pathc && left > OLD_DATA_DIVERGED_MAX; i++) {
             if (has_caught_up(found.gl_pathv[i]) != (pass == 1))
                 continue;
             LOG_WARNF("deleting an old copy of this standby's data",

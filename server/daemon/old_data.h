@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 /* The copy that was just replaced, and one more in case that one is damaged or incomplete. */
-enum { OLD_DATA_STRAYED_MAX = 2 };
+enum { OLD_DATA_DIVERGED_MAX = 2 };
 
 /* Deletes DATA_DIR.diverged-TIME directories beyond the limit: first those that never caught up,
  * then the oldest. */

@@ -51,8 +51,8 @@ static bool set_repeated(struct options *o, const struct flag *flag, const char 
     struct options_urls all;
     bool is_argument = strcmp(origin, "--") == 0;
     memcpy(&all, (uint8_t *)o + flag->offset, sizeof all);
-    if (value[0] == '\0' || (is_argument && !all.is_of_arguments))
-        all = (struct options_urls){ .is_of_arguments = is_argument && value[0] != '\0' };
+    if (value[0] == '\0' || (is_argument && !all.is_from_arguments))
+        all = (struct options_urls){ .is_from_arguments = is_argument && value[0] != '\0' };
     for (size_t i = 0; i < all.count; i++)
         if (strcmp(all.texts[i], value) == 0)
             return true;

@@ -25,7 +25,7 @@ enum {
 struct options_urls {
     const char *texts[OPTIONS_URLS_MAX];
     size_t count;
-    bool is_of_arguments; /* a repeatable flag was set on the command line */
+    bool is_from_arguments; /* a repeatable flag was set on the command line */
 };
 
 /* TLS settings for clients or for peers. Unset options are empty strings. */

@@ -13,7 +13,7 @@
 #define NO_V2       "the v2 API, proxy and discovery are not supported"
 #define NO_GATES    "etcd's feature gates do not apply"
 #define NO_TRACING  "tracing is not supported; slow requests are logged"
-#define NO_SERVICE  "there is no discovery service; use --discovery-srv, --initial-cluster or --join"
+#define NO_SERVICE  "discovery is by DNS only; use --discovery-srv, --initial-cluster or --join"
 
 static const struct flag *const flags[] = {
     OPTION(name, "name", FLAG_TEXT, "default", "name of this member"),

@@ -128,9 +128,9 @@ static bool read_keys(struct survey *s, struct io *io, int fd, const struct keyr
     err = keyring_check(err, ret_keys, keys_id);
     if (err == KEYRING_OK || err == KEYRING_E_ABSENT)
         return true;
-    s->is_closed = err == KEYRING_E_WRONG_KEY;
-    refuse(s, s->is_closed ? "it is encrypted" : keyring_strerror(err),
-           s->is_closed ? "specify its key with --encryption-key" : "");
+    s->is_inaccessible = err == KEYRING_E_WRONG_KEY;
+    refuse(s, s->is_inaccessible ? "it is encrypted" : keyring_strerror(err),
+           s->is_inaccessible ? "specify its key with --encryption-key" : "");
     return false;
 }
 
@@ -175,8 +175,8 @@ void survey_take(struct survey *s, struct io *io, const char *dir,
         read_directory(s, io, fd, &identity, owner);
         io->ops->file_close(io, lock_fd);
     } else {
-        s->is_closed = err == IDENTITY_E_LOCKED;
-        refuse(s, identity_strerror(err), s->is_closed ? "stop it first" : "");
+        s->is_inaccessible = err == IDENTITY_E_LOCKED;
+        refuse(s, identity_strerror(err), s->is_inaccessible ? "stop it first" : "");
     }
     io->ops->file_close(io, fd);
 }

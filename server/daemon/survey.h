@@ -14,8 +14,8 @@ enum { SURVEY_KEYS_MAX = 5 };
 
 struct survey {
     const char *dir;
-    struct error why; /* why the directory is unusable; unset if it is usable */
-    bool is_closed;   /* locked, or its key is missing: it could still be the best */
+    struct error why;     /* why the directory is unusable; unset if it is usable */
+    bool is_inaccessible; /* locked, or its key is missing: it could still be the best */
     uint64_t cluster_id;
     uint64_t member_id;
     struct raft_pos last;               /* of the log */

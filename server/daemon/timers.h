@@ -5,7 +5,7 @@
 #include "rpc/http/grpc.h"
 #include "server/daemon/daemon.h"
 
-enum { TIMERS_OF_NODE = 8192 };
+enum { NODE_TIMERS = 8192 };
 
 /* Counts every timer that clients can cause, plus those of the node and its peers, so that clients
  * can never exhaust the node's timers. */
@@ -14,7 +14,7 @@ static inline uint32_t timers_needed(const struct daemon_sizes *sizes)
     /* A call has a deadline, and a watch stream also its progress notifications. */
     uint32_t call_timers = 2 * (sizes->calls_max + GRPC_ANONYMOUS_CALLS_MAX);
     /* A connection has a timeout, and a health probe on it has another. */
-    return 2 * sizes->connections_max + call_timers + 2 * sizes->requests_max + TIMERS_OF_NODE;
+    return 2 * sizes->connections_max + call_timers + 2 * sizes->requests_max + NODE_TIMERS;
 }
 
 #endif

@@ -39,7 +39,7 @@ static bool is_get(struct http1 *h)
     return false;
 }
 
-static void respond_version(const struct pages *p, struct http1 *h)
+static void respond_version(const struct monitor *p, struct http1 *h)
 {
     char text[256];
     int size = snprintf(text, sizeof text,
@@ -57,8 +57,8 @@ static void respond_not_found(struct http1 *h)
 
 /* ---- rendered responses ---- */
 
-static void render(const struct pages *p, struct rendering *r,
-                   void (*write)(const struct pages *p, FILE *out))
+static void render(const struct monitor *p, struct rendering *r,
+                   void (*write)(const struct monitor *p, FILE *out))
 {
     free(r->text);
     *r = (struct rendering){ .rendered_ms = io_now_ms(p->api->options.io) };
@@ -73,8 +73,8 @@ static void render(const struct pages *p, struct rendering *r,
 
 /* Rendering takes about a millisecond, far more than any other anonymous request, so anonymous
  * callers share one rendering while they are queueing. */
-static void respond_rendered(struct pages *p, struct http1 *h, const char *type,
-                             struct rendering *r, void (*write)(const struct pages *p, FILE *out))
+static void respond_rendered(struct monitor *p, struct http1 *h, const char *type,
+                             struct rendering *r, void (*write)(const struct monitor *p, FILE *out))
 {
     enum { REUSE_MS = 100 };
     if (!r->text || !conn_is_contended(h->conn) ||
@@ -161,7 +161,7 @@ static struct slice host_of(const struct http1 *h)
 }
 
 /* Prevents DNS rebinding (CVE-2018-5702). Returns false if it has rejected the request. */
-static bool host_is_allowed(const struct pages *p, struct http1 *h)
+static bool host_is_allowed(const struct monitor *p, struct http1 *h)
 {
     if (wire_is_encrypted(&h->conn->stream) || (h->conn->kind & CONN_CONTROL) ||
         list_has(p->hosts, host_of(h)))
@@ -198,7 +198,7 @@ static bool is_cross_origin(const struct http1 *h)
  * handshake for any site. An origin that is not in --cors may therefore only read public endpoints,
  * and not even those if the browser attaches the user's client certificate. Returns false if it has
  * rejected the request. */
-static bool origin_is_allowed(const struct pages *p, struct http1 *h)
+static bool origin_is_allowed(const struct monitor *p, struct http1 *h)
 {
     bool has_cert = p->api->options.client_cert_auth && wire_is_encrypted(&h->conn->stream);
     bool only_reads = (http1_method(h) == HTTP1_GET || http1_method(h) == HTTP1_HEAD) &&
@@ -214,7 +214,7 @@ static bool origin_is_allowed(const struct pages *p, struct http1 *h)
 /* ---- routing ---- */
 
 /* In auto mode, the console is open to other machines once authentication is enabled. */
-static enum console_mode console_mode_now(const struct pages *p)
+static enum console_mode console_mode_now(const struct monitor *p)
 {
     bool auth_is_enabled = api_auth(p->api)->is_enabled;
     return p->console == CONSOLE_AUTO && auth_is_enabled ? CONSOLE_ON : p->console;
@@ -222,7 +222,7 @@ static enum console_mode console_mode_now(const struct pages *p)
 
 static void on_request(struct http1 *h)
 {
-    struct pages *p = h->env->owner;
+    struct monitor *p = h->env->owner;
     bool is_client_port = !(h->conn->kind & CONN_MONITORING_ONLY);
     h->is_bare = !list_has(p->origins, http1_header(h, "origin"));
     if ((is_client_port && !host_is_allowed(p, h)) || !origin_is_allowed(p, h))
@@ -246,10 +246,10 @@ static void on_request(struct http1 *h)
         respond_not_found(h);
 }
 
-bool pages_init(struct pages *p, struct services *services, const struct loop_counters *loop)
+bool monitor_init(struct monitor *p, struct services *services, const struct loop_counters *loop)
 {
     struct api *api = &services->api;
-    *p = (struct pages){
+    *p = (struct monitor){
         .http1 = { .on_request = on_request, .owner = p, .headers = headers },
         .probes = { .api = api },
         .services = services,
@@ -263,19 +263,19 @@ bool pages_init(struct pages *p, struct services *services, const struct loop_co
     return p->history;
 }
 
-void pages_serve(struct pages *p, struct grpc_server *grpc, uint32_t message_bytes_max)
+void monitor_serve(struct monitor *p, struct grpc_server *grpc, uint32_t message_bytes_max)
 {
     p->gateway = (struct gateway){ .grpc = grpc, .message_bytes_max = message_bytes_max };
     p->gateway.methods = service_methods(&p->gateway.method_count);
     stats_begin(p);
 }
 
-void pages_turn_end(struct pages *p)
+void monitor_turn_end(struct monitor *p)
 {
     history_turn_end(p->history, p->services, p->gateway.grpc);
 }
 
-void pages_stop(struct pages *p)
+void monitor_stop(struct monitor *p)
 {
     stats_end(p);
     history_free(p->history);

@@ -28,7 +28,7 @@ struct rendering {
     uint64_t rendered_ms;
 };
 
-struct pages {
+struct monitor {
     struct http1_env http1;
     struct gateway gateway;
     struct probes probes;
@@ -51,12 +51,12 @@ struct pages {
     struct rendering vars;
 };
 
-/* Create the server with &p->http1, and pass it to pages_serve before it listens. Returns false if
- * out of memory. */
-bool pages_init(struct pages *p, struct services *services, const struct loop_counters *loop)
+/* Create the server with &p->http1, and pass it to monitor_serve before it listens. Returns false
+ * if out of memory. */
+bool monitor_init(struct monitor *p, struct services *services, const struct loop_counters *loop)
     MUST_USE;
-void pages_serve(struct pages *p, struct grpc_server *grpc, uint32_t message_bytes_max);
-void pages_turn_end(struct pages *p);
-void pages_stop(struct pages *p); /* once the server is closed, or if it never opened */
+void monitor_serve(struct monitor *p, struct grpc_server *grpc, uint32_t message_bytes_max);
+void monitor_turn_end(struct monitor *p);
+void monitor_stop(struct monitor *p); /* once the server is closed, or if it never opened */
 
 #endif

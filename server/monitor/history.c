@@ -22,9 +22,9 @@ struct history {
     const struct loop_counters *loop;
     struct totals last;
     uint64_t sample_count; /* ever taken; the ring holds the newest */
-    uint64_t reign_count;
+    uint64_t change_count;
     Holdfastpb__Sample samples[HISTORY_SAMPLES];
-    Holdfastpb__Reign reigns[HISTORY_REIGNS];
+    Holdfastpb__LeaderChange leader_changes[HISTORY_LEADER_CHANGES];
 };
 
 struct history *history_new(const struct loop_counters *loop)
@@ -89,31 +89,33 @@ static void add_sample(struct history *h, const struct services *s, const struct
     sample->call_p50_us = (uint32_t)histogram_quantile_us(&now.calls, &last->calls, 0.5);
     sample->call_p99_us = (uint32_t)histogram_quantile_us(&now.calls, &last->calls, 0.99);
     sample->sync_p99_us = (uint32_t)histogram_quantile_us(&now.syncs, &last->syncs, 0.99);
-    sample->trip_p99_us = (uint32_t)histogram_quantile_us(&now.trips, &last->trips, 0.99);
+    sample->rtt_p99_us = (uint32_t)histogram_quantile_us(&now.trips, &last->trips, 0.99);
     sample->pause_us = (uint32_t)histogram_quantile_us(&now.turns, &last->turns, 1);
     sample->cpu_us = (uint32_t)(now.cpu_us - last->cpu_us);
     sample->store_bytes = node_status(s->api.options.node).db_in_use_bytes;
     h->last = now;
 }
 
-static void add_reign(struct history *h, const struct services *s, struct raft_status raft)
+static void add_leader_change(struct history *h, const struct services *s, struct raft_status raft)
 {
-    const Holdfastpb__Reign *last =
-        h->reign_count > 0 ? &h->reigns[(h->reign_count - 1) % HISTORY_REIGNS] : NULL;
+    const Holdfastpb__LeaderChange *last =
+        h->change_count > 0 ? &h->leader_changes[(h->change_count - 1) % HISTORY_LEADER_CHANGES]
+                            : NULL;
     if (last ? last->term == raft.term && last->leader == raft.leader : raft.leader == 0)
         return;
-    Holdfastpb__Reign *reign = &h->reigns[h->reign_count++ % HISTORY_REIGNS];
-    holdfastpb__reign__init(reign);
-    reign->unix_ms = s->api.options.io->ops->wall_ms(s->api.options.io);
-    reign->term = raft.term;
-    reign->leader = raft.leader;
+    Holdfastpb__LeaderChange *change =
+        &h->leader_changes[h->change_count++ % HISTORY_LEADER_CHANGES];
+    holdfastpb__leader_change__init(change);
+    change->unix_ms = s->api.options.io->ops->wall_ms(s->api.options.io);
+    change->term = raft.term;
+    change->leader = raft.leader;
 }
 
 void history_turn_end(struct history *h, const struct services *s, const struct grpc_server *grpc)
 {
     struct io *io = s->api.options.io;
     uint64_t now_us = io_now_ms(io) * 1000;
-    add_reign(h, s, node_status(s->api.options.node).raft);
+    add_leader_change(h, s, node_status(s->api.options.node).raft);
     if (h->last.now_us == 0)
         h->last.now_us = now_us;
     else if (now_us - h->last.now_us >= HISTORY_STEP_MS * UINT64_C(1000))
@@ -126,18 +128,21 @@ bool history_fill(const struct history *h, uint64_t after_ms, struct arena *a,
                   Holdfastpb__MemberStatsResponse *response)
 {
     uint64_t sample = h->sample_count > HISTORY_SAMPLES ? h->sample_count - HISTORY_SAMPLES : 0;
-    uint64_t reign = h->reign_count > HISTORY_REIGNS ? h->reign_count - HISTORY_REIGNS : 0;
+    uint64_t change =
+        h->change_count > HISTORY_LEADER_CHANGES ? h->change_count - HISTORY_LEADER_CHANGES : 0;
     response->samples = arena_alloc(a, HISTORY_SAMPLES * sizeof *response->samples);
-    response->reigns = arena_alloc(a, HISTORY_REIGNS * sizeof *response->reigns);
-    if (!response->samples || !response->reigns)
+    response->leader_changes =
+        arena_alloc(a, HISTORY_LEADER_CHANGES * sizeof *response->leader_changes);
+    if (!response->samples || !response->leader_changes)
         return false;
     for (; sample < h->sample_count; sample++) {
         const Holdfastpb__Sample *entry = &h->samples[sample % HISTORY_SAMPLES];
         if (entry->unix_ms > after_ms) /* packing only reads it */
             response->samples[response->n_samples++] = (Holdfastpb__Sample *)(uintptr_t)entry;
     }
-    for (; reign < h->reign_count; reign++)
-        response->reigns[response->n_reigns++] =
-            (Holdfastpb__Reign *)(uintptr_t)&h->reigns[reign % HISTORY_REIGNS];
+    for (; change < h->change_count; change++)
+        response->leader_changes[response->n_leader_changes++] =
+            (Holdfastpb__LeaderChange *)(uintptr_t)&h
+                ->leader_changes[change % HISTORY_LEADER_CHANGES];
     return true;
 }

@@ -16,7 +16,7 @@
 enum {
     HISTORY_STEP_MS = 10 * 1000,
     HISTORY_SAMPLES = 360,
-    HISTORY_REIGNS = 64,
+    HISTORY_LEADER_CHANGES = 64,
 };
 
 struct history;

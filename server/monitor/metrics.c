@@ -107,7 +107,7 @@ static void read_archive(struct values *v, const struct archives *archive)
     v->archive_verification_age_us = v->archive.verification_age_ms * 1000;
 }
 
-static void read_values(const struct pages *p, struct values *v)
+static void read_values(const struct monitor *p, struct values *v)
 {
     struct node *node = p->api->options.node;
     const struct machine_state *state = node_machine_state(node);
@@ -552,7 +552,7 @@ static void write_metric(FILE *out, const struct metric *m, const struct values 
     fputc('\n', out);
 }
 
-static void write_identity(FILE *out, const struct pages *p, const struct values *v)
+static void write_identity(FILE *out, const struct monitor *p, const struct values *v)
 {
     metrics_write_head(out, "etcd_server_id", "gauge", "Always 1; the label has this member's ID.");
     fprintf(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n", v->status.member_id);
@@ -567,7 +567,7 @@ static void write_identity(FILE *out, const struct pages *p, const struct values
     fprintf(out, "holdfast_version{version=\"%s\"} 1\n", HOLDFAST_VERSION);
 }
 
-static void write_tls(FILE *out, const struct pages *p)
+static void write_tls(FILE *out, const struct monitor *p)
 {
     static const char name[] = "holdfast_tls_certificate_days_left";
     if (!p->tls_clients && !p->tls_members)
@@ -580,7 +580,7 @@ static void write_tls(FILE *out, const struct pages *p)
         fprintf(out, "%s{of=\"members\"} %" PRId64 "\n", name, tls_days_left(p->tls_members));
 }
 
-void metrics_write(const struct pages *p, FILE *out)
+void metrics_write(const struct monitor *p, FILE *out)
 {
     struct values v;
     read_values(p, &v);
@@ -594,7 +594,7 @@ void metrics_write(const struct pages *p, FILE *out)
 
 /* ---- JSON ---- */
 
-void metrics_write_json(const struct pages *p, FILE *out)
+void metrics_write_json(const struct monitor *p, FILE *out)
 {
     static const char *const roles[] = { [RAFT_FOLLOWER] = "StateFollower",
                                          [RAFT_PRE_CANDIDATE] = "StatePreCandidate",
@@ -620,7 +620,7 @@ void metrics_write_json(const struct pages *p, FILE *out)
 
 /* ---- protobuf ---- */
 
-bool metrics_fill(const struct pages *p, struct arena *a, Holdfastpb__MemberStatsResponse *to)
+bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberStatsResponse *to)
 {
     enum { ROWS = sizeof metrics / sizeof metrics[0] };
     struct values *v = arena_alloc(a, sizeof *v); /* the response points into it */
@@ -659,7 +659,7 @@ void metrics_fill_times(Holdfastpb__Times *to, const struct histogram *from)
 
 /* ---- the log ---- */
 
-void metrics_log(const struct pages *p)
+void metrics_log(const struct monitor *p)
 {
     enum { LINE_FIELDS = 20 }; /* so that no line is truncated */
     struct log_field fields[LINE_FIELDS + 1];

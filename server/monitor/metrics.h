@@ -15,16 +15,16 @@
 #include "server/monitor/endpoints.h"
 
 /* Writes the Prometheus text format, version 0.0.4. */
-void metrics_write(const struct pages *p, FILE *out);
+void metrics_write(const struct monitor *p, FILE *out);
 
 /* Writes the same metrics as one JSON object, along with the Raft status. */
-void metrics_write_json(const struct pages *p, FILE *out);
+void metrics_write_json(const struct monitor *p, FILE *out);
 
 /* Adds the same metrics to a response, allocating from the arena. Returns false if it is full. */
-bool metrics_fill(const struct pages *p, struct arena *a, Holdfastpb__MemberStatsResponse *to);
+bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberStatsResponse *to);
 void metrics_fill_times(Holdfastpb__Times *to, const struct histogram *from); /* borrows `from` */
 
 /* Logs the same metrics. */
-void metrics_log(const struct pages *p);
+void metrics_log(const struct monitor *p);
 
 #endif

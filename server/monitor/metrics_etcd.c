@@ -9,7 +9,7 @@
 /* The bucket bound nearest to etcd's 100 ms threshold for a slow apply. */
 enum { SLOW_APPLY_NS = 128000000 };
 
-static const struct grpc_method_counters *calls_of(const struct pages *p, const char *path)
+static const struct grpc_method_counters *calls_of(const struct monitor *p, const char *path)
 {
     size_t count;
     const struct api_method *methods = service_methods(&count);
@@ -56,21 +56,21 @@ static void write_checks(FILE *out, const struct probes *p)
 {
     metrics_write_head(out, "etcd_server_healthcheck", "gauge",
                        "Result of the most recent health check (1 or 0).");
-    for (enum probe_page endpoint = 0; endpoint < PROBE_HEALTH; endpoint++) {
+    for (enum probe_endpoint endpoint = 0; endpoint < PROBE_HEALTH; endpoint++) {
         for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
             const struct probe_tally *t = &p->tallies[endpoint][check];
             if (t->passed + t->failed > 0)
                 fprintf(out, "etcd_server_healthcheck{name=\"%s\",type=\"%s\"} %d\n",
-                        probe_check_name(check), probe_page_name(endpoint), t->last_passed);
+                        probe_check_name(check), probe_endpoint_name(endpoint), t->last_passed);
         }
     }
     metrics_write_head(out, "etcd_server_healthchecks_total", "counter",
                        "Health checks, by result.");
-    for (enum probe_page endpoint = 0; endpoint < PROBE_HEALTH; endpoint++) {
+    for (enum probe_endpoint endpoint = 0; endpoint < PROBE_HEALTH; endpoint++) {
         for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
             const struct probe_tally *t = &p->tallies[endpoint][check];
             const char *name = probe_check_name(check);
-            const char *type = probe_page_name(endpoint);
+            const char *type = probe_endpoint_name(endpoint);
             if (t->passed > 0)
                 fprintf(out,
                         "etcd_server_healthchecks_total{name=\"%s\",status=\"success\",type=\"%s\"}"
@@ -85,7 +85,7 @@ static void write_checks(FILE *out, const struct probes *p)
     }
 }
 
-void metrics_write_etcd(const struct pages *p, FILE *out)
+void metrics_write_etcd(const struct monitor *p, FILE *out)
 {
     write_checks(out, &p->probes);
     struct node *node = p->api->options.node;

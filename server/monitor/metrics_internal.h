@@ -17,6 +17,6 @@ void metrics_write_times(FILE *out, const char *name, const char *labels,
 /* `counters` has one element for each of service_methods. */
 void metrics_write_methods(FILE *out, const struct grpc_method_counters *counters);
 
-void metrics_write_etcd(const struct pages *p, FILE *out);
+void metrics_write_etcd(const struct monitor *p, FILE *out);
 
 #endif

@@ -34,7 +34,7 @@ const char *probe_check_name(enum probe_check check)
     return check_names[check];
 }
 
-const char *probe_page_name(enum probe_page endpoint)
+const char *probe_endpoint_name(enum probe_endpoint endpoint)
 {
     return endpoint_names[endpoint];
 }
@@ -44,7 +44,7 @@ struct probe {
     struct read read;
     struct probes *probes;
     struct http1 *http;
-    enum probe_page endpoint;
+    enum probe_endpoint endpoint;
     unsigned checks;
     bool is_reading;
     bool is_verbose;
@@ -280,7 +280,7 @@ static void handle_checks(struct probe *p, struct slice query)
 
 /* Returns the checks that the path selects: all for "/readyz", one for "/readyz/non_learner", or 0
  * if it does not match the endpoint. */
-static unsigned checks_of(struct slice path, enum probe_page endpoint)
+static unsigned checks_of(struct slice path, enum probe_endpoint endpoint)
 {
     size_t size = strlen(endpoint_names[endpoint]);
     if (path.size <= size || memcmp(path.data + 1, endpoint_names[endpoint], size) != 0)
@@ -299,9 +299,9 @@ static unsigned checks_of(struct slice path, enum probe_page endpoint)
 
 bool probes_on_request(struct probes *probes, struct http1 *h)
 {
-    enum probe_page endpoint = 0;
+    enum probe_endpoint endpoint = 0;
     unsigned checks = 0;
-    while (endpoint < PROBE_PAGE_COUNT && !(checks = checks_of(http1_path(h), endpoint)))
+    while (endpoint < PROBE_ENDPOINT_COUNT && !(checks = checks_of(http1_path(h), endpoint)))
         endpoint++;
     if (checks == 0)
         return false;

@@ -21,7 +21,7 @@ enum probe_check {
     PROBE_NON_LEARNER,
     PROBE_CHECK_COUNT,
 };
-enum probe_page { PROBE_LIVEZ, PROBE_READYZ, PROBE_HEALTH, PROBE_PAGE_COUNT };
+enum probe_endpoint { PROBE_LIVEZ, PROBE_READYZ, PROBE_HEALTH, PROBE_ENDPOINT_COUNT };
 
 /* The results of one check on one endpoint. */
 struct probe_tally {
@@ -33,13 +33,13 @@ struct probe_tally {
 struct probes {
     struct api *api;                /* borrowed */
     const struct archives *archive; /* borrowed; NULL: none */
-    struct probe_tally tallies[PROBE_PAGE_COUNT][PROBE_CHECK_COUNT];
+    struct probe_tally tallies[PROBE_ENDPOINT_COUNT][PROBE_CHECK_COUNT];
     uint64_t health_passed;
     uint64_t health_failed;
 };
 
 const char *probe_check_name(enum probe_check check);
-const char *probe_page_name(enum probe_page endpoint);
+const char *probe_endpoint_name(enum probe_endpoint endpoint);
 
 /* Handles a request for one of these endpoints. Returns false for any other path. */
 bool probes_on_request(struct probes *p, struct http1 *h);

@@ -17,7 +17,7 @@ static uint64_t failures_of(const struct grpc_method_counters *c)
     return count;
 }
 
-static bool fill_methods(const struct pages *p, struct arena *a,
+static bool fill_methods(const struct monitor *p, struct arena *a,
                          Holdfastpb__MemberStatsResponse *to)
 {
     const struct grpc_method_counters *counters = grpc_server_method_counters(p->gateway.grpc);
@@ -86,14 +86,14 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
     to->backup->behind_ms = status.behind_ms;
     to->backup->base_age_ms = status.base_age_ms;
     to->backup->verification_age_ms = status.verification_age_ms;
-    to->backup->trouble = (char *)(uintptr_t)status.trouble;
+    to->backup->error = (char *)(uintptr_t)status.trouble;
     return true;
 }
 
 static bool fill(void *owner, uint64_t after_ms, struct arena *a,
                  Holdfastpb__MemberStatsResponse *to)
 {
-    const struct pages *p = owner;
+    const struct monitor *p = owner;
     const struct api *api = p->api;
     to->id = node_status(api->options.node).member_id;
     to->unix_ms = api->options.io->ops->wall_ms(api->options.io);
@@ -110,14 +110,14 @@ static bool on_peer_request(void *owner, const Holdfastpb__MemberStatsRequest *r
            pb_arena_pack(a, &response.base, ret_bytes);
 }
 
-void stats_begin(struct pages *p)
+void stats_begin(struct monitor *p)
 {
     p->services->fill_stats = fill;
     p->services->stats_owner = p;
     node_tell_stats(p->api->options.node, on_peer_request, p);
 }
 
-void stats_end(struct pages *p)
+void stats_end(struct monitor *p)
 {
     p->services->fill_stats = NULL;
     if (p->api->options.node)

@@ -9,7 +9,7 @@
 #include "server/monitor/endpoints.h"
 
 /* Serves statistics requests from clients and peers until stats_end. */
-void stats_begin(struct pages *p);
-void stats_end(struct pages *p);
+void stats_begin(struct monitor *p);
+void stats_end(struct monitor *p);
 
 #endif

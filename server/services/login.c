@@ -290,7 +290,7 @@ static enum etcd_error hash_read(struct login *l, char hash[PASSWORD_HASH_BYTES 
     s->api.views_refused += error == ETCD_E_TOO_MANY_REQUESTS;
     if (user && user->options && user->options->no_password)
         error = ETCD_E_NO_PASSWORD_USER;
-    password_hash_of_nobody(s->api.options.bcrypt_cost, hash);
+    password_hash_dummy(s->api.options.bcrypt_cost, hash);
     if (user && user->password.len == PASSWORD_HASH_BYTES)
         memcpy(hash, user->password.data, PASSWORD_HASH_BYTES);
     l->password_revision = user ? user->password_revision : 0;

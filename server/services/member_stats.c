@@ -55,7 +55,7 @@ static void reply_other(const struct stats_query *q, enum etcd_error error, stru
 {
     Holdfastpb__MemberStatsResponse silent = HOLDFASTPB__MEMBER_STATS_RESPONSE__INIT;
     silent.id = q->member;
-    silent.is_silent = true;
+    silent.is_unreachable = true;
     if (error == ETCD_OK)
         error = caller_check_again(q->call);
     if (error == ETCD_OK)

@@ -32,16 +32,16 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         struct standby_status status = standby_status(api->options.standby);
         response.is_standby = true;
         response.is_promoted = status.is_promoted;
-        response.has_read_all = status.quiet_ms != UINT64_MAX;
-        response.quiet_ms = response.has_read_all ? status.quiet_ms : 0;
+        response.has_caught_up = status.quiet_ms != UINT64_MAX;
+        response.lag_ms = response.has_caught_up ? status.quiet_ms : 0;
         response.wall_ms = status.wall_ms;
         /* packing does not modify the strings */
-        response.trouble = (char *)(uintptr_t)status.trouble;
+        response.archive_error = (char *)(uintptr_t)status.trouble;
         response.member = (char *)(uintptr_t)status.member;
-        response.members_trouble = (char *)(uintptr_t)status.members_trouble;
+        response.members_error = (char *)(uintptr_t)status.members_trouble;
         response.refusal = (char *)(uintptr_t)status.refusal;
         response.is_checking = status.is_checking;
-        response.obstacle = (char *)(uintptr_t)status.obstacle;
+        response.check_error = (char *)(uintptr_t)status.obstacle;
         response.requires_auth = node_requires_auth(api->options.node);
         response.lacks_auth = response.requires_auth && !response.has_auth;
         response.is_below_min_point = !node_min_point_is_reached(api->options.node);

@@ -148,7 +148,7 @@ def test_leases_and_locks(cluster, node, page):
 
 def test_a_new_leader_is_on_the_timeline(cluster, node, page):
     page.open(console(node))
-    page.wait_for("document.querySelectorAll('.reign:not(.none)').length > 0")
+    page.wait_for("document.querySelectorAll('.leader-span:not(.none)').length > 0")
     old = leader_of(cluster)
     new = next(n for n in cluster.nodes if n is not old)
     member = json.loads(holdfastctl(new.endpoint, "endpoint", "status", "-w", "json").stdout)[0]

@@ -63,14 +63,14 @@ def test_it_can_be_turned_off():
 def test_each_member_tells_the_figures_of_all(cluster, node):
     def agree_on_the_leader():
         state = post(node, "/v3/holdfast/cluster/state", {})[1]
-        leaders, reigning = set(), set()
+        leaders, latest = set(), set()
         for member in state["members"]:
             status, answer = post(node, "/v3/holdfast/member/stats", {"id": member["id"]})
             figures = {f["name"]: int(f.get("value", 0)) for f in answer["stats"]}
             assert status == 200 and answer["id"] == member["id"]
             leaders |= {member["id"]} if figures["etcd_server_is_leader"] else set()
-            reigning.add(answer["reigns"][-1]["leader"])
-        return len(state["members"]) == 3 and leaders == reigning == {state["leader"]}
+            latest.add(answer["leader_changes"][-1]["leader"])
+        return len(state["members"]) == 3 and leaders == latest == {state["leader"]}
     wait_until(agree_on_the_leader, "they name different leaders")
     status, answer = post(node, "/v3/holdfast/member/stats", {"id": "1"})
     assert status == 404 and answer["message"] == "etcdserver: member not found"

@@ -350,7 +350,7 @@ static void expect_no_promotion(struct scenario_run *s, uint32_t node)
     if (scenario_run_has_failed(s))
         return;
     struct standby *standby =
-        daemon_pages(scenario_run_host(s, node)->daemon)->api->options.standby;
+        daemon_monitor(scenario_run_host(s, node)->daemon)->api->options.standby;
     standby_promote(standby, &(struct standby_promotion){ .instead_of = "" });
     struct standby_status status = standby_status(standby);
     scenario_run_expect(s, !status.is_promoted && strstr(status.refusal, "differs"),
@@ -411,7 +411,7 @@ static void play_without_archive(struct scenario_run *s)
 static bool promotion_is_denied(struct scenario_run *s)
 {
     const struct sim_host *h = scenario_run_host(s, NODES);
-    const struct standby *standby = h->daemon ? daemon_pages(h->daemon)->standby : NULL;
+    const struct standby *standby = h->daemon ? daemon_monitor(h->daemon)->standby : NULL;
     return standby && strstr(standby_status(standby).refusal, "user name is empty");
 }
 
@@ -467,7 +467,7 @@ static bool all_follow_members(struct scenario_run *s)
     for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++) {
         const struct sim_host *h = scenario_run_host(s, i);
         if (!sim_host_window(h) ||
-            standby_status(daemon_pages(h->daemon)->standby).member[0] == '\0')
+            standby_status(daemon_monitor(h->daemon)->standby).member[0] == '\0')
             return false;
     }
     return true;
@@ -596,7 +596,7 @@ static uint64_t relayed_bytes(struct scenario_run *s)
 {
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < NODES && !scenario_run_has_failed(s); i++)
-        bytes += log_sender_counters(daemon_pages(scenario_run_host(s, i)->daemon)->log_sender)
+        bytes += log_sender_counters(daemon_monitor(scenario_run_host(s, i)->daemon)->log_sender)
                      .sent_bytes;
     return bytes;
 }

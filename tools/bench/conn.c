@@ -123,7 +123,7 @@ static void greeted(struct bench_conn *c)
 
 static void greet(struct bench_conn *c)
 {
-    enum wire_handshake greeting = client_socket_greet(&c->socket);
+    enum wire_handshake greeting = client_socket_handshake(&c->socket);
     if (greeting == WIRE_HANDSHAKE_DONE)
         greeted(c);
     else if (greeting == WIRE_HANDSHAKE_FAILED)

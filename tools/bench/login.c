@@ -31,7 +31,7 @@ static bool open_client(struct client **ret_client, const struct bench_options *
                            .endpoints = endpoints,
                            .endpoint_count = count,
                            .tls = { o->cacert, o->cert, o->key, .skips_verify = o->skips_verify,
-                                    .is_for_plain = o->skips_verify },
+                                    .is_default = o->skips_verify },
                            .dial_timeout_ms = DIAL_MS,
                            .call_timeout_ms = (uint32_t)o->call_timeout_ms,
                            .receive_bytes_max = ANSWER_BYTES_MAX,

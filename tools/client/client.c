@@ -67,7 +67,7 @@ static void scheme_strip(char **rest, const struct client_tls *tls, bool *ret_tl
                     { "unix://", false, true },
                     { "unixs://", true, true } };
     *ret_unix = false;
-    *ret_tls = tls->is_for_plain || is_given(tls->ca_file) || is_given(tls->cert_file);
+    *ret_tls = tls->is_default || is_given(tls->ca_file) || is_given(tls->cert_file);
     for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
         size_t size = strlen(schemes[i].prefix);
         if (strncmp(*rest, schemes[i].prefix, size) != 0)
@@ -357,8 +357,8 @@ static bool client_renew_token(struct client *c, struct client_error *ret_error)
     return false;
 }
 
-bool client_log_in(struct client *c, const char *user, const char *password,
-                   struct client_error *ret_error)
+bool client_login(struct client *c, const char *user, const char *password,
+                  struct client_error *ret_error)
 {
     c->user = user;
     c->password = password;
@@ -388,8 +388,8 @@ bool client_call(struct client *c, const struct client_method *method,
            client_call_once(c, method, request, ret_response, ret_error);
 }
 
-bool client_give_connection(struct client *c, struct client_h2 **ret_h2, const char **ret_token,
-                            struct client_error *ret_error)
+bool client_detach_connection(struct client *c, struct client_h2 **ret_h2, const char **ret_token,
+                              struct client_error *ret_error)
 {
     uint64_t deadline_ms = client_now_ms() + c->options.call_timeout_ms;
     c->backoff_ms = BACKOFF_MS_MIN;

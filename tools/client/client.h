@@ -39,7 +39,7 @@ struct client_tls {
     const char *cert_file;
     const char *key_file;
     bool skips_verify; /* accept any server certificate */
-    bool is_for_plain; /* use TLS for endpoints without a scheme; implied by a CA or cert file */
+    bool is_default;   /* use TLS for endpoints without a scheme; implied by a CA or cert file */
 };
 
 struct client_options {
@@ -66,8 +66,8 @@ void client_close(struct client *c); /* accepts NULL */
 
 /* Authenticates all later calls as this user. The strings are borrowed until client_close, since
  * the client logs in again when its token expires. */
-bool client_log_in(struct client *c, const char *user, const char *password,
-                   struct client_error *ret_error) MUST_USE;
+bool client_login(struct client *c, const char *user, const char *password,
+                  struct client_error *ret_error) MUST_USE;
 
 /* On failure, returns false, fills *ret_error and leaves *ret_response untouched. */
 bool client_call(struct client *c, const struct client_method *method,

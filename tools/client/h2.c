@@ -204,12 +204,12 @@ static int target_connect(const struct client_h2_target *target, uint64_t deadli
 static bool tls_handshake(struct client_socket *s, uint64_t deadline_ms,
                           struct client_error *ret_error)
 {
-    enum wire_handshake handshake = client_socket_greet(s);
+    enum wire_handshake handshake = client_socket_handshake(s);
     while (handshake == WIRE_HANDSHAKE_PENDING && client_socket_wait(s->fd, POLLIN, deadline_ms))
-        handshake = client_socket_greet(s);
+        handshake = client_socket_handshake(s);
     if (handshake == WIRE_HANDSHAKE_DONE)
         return true;
-    const char *why = client_socket_why(s);
+    const char *why = client_socket_error(s);
     char text[CLIENT_ERROR_BYTES_MAX];
     IGNORE(snprintf(text, sizeof text, "TLS handshake: %s",
                     why[0] ? why : "the server did not respond with TLS") < 0,

@@ -237,7 +237,7 @@ static void call_finish_closed(struct client_h2 *h2, struct client_h2_result *re
 static void call_finish_lost(struct client_h2 *h2, struct client_h2_result *result)
 {
     result->reached_server = result->reached_server && !call_was_refused(h2);
-    const char *why = client_socket_why(&h2->socket);
+    const char *why = client_socket_error(&h2->socket);
     if (why[0] == '\0')
         why = h2->socket_errno == 0 ? "closed by the server" : strerror(h2->socket_errno);
     result->error.code = GRPC_UNAVAILABLE;

@@ -65,7 +65,7 @@ static ssize_t read_more(struct client_socket *s)
     return size;
 }
 
-enum wire_handshake client_socket_greet(struct client_socket *s)
+enum wire_handshake client_socket_handshake(struct client_socket *s)
 {
     if (!s->state)
         return WIRE_HANDSHAKE_DONE;
@@ -84,7 +84,7 @@ enum wire_handshake client_socket_greet(struct client_socket *s)
     }
 }
 
-const char *client_socket_why(const struct client_socket *s)
+const char *client_socket_error(const struct client_socket *s)
 {
     return s->state ? s->ops->why(s->state) : "";
 }

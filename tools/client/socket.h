@@ -29,9 +29,9 @@ void client_socket_close(struct client_socket *s);
 
 /* Advances the TLS handshake, if any. While it returns WIRE_HANDSHAKE_PENDING, call it again when
  * the socket is readable. */
-enum wire_handshake client_socket_greet(struct client_socket *s);
+enum wire_handshake client_socket_handshake(struct client_socket *s);
 /* Returns the TLS error message, or "" if there is none. */
-const char *client_socket_why(const struct client_socket *s);
+const char *client_socket_error(const struct client_socket *s);
 
 ssize_t client_socket_send(struct client_socket *s, const void *bytes, size_t size);
 ssize_t client_socket_recv(struct client_socket *s, void *to, size_t size);

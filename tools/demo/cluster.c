@@ -14,12 +14,12 @@ static void print_overview(const struct demo_nodes *nodes, const struct demo_nod
 {
     for (size_t i = 0; i < DEMO_NODE_COUNT; i++) {
         const struct demo_node *node = &nodes->items[i];
-        demo_say(DEMO_PLAIN, "%s  http://%s  process %d  log: %s", node->name, node->endpoint,
-                 (int)node->pid, node->log_path);
+        demo_print(DEMO_PLAIN, "%s  http://%s  process %d  log: %s", node->name, node->endpoint,
+                   (int)node->pid, node->log_path);
         if (node->client_port != default_ports[i])
-            demo_say(DEMO_BOLD, "    port %u was in use", default_ports[i]);
+            demo_print(DEMO_BOLD, "    port %u was in use", default_ports[i]);
     }
-    demo_say(DEMO_GOOD, "%s is the leader. Try:", leader->name);
+    demo_print(DEMO_GOOD, "%s is the leader. Try:", leader->name);
     printf("\n    export ETCDCTL_ENDPOINTS=%s,%s,%s\n", nodes->items[0].endpoint,
            nodes->items[1].endpoint, nodes->items[2].endpoint);
     /* holdfastctl is next to holdfastd in the build directory. */
@@ -40,15 +40,15 @@ static void print_overview(const struct demo_nodes *nodes, const struct demo_nod
 static bool restart_if_due(struct demo_nodes *nodes, struct demo_node *node, uint64_t *lost_ms)
 {
     if (node->pid != 0 && !demo_node_is_alive(node)) {
-        demo_say(DEMO_BAD, "%s is down; the others keep serving, and it restarts in %d seconds",
-                 node->name, LOST_MS / 1000);
+        demo_print(DEMO_BAD, "%s is down; the others keep serving, and it restarts in %d seconds",
+                   node->name, LOST_MS / 1000);
         *lost_ms = client_now_ms();
     }
     if (node->pid != 0 || client_now_ms() - *lost_ms < LOST_MS)
         return true;
     if (!demo_node_start(nodes, node))
         return false;
-    demo_say(DEMO_GOOD, "%s restarted as process %d", node->name, (int)node->pid);
+    demo_print(DEMO_GOOD, "%s restarted as process %d", node->name, (int)node->pid);
     return true;
 }
 
@@ -70,6 +70,6 @@ int demo_cluster_run(struct demo_nodes *nodes)
         }
         demo_wait_signal();
     }
-    demo_say(DEMO_PLAIN, "stopping");
+    demo_print(DEMO_PLAIN, "stopping");
     return EXIT_SUCCESS;
 }

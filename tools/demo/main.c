@@ -49,7 +49,7 @@ void demo_wait_signal(void)
     IGNORE(poll(NULL, 0, SIGNAL_MS) < 0, "a signal is meant to interrupt it");
 }
 
-void demo_say(enum demo_mood mood, const char *format, ...)
+void demo_print(enum demo_style style, const char *format, ...)
 {
     static const char *const colours[] = { [DEMO_PLAIN] = "",
                                            [DEMO_BOLD] = "\033[1m",
@@ -60,9 +60,9 @@ void demo_say(enum demo_mood mood, const char *format, ...)
     va_list arguments;
     va_start(arguments, format);
     printf("%4u.%03u  %s", (unsigned)(ms / 1000), (unsigned)(ms % 1000),
-           coloured ? colours[mood] : "");
+           coloured ? colours[style] : "");
     vprintf(format, arguments);
-    printf("%s\n", coloured && mood != DEMO_PLAIN ? "\033[0m" : "");
+    printf("%s\n", coloured && style != DEMO_PLAIN ? "\033[0m" : "");
     va_end(arguments);
     fflush(stdout);
 }
@@ -195,7 +195,7 @@ int main(int argc, char **argv)
     int code = EXIT_FAILURE;
     if (demo_nodes_init(&nodes, options.server != NULL ? options.server : server, directory,
                         options.cluster))
-        code = options.cluster ? demo_cluster_run(&nodes) : demo_story_run(&nodes);
+        code = options.cluster ? demo_cluster_run(&nodes) : demo_scenario_run(&nodes);
     demo_nodes_stop(&nodes);
     /* After a failure the data is kept for inspection. */
     if (options.data_dir == NULL && (code == EXIT_SUCCESS || demo_is_interrupted()))

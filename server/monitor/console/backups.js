@@ -14,9 +14,9 @@ const ago = (ms) => `${span(ms / 1000)} ago`;
 function archived(b) {
   const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", null, value));
   return [
-    h("h1", { class: b.trouble ? "bad" : "good" },
+    h("h1", { class: b.error ? "bad" : "good" },
       b.restorable ? `Latest restore point: ${timestamp(b.restorable)}` : "No restore point yet"),
-    b.trouble && h("p", { class: "note", role: "alert" }, `Repository error: ${b.trouble}. Retrying. `,
+    b.error && h("p", { class: "note", role: "alert" }, `Repository error: ${b.error}. Retrying. `,
       h("a", { href: "#/alarms/HoldfastArchiveBehind" }, "See the runbook")),
     h("dl", { class: "facts" },
       fact("Archive lag", span(b.behind / 1000)),

@@ -29,7 +29,7 @@ function checkCluster() {
     found.push(bad("HoldfastQuorumLost", "Quorum is lost: a majority of the members is down."));
   else if (cluster.members.length > 0 && cluster.leader === "0")
     found.push(bad("HoldfastNoLeader", `No leader: ${cluster.error || "an election is in progress"}.`));
-  const changes = cluster.reigns.filter((r) => r.leader !== "0" && r.at > Date.now() - 15 * 60 * 1000);
+  const changes = cluster.leaderChanges.filter((r) => r.leader !== "0" && r.at > Date.now() - 15 * 60 * 1000);
   if (changes.length >= 5)
     found.push(warn("HoldfastLeaderChanges", `The leader changed ${plural(changes.length - 1, "time")} in 15 minutes.`));
   const versions = new Set(cluster.members.map((m) => m.now?.version).filter(Boolean));

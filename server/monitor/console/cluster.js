@@ -18,7 +18,7 @@ export const cluster = {
   self: "0",
   error: "",    // why the cluster state is unavailable
   seenAt: 0,
-  reigns: [],   // { at, term, leader }, oldest first
+  leaderChanges: [],   // { at, term, leader }, oldest first
 };
 
 const listeners = new Set();
@@ -72,7 +72,7 @@ function readStats(response) {
 
 function readBackup(b) {
   return { restorable: Number(b.restorable_ms ?? 0), behind: Number(b.behind_ms ?? 0), baseAge: Number(b.base_age_ms ?? 0),
-    verificationAge: Number(b.verification_age_ms ?? 0), trouble: b.trouble ?? "" };
+    verificationAge: Number(b.verification_age_ms ?? 0), error: b.error ?? "" };
 }
 
 function readSample(s) {
@@ -84,7 +84,7 @@ function readSample(s) {
     p50: s.call_p50_us ?? 0,
     p99: s.call_p99_us ?? 0,
     sync: s.sync_p99_us ?? 0,
-    trip: s.trip_p99_us ?? 0,
+    trip: s.rtt_p99_us ?? 0,
     cpu: (s.cpu_us ?? 0) / 1e6 / seconds,
     store: Number(s.store_bytes ?? 0),
   };
@@ -124,14 +124,14 @@ async function refreshStats(member) {
   try {
     const response = await call("/v3/holdfast/member/stats", { id: member.id, after_ms: String(last) },
       AbortSignal.timeout(PERIOD_MS));
-    if (response.is_silent) throw new Error("silent");
+    if (response.is_unreachable) throw new Error("silent");
     const now = readStats(response);
     member.rates = member.now && now.at > member.now.at ? between(now, member.now) ?? member.rates : member.rates;
     member.now = now;
     member.reachable = true;
     member.samples.push(...(response.samples ?? []).map(readSample));
     member.samples = member.samples.filter((s) => s.at > now.at - HISTORY_MS);
-    member.reigns = (response.reigns ?? []).map((r) => (
+    member.leaderChanges = (response.leader_changes ?? []).map((r) => (
       { at: Number(r.unix_ms), term: Number(r.term ?? 0), leader: r.leader ?? "0" }));
   } catch {
     member.reachable = false;
@@ -143,7 +143,7 @@ async function refreshStats(member) {
 
 function updateMember(state) {
   const old = cluster.members.find((m) => m.id === state.id);
-  return Object.assign(old ?? { samples: [], reigns: [] }, {
+  return Object.assign(old ?? { samples: [], leaderChanges: [] }, {
     id: state.id,
     name: state.name || `member ${BigInt(state.id).toString(16)}`,
     zone: state.zone ?? "",
@@ -154,7 +154,7 @@ function updateMember(state) {
     healthy: Boolean(state.is_up && state.is_caught_up),
     behind: Number(state.entries_behind ?? 0),
     inMaintenance: Boolean(state.is_in_maintenance),
-    getsVote: Boolean(state.gets_a_vote),
+    getsVote: Boolean(state.auto_promote),
   });
 }
 
@@ -184,8 +184,8 @@ async function refreshLocalState() {
 }
 
 // Returns the leader history that reaches furthest back.
-function longestReigns() {
-  const all = cluster.members.map((m) => m.reigns).filter((r) => r.length > 0);
+function longestLeaderHistory() {
+  const all = cluster.members.map((m) => m.leaderChanges).filter((r) => r.length > 0);
   return all.sort((a, b) => a[0].at - b[0].at)[0] ?? [];
 }
 
@@ -195,7 +195,7 @@ async function refresh() {
   if (cluster.error) {
     for (const member of cluster.members) member.up = member.healthy = member.reachable;
   }
-  cluster.reigns = longestReigns();
+  cluster.leaderChanges = longestLeaderHistory();
   cluster.seenAt = Date.now();
 }
 

@@ -72,25 +72,25 @@ function plot(strip, begin, end) {
       h("span", { class: "top" }, strip.axis(top))));
 }
 
-function reignsWithin(begin, end) {
-  return cluster.reigns
-    .map((r, i) => ({ ...r, from: Math.max(r.at, begin), to: cluster.reigns[i + 1]?.at ?? end }))
+function leaderSpansWithin(begin, end) {
+  return cluster.leaderChanges
+    .map((r, i) => ({ ...r, from: Math.max(r.at, begin), to: cluster.leaderChanges[i + 1]?.at ?? end }))
     .filter((r) => r.to > begin);
 }
 
 function leaderStrip(begin, end) {
   const percent = (ms) => `${(ms / view.shownMs) * 100}%`;
-  const reigns = reignsWithin(begin, end);
+  const spans = leaderSpansWithin(begin, end);
   const at = view.cursor ?? end;
-  const now = reigns.findLast((r) => r.from <= at);
+  const now = spans.findLast((r) => r.from <= at);
   return h("div", { class: "strip" },
     h("div", { class: "strip-head" }, h("h3", null, "Leader"),
       h("dl", { class: "readings" }, h("div", null,
         h("dt", { class: now && now.leader !== "0" ? `dot ${colorOf(now.leader)}` : "" },
           !now ? "unknown" : now.leader === "0" ? "none" : nameOf(now.leader)),
         h("dd", null, now ? `term ${now.term}` : "")))),
-    h("div", { class: "plot band" }, reigns.map((r) => h("div", {
-      class: `reign ${r.leader === "0" ? "none" : colorOf(r.leader)}`,
+    h("div", { class: "plot band" }, spans.map((r) => h("div", {
+      class: `leader-span ${r.leader === "0" ? "none" : colorOf(r.leader)}`,
       style: { left: percent(r.from - begin), width: percent(r.to - r.from) },
       title: `${clock(r.at)}: ${r.leader === "0" ? "no leader" : nameOf(r.leader)}, term ${r.term}`,
     }, r.to - r.from > view.shownMs / 8 && r.leader !== "0" ? `${nameOf(r.leader)}, term ${r.term}` : ""))));

@@ -78,13 +78,13 @@ bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_
                  .cert_file = ctl_flag_text(&ctl->args, &ctl_cert_flag),
                  .key_file = ctl_flag_text(&ctl->args, &ctl_key_flag),
                  .skips_verify = ctl_flag_bool(&ctl->args, &ctl_insecure_skip_tls_verify_flag),
-                 .is_for_plain = !ctl_flag_bool(&ctl->args, &ctl_insecure_transport_flag) },
+                 .is_default = !ctl_flag_bool(&ctl->args, &ctl_insecure_transport_flag) },
         .trace = ctl_flag_bool(&ctl->args, &ctl_debug_flag),
     };
     struct client_error error;
     if (!client_open(ret_client, &options, &error))
         return ctl_fail(ret_error, CTL_EXIT_BAD_CONNECTION, "%s", error.message);
-    if (ctl->user[0] == '\0' || client_log_in(*ret_client, ctl->user, ctl->password, &error))
+    if (ctl->user[0] == '\0' || client_login(*ret_client, ctl->user, ctl->password, &error))
         return true;
     client_close(*ret_client);
     *ret_client = NULL;

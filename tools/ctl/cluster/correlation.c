@@ -12,8 +12,8 @@ enum {
  * pair. */
 static bool has_lost_leader(const Holdfastpb__MemberStatsResponse *stats, uint64_t step)
 {
-    for (size_t i = 0; i < stats->n_reigns; i++)
-        if (stats->reigns[i]->unix_ms / STEP_MS == step)
+    for (size_t i = 0; i < stats->n_leader_changes; i++)
+        if (stats->leader_changes[i]->unix_ms / STEP_MS == step)
             return true;
     return false;
 }
@@ -25,7 +25,7 @@ void correlation_add(struct correlation *t, const Holdfastpb__MemberStatsRespons
         uint64_t step = s->unix_ms / STEP_MS;
         const uint32_t us[CORRELATION_SIGNALS] = {
             [CORRELATION_DISK] = s->sync_p99_us,
-            [CORRELATION_TRIP] = s->trip_p99_us,
+            [CORRELATION_TRIP] = s->rtt_p99_us,
             [CORRELATION_PAUSE] =
                 s->pause_us == 0 || s->pause_us > BASELINE_US ? s->pause_us : BASELINE_US,
             [CORRELATION_LOSS] = has_lost_leader(stats, step) ? LOSS_US : BASELINE_US,

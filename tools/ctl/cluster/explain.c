@@ -13,7 +13,7 @@ static void print_missing(const struct ctl *ctl, const Holdfastpb__ClusterStateR
     const char *separator = "; start or repair ";
     for (size_t i = 0; i < state->n_members; i++) {
         const Holdfastpb__MemberState *m = state->members[i];
-        if (m->id == excluded || !(m->votes || m->gets_a_vote) || ctl_state_is_healthy(m))
+        if (m->id == excluded || !(m->votes || m->auto_promote) || ctl_state_is_healthy(m))
             continue;
         fprintf(ctl->errors, "%s%s", separator, ctl_state_name(m));
         separator = " or ";
@@ -37,7 +37,7 @@ static void explain(const struct ctl *ctl, const char *what, uint64_t removed, s
             name = ctl_state_name(m);
             continue;
         }
-        voters += m->votes || m->gets_a_vote;
+        voters += m->votes || m->auto_promote;
         healthy += m->votes && ctl_state_is_healthy(m);
     }
     fprintf(ctl->errors, "\n%s%s would leave %zu of %zu voters healthy; quorum is %zu", what, name,

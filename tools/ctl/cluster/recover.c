@@ -90,7 +90,7 @@ static bool plan_choose(const struct survey *all, size_t count, struct ctl_error
     size_t usable = 0;
     bool is_mixed;
     for (size_t i = 0; i < count; i++) {
-        if (all[i].is_closed)
+        if (all[i].is_inaccessible)
             return ctl_fail(
                 ret_error, CTL_EXIT_ERROR,
                 "cannot plan the recovery until %s can be read: it may have the newest writes",

@@ -123,15 +123,15 @@ static void print_state(const Holdfastpb__StandbyResponse *r)
     print_received(received_of(r));
     if (r->member[0] != '\0')
         printf("replicating from the member at %s\n", r->member);
-    else if (r->members_trouble[0] != '\0')
-        printf("not replicating from any member: %s\n", r->members_trouble);
-    if (r->trouble[0] != '\0')
+    else if (r->members_error[0] != '\0')
+        printf("not replicating from any member: %s\n", r->members_error);
+    if (r->archive_error[0] != '\0')
         printf("cannot replicate%s: %s\n", r->member[0] != '\0' ? " from the archive" : "",
-               r->trouble);
-    else if (!r->has_read_all)
+               r->archive_error);
+    else if (!r->has_caught_up)
         puts("still catching up");
-    else if (r->quiet_ms > QUIET_MS_MAX)
-        printf("last caught up %" PRIu64 " s ago\n", r->quiet_ms / 1000);
+    else if (r->lag_ms > QUIET_MS_MAX)
+        printf("last caught up %" PRIu64 " s ago\n", r->lag_ms / 1000);
     else
         printf("caught up with %s\n", r->member[0] != '\0' ? "this member" : "the archive");
     if (r->lacks_auth)
@@ -155,7 +155,7 @@ static enum ctl_exit probe_print(struct ctl *ctl, const struct ctl_probe *probe,
         print_state(r);
     else
         puts(text_of_member(r));
-    return r->is_standby && r->trouble[0] == '\0' ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
+    return r->is_standby && r->archive_error[0] == '\0' ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
 
 static enum ctl_exit standby_status_run(struct ctl *ctl)
@@ -255,8 +255,8 @@ static bool wait_for_claim(const struct ctl *ctl, struct received *last,
     bool ok = true;
     bool is_explained = false;
     while (ok && standby_call(ctl, STANDBY_QUERY, &response, &ignored_error)) {
-        wait_explain(end_ms, response->trouble, "If the archive is lost, add --without-archive.",
-                     &is_explained);
+        wait_explain(end_ms, response->archive_error,
+                     "If the archive is lost, add --without-archive.", &is_explained);
         if (response->header->member_id == last->standby_id &&
             response->header->revision >= last->revision)
             *last = received_of(response);
@@ -270,7 +270,7 @@ static bool wait_for_claim(const struct ctl *ctl, struct received *last,
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
                           "the promotion has not completed, and the standby keeps retrying: %s. If "
                           "the archive is lost, add --without-archive",
-                          response->trouble);
+                          response->archive_error);
         protobuf_c_message_free_unpacked(&response->base, NULL);
         poll_sleep();
     }
@@ -298,8 +298,8 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
     if (!standby_call(ctl, keeps ? STANDBY_PROMOTE_AS_IS : STANDBY_PROMOTE, &response, ret_error))
         return false;
     struct received last = received_of(response);
-    if (response->trouble[0] != '\0')
-        printf("The standby cannot replicate: %s\n", response->trouble);
+    if (response->archive_error[0] != '\0')
+        printf("The standby cannot replicate: %s\n", response->archive_error);
     if (response->is_below_min_point && ctl_flag_bool(&ctl->args, &without_archive_flag))
         fputs("Warning: this standby is behind its minimum recovery point, so the new cluster may "
               "accept revoked credentials. Review its users and roles before clients connect.\n",
@@ -377,11 +377,11 @@ static bool wait_for_catch_up(const struct ctl *ctl, struct ctl_error *ret_error
         Holdfastpb__StandbyResponse *response;
         if (!standby_call(ctl, STANDBY_QUERY, &response, ret_error))
             return false;
-        is_caught_up = response->has_read_all && response->quiet_ms <= QUIET_MS_MAX;
-        if (response->trouble[0] != '\0')
+        is_caught_up = response->has_caught_up && response->lag_ms <= QUIET_MS_MAX;
+        if (response->archive_error[0] != '\0')
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
                           "switchover not started: the standby cannot replicate: %s",
-                          response->trouble);
+                          response->archive_error);
         else if (!is_caught_up && client_now_ms() > end_ms)
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
                           "switchover not started: the standby is still behind; try again later");
@@ -426,10 +426,11 @@ static bool promotion_check(const struct ctl *ctl, struct ctl_error *ret_error)
         if (!standby_call(ctl, action, &response, ret_error))
             return false;
         is_checking = response->is_checking;
-        if (is_checking ? client_now_ms() > end_ms : response->obstacle[0] != '\0')
-            ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
-                          "switchover not started: the standby cannot be promoted: %s",
-                          is_checking ? "checking the repository timed out" : response->obstacle);
+        if (is_checking ? client_now_ms() > end_ms : response->check_error[0] != '\0')
+            ok =
+                ctl_fail(ret_error, CTL_EXIT_ERROR,
+                         "switchover not started: the standby cannot be promoted: %s",
+                         is_checking ? "checking the repository timed out" : response->check_error);
         else if (is_checking)
             poll_sleep();
         protobuf_c_message_free_unpacked(&response->base, NULL);
@@ -518,8 +519,8 @@ static bool promotion_cancel_if_stuck(const struct ctl *ctl, uint64_t id,
         is_cancelled = r->is_cancelled && r->header->member_id == id;
         if (is_cancelled)
             ctl_fail(ret_error, CTL_EXIT_ERROR, "the promotion was cancelled: %s",
-                     r->trouble[0] != '\0' ? r->trouble : "it timed out");
-        if (r->trouble[0] == '\0')
+                     r->archive_error[0] != '\0' ? r->archive_error : "it timed out");
+        if (r->archive_error[0] == '\0')
             healthy_ms = now_ms;
         action = now_ms > healthy_ms + STUCK_MS || now_ms > end_ms ? STANDBY_CANCEL : STANDBY_QUERY;
         protobuf_c_message_free_unpacked(&r->base, NULL);

@@ -87,7 +87,7 @@ static void print_member_notes(const struct cluster *c)
                    (unsigned long long)m->entries_behind);
         if (!m->votes)
             printf("%s is a learner%s\n", ctl_state_name(m),
-                   m->gets_a_vote ? ", and will be promoted once it has caught up" : "");
+                   m->auto_promote ? ", and will be promoted once it has caught up" : "");
         if (m->is_in_maintenance)
             printf("%s is in maintenance\n", ctl_state_name(m));
     }

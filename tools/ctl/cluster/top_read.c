@@ -128,7 +128,7 @@ static bool read_list(struct top *t, struct client_error *ret_error)
 
 static void update_stats(struct top_member *m, Holdfastpb__MemberStatsResponse *stats)
 {
-    if (stats && stats->is_silent) {
+    if (stats && stats->is_unreachable) {
         free_stats(stats);
         stats = NULL;
     }
@@ -151,7 +151,7 @@ static void read_stats(struct top *t)
 
 static bool knows_leader(const Holdfastpb__MemberStatsResponse *own)
 {
-    return own->n_reigns > 0 && own->reigns[own->n_reigns - 1]->leader != 0;
+    return own->n_leader_changes > 0 && own->leader_changes[own->n_leader_changes - 1]->leader != 0;
 }
 
 bool top_read(struct top *t, struct ctl_error *ret_error)

@@ -270,9 +270,9 @@ static void show_backup(FILE *out, const struct top *t)
         fputs("No restore point yet\n", out);
     else
         fprintf(out, "Latest restore point: %s\n", timestamp_cell(backup->restorable_ms).text);
-    if (backup->trouble[0] != '\0') {
+    if (backup->error[0] != '\0') {
         fputs("Repository error: ", out);
-        text_print_quoted(out, slice_of_text(backup->trouble)); /* escapes control codes */
+        text_print_quoted(out, slice_of_text(backup->error)); /* escapes control codes */
         fputs(" (runbook: HoldfastArchiveBehind)\n", out);
     }
 }

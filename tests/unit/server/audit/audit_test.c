@@ -171,7 +171,7 @@ Test(audit, a_failed_renaming_waits)
     add(1);
     add(1);
     cr_assert_eq(fake_disk_path_size(fake_io_disk(io), "audit.log.1"), -1);
-    fake_io_advance(io, AUDIT_ROTATE_AGAIN_MS + 1);
+    fake_io_advance(io, AUDIT_ROTATE_RETRY_MS + 1);
     add(1);
     cr_assert_gt(fake_disk_path_size(fake_io_disk(io), "audit.log.1"), 0);
 }

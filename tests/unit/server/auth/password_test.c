@@ -24,7 +24,7 @@ Test(password, nobody_has_a_hash_of_the_same_cost)
 {
     char hash[PASSWORD_HASH_BYTES + 1];
     struct crypt_data data = { 0 };
-    password_hash_of_nobody(PASSWORD_COST_MIN, hash);
+    password_hash_dummy(PASSWORD_COST_MIN, hash);
     cr_assert_not(password_matches("", slice_of_text(hash)));
     const char *made = crypt_rn("", hash, &data, sizeof data);
     cr_assert(made, "bcrypt takes it, and so takes its time");

@@ -210,13 +210,13 @@ Test(verifier, a_few_sources_leave_places_for_newcomers)
     cr_assert_lt(verifier_waiting(&verifier), VERIFIER_WAITING_MAX * 3 / 4 + 64);
 }
 
-Test(verifier, one_user_makes_only_so_many_sources_familiar)
+Test(verifier, one_user_makes_only_so_many_sources_known)
 {
     cr_assert_eq(result_of("first", "ann", "right"), VERIFIER_CORRECT);
     submit_many(VERIFIER_NEW_SOURCES_BURST, "#", "ann", "right");
     cr_assert_eq(result_of("late", "ann", "right"), VERIFIER_CORRECT);
-    cr_assert_not(submit("late", "ann", "right")->attempt.is_familiar);
-    cr_assert(submit("first", "ann", "right")->attempt.is_familiar);
+    cr_assert_not(submit("late", "ann", "right")->attempt.is_known);
+    cr_assert(submit("first", "ann", "right")->attempt.is_known);
 }
 
 Test(verifier, concurrent_guesses_do_not_exceed_a_burst)
@@ -240,7 +240,7 @@ Test(verifier, a_source_is_limited_across_users)
     cr_assert_eq(result_of("b", "ann", "right"), VERIFIER_CORRECT);
 }
 
-Test(verifier, a_user_is_limited_across_sources_except_for_familiar_ones)
+Test(verifier, a_user_is_limited_across_sources_except_for_known_ones)
 {
     cr_assert_eq(result_of("home", "ann", "right"), VERIFIER_CORRECT);
     submit_many(2 * LOGIN_USER_BURST, "#", "ann", "#");
@@ -304,14 +304,14 @@ Test(verifier, sources_take_turns)
     cr_assert_eq(result_of("b", "bob", "typo"), VERIFIER_WRONG);
     cr_assert_eq(result_of("home", "ann", "right"), VERIFIER_CORRECT);
     submit_many(LOGIN_SOURCE_BURST, "a", "#", "x");
-    cr_assert_eq(submit("home", "ann", "right")->result, VERIFIER_CORRECT, "familiar: at once");
+    cr_assert_eq(submit("home", "ann", "right")->result, VERIFIER_CORRECT, "known: at once");
     struct login *l = submit("b", "bob", "right");
     while (l->result == PENDING)
         cr_assert(fake_io_step(io));
     cr_assert_leq(verifier.guesses, 1 + 2 * VERIFIER_SLOTS);
 }
 
-Test(verifier, the_familiar_sources_of_one_user_share_their_turns_and_places)
+Test(verifier, the_known_sources_of_one_user_share_their_turns_and_places)
 {
     enum { SOURCES = 200 };
     char source[16];

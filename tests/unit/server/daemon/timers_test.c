@@ -13,5 +13,5 @@ Test(timers, clients_at_all_caps_leave_those_of_the_node)
     left -= GRPC_ANONYMOUS_CALLS_MAX; /* their deadlines */
     left -= sizes.requests_max;       /* writes that wait */
     left -= sizes.requests_max;       /* reads that wait */
-    cr_assert_geq(left, TIMERS_OF_NODE);
+    cr_assert_geq(left, NODE_TIMERS);
 }

@@ -374,7 +374,7 @@ Test(client, a_call_without_a_token_logs_in_again)
         server_start(&s, SAYS_ERROR, "16");
         s.text = texts[i];
         struct client *c = open_client(s.endpoint, NULL, LONG_MS);
-        cr_assert_not(client_log_in(c, "ann", "secret", &error));
+        cr_assert_not(client_login(c, "ann", "secret", &error));
         cr_assert_not(put(c, &error));
         client_close(c);
         server_stop(&s);

@@ -51,8 +51,10 @@ Test(correlation, little_says_nothing)
 static void member_add(enum correlation_signal kind, size_t troubles)
 {
     static Holdfastpb__Sample samples[CORRELATION_STEPS], *sample_list[CORRELATION_STEPS];
-    static Holdfastpb__Reign reigns[CORRELATION_STEPS], *reign_list[CORRELATION_STEPS];
-    Holdfastpb__MemberStatsResponse stats = { .samples = sample_list, .reigns = reign_list };
+    static Holdfastpb__LeaderChange leader_changes[CORRELATION_STEPS],
+        *change_list[CORRELATION_STEPS];
+    Holdfastpb__MemberStatsResponse stats = { .samples = sample_list,
+                                              .leader_changes = change_list };
     for (size_t i = 0; i < CORRELATION_STEPS; i++) {
         uint32_t us[CORRELATION_SIGNALS];
         bool is_bad = i % 10 == 0 && i / 10 < troubles;
@@ -60,12 +62,12 @@ static void member_add(enum correlation_signal kind, size_t troubles)
             us[k] = is_bad && k == kind ? 400000 : 500 + (uint32_t)prng_below(&chance, 100);
         samples[i] = (Holdfastpb__Sample){ .unix_ms = i * 10000,
                                            .sync_p99_us = us[CORRELATION_DISK],
-                                           .trip_p99_us = us[CORRELATION_TRIP],
+                                           .rtt_p99_us = us[CORRELATION_TRIP],
                                            .pause_us = us[CORRELATION_PAUSE] };
         sample_list[stats.n_samples++] = &samples[i];
-        reigns[i].unix_ms = i * 10000 + 5;
+        leader_changes[i].unix_ms = i * 10000 + 5;
         if (is_bad && kind == CORRELATION_LOSS)
-            reign_list[stats.n_reigns++] = &reigns[i];
+            change_list[stats.n_leader_changes++] = &leader_changes[i];
     }
     correlation_add(&t, &stats);
 }

@@ -18,12 +18,12 @@ enum {
 static bool step_may_wait(uint64_t deadline_ms, const char *what)
 {
     if (demo_is_interrupted()) {
-        demo_say(DEMO_BAD, "interrupted");
+        demo_print(DEMO_BAD, "interrupted");
         return false;
     }
     if (client_now_ms() < deadline_ms)
         return true;
-    demo_say(DEMO_BAD, "%s within %d s", what, STEP_MS / 1000);
+    demo_print(DEMO_BAD, "%s within %d s", what, STEP_MS / 1000);
     return false;
 }
 
@@ -90,7 +90,7 @@ static bool newest_revision(const struct demo_nodes *nodes, int64_t *ret_revisio
               client_call(client, &client_kv_range, &request.base, &response, &error);
     client_close(client);
     if (!ok) {
-        demo_say(DEMO_BAD, "cannot read the revision: %s", error.message);
+        demo_print(DEMO_BAD, "cannot read the revision: %s", error.message);
         return false;
     }
     const Etcdserverpb__RangeResponse *range = (const Etcdserverpb__RangeResponse *)response;
@@ -106,8 +106,8 @@ static bool node_restart(struct demo_nodes *nodes, struct demo_node *node)
     if (!newest_revision(nodes, &revision) || !demo_node_start(nodes, node) ||
         !await_caught_up(node, revision))
         return false;
-    demo_say(DEMO_PLAIN, "%s restarted and caught up in %" PRIu64 " ms", node->name,
-             client_now_ms() - start_ms);
+    demo_print(DEMO_PLAIN, "%s restarted and caught up in %" PRIu64 " ms", node->name,
+               client_now_ms() - start_ms);
     return true;
 }
 
@@ -124,10 +124,10 @@ static bool step_start(struct demo_nodes *nodes)
     struct demo_node *leader = demo_wait_ready(nodes, &term);
     if (leader == NULL)
         return false;
-    demo_say(DEMO_PLAIN, "three nodes are up after %" PRIu64 " ms: %s, %s, %s",
-             client_now_ms() - start_ms, nodes->items[0].endpoint, nodes->items[1].endpoint,
-             nodes->items[2].endpoint);
-    demo_say(DEMO_BOLD, "%s is the leader (term %" PRIu64 ")", leader->name, term);
+    demo_print(DEMO_PLAIN, "three nodes are up after %" PRIu64 " ms: %s, %s, %s",
+               client_now_ms() - start_ms, nodes->items[0].endpoint, nodes->items[1].endpoint,
+               nodes->items[2].endpoint);
+    demo_print(DEMO_BOLD, "%s is the leader (term %" PRIu64 ")", leader->name, term);
     return true;
 }
 
@@ -141,13 +141,14 @@ static bool step_kill_leader(struct demo_nodes *nodes, struct demo_load *load,
     demo_load_watch(load);
     demo_node_kill(leader);
     *ret_killed = leader;
-    demo_say(DEMO_BOLD, "kill -9 %s, the leader, after %" PRIu64 " acknowledged writes",
-             leader->name, demo_load_acknowledged(load));
+    demo_print(DEMO_BOLD, "kill -9 %s, the leader, after %" PRIu64 " acknowledged writes",
+               leader->name, demo_load_acknowledged(load));
     struct demo_node *successor = await_leader(nodes, &term);
     if (successor == NULL || !await_writes(load))
         return false;
-    demo_say(DEMO_BOLD, "%s is the new leader (term %" PRIu64 "); writes paused for %" PRIu64 " ms",
-             successor->name, term, demo_load_gap_ms(load));
+    demo_print(DEMO_BOLD,
+               "%s is the new leader (term %" PRIu64 "); writes paused for %" PRIu64 " ms",
+               successor->name, term, demo_load_gap_ms(load));
     return true;
 }
 
@@ -167,12 +168,12 @@ static bool step_kill_follower(struct demo_nodes *nodes, struct demo_load *load,
     demo_load_watch(load);
     demo_node_kill(follower);
     *ret_killed = follower;
-    demo_say(DEMO_BOLD, "kill -9 %s, a follower", follower->name);
+    demo_print(DEMO_BOLD, "kill -9 %s, a follower", follower->name);
     if (!await_writes(load))
         return false;
-    demo_say(DEMO_PLAIN,
-             "%s is still the leader; the longest gap between writes was %" PRIu64 " ms",
-             leader->name, demo_load_gap_ms(load));
+    demo_print(DEMO_PLAIN,
+               "%s is still the leader; the longest gap between writes was %" PRIu64 " ms",
+               leader->name, demo_load_gap_ms(load));
     return true;
 }
 
@@ -180,8 +181,8 @@ static bool step_under_load(struct demo_nodes *nodes, struct demo_load *load)
 {
     struct demo_node *first = NULL;
     struct demo_node *second = NULL;
-    demo_say(DEMO_PLAIN, "starting %d writers, each with its own connection and keys",
-             DEMO_WRITER_COUNT);
+    demo_print(DEMO_PLAIN, "starting %d writers, each with its own connection and keys",
+               DEMO_WRITER_COUNT);
     return await_writes(load) && step_kill_leader(nodes, load, &first) &&
            node_restart(nodes, first) && await_writes(load) &&
            step_kill_follower(nodes, load, first, &second) && node_restart(nodes, second) &&
@@ -205,7 +206,7 @@ static bool hash_of(const struct demo_node *node, int64_t revision, uint32_t *re
               client_call(client, &client_maintenance_hash_kv, &request.base, &response, &error);
     client_close(client);
     if (!ok) {
-        demo_say(DEMO_BAD, "cannot get the hash from %s: %s", node->name, error.message);
+        demo_print(DEMO_BAD, "cannot get the hash from %s: %s", node->name, error.message);
         return false;
     }
     *ret_hash = ((const Etcdserverpb__HashKVResponse *)response)->hash;
@@ -229,19 +230,19 @@ static bool step_verify(struct demo_nodes *nodes, const struct demo_load *load)
         if (!passed)
             break;
         passed = missing == 0;
-        demo_say(passed ? DEMO_PLAIN : DEMO_BAD,
-                 "%s has %" PRIu64 " keys, %" PRIu64
-                 " acknowledged writes missing, hash %08" PRIx32 PRIx32,
-                 node->name, present, missing, hashes[i]);
+        demo_print(passed ? DEMO_PLAIN : DEMO_BAD,
+                   "%s has %" PRIu64 " keys, %" PRIu64
+                   " acknowledged writes missing, hash %08" PRIx32 PRIx32,
+                   node->name, present, missing, hashes[i]);
     }
     if (passed && (hashes[0] != hashes[1] || hashes[0] != hashes[2])) {
-        demo_say(DEMO_BAD, "the hashes differ");
+        demo_print(DEMO_BAD, "the hashes differ");
         passed = false;
     }
     return passed;
 }
 
-int demo_story_run(struct demo_nodes *nodes)
+int demo_scenario_run(struct demo_nodes *nodes)
 {
     struct demo_load load;
     if (!step_start(nodes) || !demo_load_start(&load, nodes))
@@ -249,17 +250,17 @@ int demo_story_run(struct demo_nodes *nodes)
     bool passed = step_under_load(nodes, &load);
     demo_load_stop(&load);
     if (passed) {
-        demo_say(DEMO_PLAIN,
-                 "writers stopped: %" PRIu64 " writes acknowledged, %" PRIu64
-                 " with unknown outcome",
-                 load.acknowledged_count, load.unknown_count);
+        demo_print(DEMO_PLAIN,
+                   "writers stopped: %" PRIu64 " writes acknowledged, %" PRIu64
+                   " with unknown outcome",
+                   load.acknowledged_count, load.unknown_count);
         passed = step_verify(nodes, &load);
     }
     if (passed)
-        demo_say(DEMO_GOOD,
-                 "every acknowledged write is on every node, and their hashes are equal");
+        demo_print(DEMO_GOOD,
+                   "every acknowledged write is on every node, and their hashes are equal");
     else
-        demo_say(DEMO_BAD, "the demo failed");
+        demo_print(DEMO_BAD, "the demo failed");
     demo_load_done(&load);
     return passed ? EXIT_SUCCESS : EXIT_FAILURE;
 }
