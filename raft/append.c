@@ -90,7 +90,7 @@ void raft_append_ack_if_due(struct raft *r)
                              .type = RAFT_MSG_APPEND_RESULT,
                              .to = r->term_leader,
                              .append_result = { .match = match,
-                                                .room_bytes = raft_log_room(&r->log),
+                                                .window_free_bytes = raft_log_room(&r->log),
                                                 .repair_id = raft_repair_id(r) },
                          });
     if (match > r->acked)
@@ -113,26 +113,26 @@ void raft_append_ack_again(struct raft *r)
     queue_ack(r, r->acked);
 }
 
-/* A leader that received no_room has paused, so notify it when there is space again. */
+/* A leader that received window_full has paused, so notify it when there is space again. */
 void raft_append_on_flushed(struct raft *r)
 {
-    if (!r->sent_no_room || raft_log_room(&r->log) == 0)
+    if (!r->sent_window_full || raft_log_room(&r->log) == 0)
         return;
-    r->sent_no_room = false;
+    r->sent_window_full = false;
     raft_append_ack_again(r);
 }
 
 static void push_rejection(struct raft *r, uint64_t to, uint64_t rejected_prev,
-                           struct raft_pos hint, bool no_room)
+                           struct raft_pos hint, bool window_full)
 {
     raft_push_message(r, &(struct raft_msg){
                              .type = RAFT_MSG_APPEND_RESULT,
                              .to = to,
                              .append_result = { .rejected = true,
-                                                .no_room = no_room,
+                                                .window_full = window_full,
                                                 .rejected_prev = rejected_prev,
                                                 .hint = hint,
-                                                .room_bytes = raft_log_room(&r->log),
+                                                .window_free_bytes = raft_log_room(&r->log),
                                                 .repair_id = raft_repair_id(r) },
                          });
 }
@@ -153,12 +153,12 @@ static void reject_mismatch(struct raft *r, const struct raft_msg *msg)
     push_rejection(r, msg->from, prev.index, hint, false);
 }
 
-static void reject_no_room(struct raft *r, const struct raft_msg *msg, uint64_t matched)
+static void reject_window_full(struct raft *r, const struct raft_msg *msg, uint64_t matched)
 {
     struct raft_pos hint = { .index = matched };
     bool known = raft_log_term(&r->log, matched, &hint.term);
     ASSERT(known);
-    r->sent_no_room = true;
+    r->sent_window_full = true;
     push_rejection(r, msg->from, matched, hint, true);
 }
 
@@ -200,7 +200,7 @@ void raft_on_append(struct raft *r, const struct raft_msg *msg)
     if (advances_commit)
         r->log.commit = commit;
     if (matched < a->prev.index + a->entry_count)
-        reject_no_room(r, msg, matched);
+        reject_window_full(r, msg, matched);
     if (matched > r->verified)
         r->verified = matched;
     if (r->log.commit > r->verified)

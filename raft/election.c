@@ -92,7 +92,7 @@ static void enter_term(struct raft *r, uint64_t term)
     r->verified = 0;
     r->acked = 0;
     r->is_ack_pending = false;
-    r->sent_no_room = false;
+    r->sent_window_full = false;
 }
 
 void raft_become_follower(struct raft *r, uint64_t term, uint64_t leader)

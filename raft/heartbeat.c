@@ -72,7 +72,7 @@ void raft_on_heartbeat(struct raft *r, const struct raft_msg *msg)
                              .to = msg->from,
                              .heartbeat_result = { .round = msg->heartbeat.round,
                                                    .state = r->state,
-                                                   .room_bytes = raft_log_room(&r->log),
+                                                   .window_free_bytes = raft_log_room(&r->log),
                                                    .repair_id = raft_repair_id(r) },
                          });
 }
@@ -112,8 +112,8 @@ void raft_on_heartbeat_result(struct raft *r, const struct raft_msg *msg)
         if (msg->heartbeat_result.round > p->round)
             p->round = msg->heartbeat_result.round;
     }
-    p->room_bytes = msg->heartbeat_result.room_bytes;
-    if (p->room_bytes > 0)
+    p->window_free_bytes = msg->heartbeat_result.window_free_bytes;
+    if (p->window_free_bytes > 0)
         p->retry_ms = 0;
     detect_lost_append(r, p);
 }

@@ -1,7 +1,7 @@
 /* The leader's view of each member's replication progress, and the appends in flight to it.
  *
  *   PROBE      --accepted-->            REPLICATE
- *   REPLICATE  --rejected, no_room-->   PROBE
+ *   REPLICATE  --rejected, window_full-->   PROBE
  *   either     --entries discarded-->   SNAPSHOT --sent--> PROBE
  *                                       SNAPSHOT --accepts an append within the log--> REPLICATE
  *
@@ -89,7 +89,7 @@ void raft_progress_reset(struct raft *r, struct raft_progress *p, uint64_t next)
     p->heard_ms = 0;
     p->contact_ms = r->now_ms;
     p->round = 0;
-    p->room_bytes = 0;
+    p->window_free_bytes = 0;
     p->repairing = 0;
     p->snapshot_requested = false;
     p->snapshot_retry_ms = 0;

@@ -333,7 +333,7 @@ void raft_set_may_vote(struct raft *r, bool may_vote)
     if (!may_vote) {
         r->pending_vote = 0;
         r->is_ack_pending = false;
-        r->sent_no_room = false;
+        r->sent_window_full = false;
     }
     r->may_vote = may_vote;
 }
@@ -414,10 +414,11 @@ bool raft_member_progress(const struct raft *r, uint64_t member,
     if (!p || r->role != RAFT_LEADER)
         return false;
     if (member == r->options.id) {
-        *ret_progress = (struct raft_member_progress){ .match = r->log.durable,
-                                                       .active = true,
-                                                       .heard_ms = r->now_ms,
-                                                       .room_bytes = raft_log_room(&r->log) };
+        *ret_progress =
+            (struct raft_member_progress){ .match = r->log.durable,
+                                           .active = true,
+                                           .heard_ms = r->now_ms,
+                                           .window_free_bytes = raft_log_room(&r->log) };
         return true;
     }
     *ret_progress = (struct raft_member_progress){
@@ -426,7 +427,7 @@ bool raft_member_progress(const struct raft *r, uint64_t member,
         .heard_ms = p->heard_ms,
         .repairing = p->repairing != 0,
         .needs_snapshot = p->state == RAFT_PROGRESS_SNAPSHOT,
-        .room_bytes = p->room_bytes,
+        .window_free_bytes = p->window_free_bytes,
     };
     return true;
 }

@@ -9,11 +9,10 @@
  * Thread:   one at a time. No clock, no I/O, no allocation; all randomness comes from options.seed.
  * Bounds:   raft_memory_bytes(options), fixed at open. window_entries_max and window_bytes_max
  *           bound the entries in memory. Beyond them, a proposal fails with RAFT_E_FULL, and an
- *           append is rejected with no_room and retried later. At most RAFT_READS_WAITING_MAX reads
- *           can be pending.
- * Order:    everything in ready.messages may be sent immediately. The core itself holds back
- *           granted votes and append acknowledgements until RAFT_EV_DURABLE covers them (I1, thesis
- *           §3.8), and requests votes only after its own vote is durable. */
+ *           append is rejected with window_full and retried later. At most RAFT_READS_WAITING_MAX
+ * reads can be pending. Order:    everything in ready.messages may be sent immediately. The core
+ * itself holds back granted votes and append acknowledgements until RAFT_EV_DURABLE covers them
+ * (I1, thesis §3.8), and requests votes only after its own vote is durable. */
 #ifndef RAFT_RAFT_H
 #define RAFT_RAFT_H
 
@@ -80,12 +79,12 @@ struct raft_msg_append {
 
 struct raft_msg_append_result {
     bool rejected;
-    bool no_room;           /* rejected only because the window is full; retry later */
+    bool window_full;       /* rejected only because the window is full; retry later */
     uint64_t match;         /* accepted: the log durably matches the leader's up to here */
     uint64_t rejected_prev; /* rejected: the prev.index that did not match */
     struct raft_pos hint;   /* rejected: the last position that could match (end of Raft §5.3) */
-    uint64_t room_bytes;    /* free space in the window */
-    uint64_t repair_id;     /* nonzero: awaiting repair, so excluded from quorums (I7) */
+    uint64_t window_free_bytes; /* free space in the window */
+    uint64_t repair_id;         /* nonzero: awaiting repair, so excluded from quorums (I7) */
 };
 
 struct raft_msg_heartbeat {
@@ -100,7 +99,7 @@ struct raft_msg_heartbeat {
 struct raft_msg_heartbeat_result {
     uint64_t round;
     struct raft_state_hash state; /* the follower's state hash */
-    uint64_t room_bytes;
+    uint64_t window_free_bytes;
     uint64_t repair_id; /* nonzero: the sender is awaiting repair; unique per process start */
 };
 
@@ -438,7 +437,7 @@ struct raft_member_progress {
     uint64_t heard_ms; /* last heard from; 0: not in this term */
     bool repairing;    /* excluded from quorums until it is repaired */
     bool needs_snapshot;
-    uint64_t room_bytes; /* last reported free space; 0: unknown, or full */
+    uint64_t window_free_bytes; /* last reported free space; 0: unknown, or full */
 };
 bool raft_member_progress(const struct raft *r, uint64_t member,
                           struct raft_member_progress *ret_progress);

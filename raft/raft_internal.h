@@ -49,15 +49,15 @@ struct raft_progress {
     bool probe_sent;
     struct raft_inflight probe; /* the last probe; empty if it ends at next - 1 */
     bool gap_check_due;         /* send an empty append at next - 1 to detect a lost one */
-    uint64_t retry_ms;          /* after no_room: paused until then, or until it reports space */
-    uint64_t append_ms;         /* last append that expects a response, or last response */
-    uint64_t commit_sent;       /* the highest commit index that was sent to the member */
+    uint64_t retry_ms;    /* after window_full: paused until then, or until it reports space */
+    uint64_t append_ms;   /* last append that expects a response, or last response */
+    uint64_t commit_sent; /* the highest commit index that was sent to the member */
 
     bool heard; /* heard from in this term, at heard_ms */
     uint64_t heard_ms;
     uint64_t contact_ms; /* last contact, for check-quorum; may be a grace period */
     uint64_t round;      /* the last heartbeat round that it acknowledged */
-    uint64_t room_bytes;
+    uint64_t window_free_bytes;
     uint64_t repairing; /* the repair_id that it last reported; 0: healthy */
 
     bool snapshot_requested; /* the caller is sending a snapshot */
@@ -126,7 +126,7 @@ struct raft {
     uint64_t acked;    /* the highest match index reported to the leader */
     uint64_t pending_match;
     bool is_ack_pending;
-    bool sent_no_room;
+    bool sent_window_full;
 
     /* membership.c */
     struct raft_config_at config;        /* in force */

@@ -235,7 +235,7 @@ static void on_accepted(struct raft *r, struct raft_progress *p, uint64_t match)
             p->next = match + 1;
         raft_inflights_free(r, p, match);
     }
-    if (p->room_bytes > 0)
+    if (p->window_free_bytes > 0)
         p->retry_ms = 0;
     if (p->state == RAFT_PROGRESS_SNAPSHOT && p->match + 1 < r->log.first)
         return; /* it accepted an older append */
@@ -243,7 +243,7 @@ static void on_accepted(struct raft *r, struct raft_progress *p, uint64_t match)
         raft_progress_replicate(r, p);
 }
 
-static void on_no_room(struct raft *r, struct raft_progress *p, uint64_t hint_index)
+static void on_window_full(struct raft *r, struct raft_progress *p, uint64_t hint_index)
 {
     uint64_t next = hint_index + 1 < p->next ? hint_index + 1 : p->next;
     raft_progress_probe(p, next > p->match ? next : p->match + 1);
@@ -292,13 +292,13 @@ void raft_on_append_result(struct raft *r, const struct raft_msg *msg)
     if (raft_repair_on_response(r, p, result->repair_id))
         p->contact_ms = r->now_ms;
     p->append_ms = r->now_ms;
-    p->room_bytes = result->room_bytes;
+    p->window_free_bytes = result->window_free_bytes;
     if (!result->rejected)
         on_accepted(r, p, result->match);
-    else if (!result->no_room)
+    else if (!result->window_full)
         on_mismatch(r, p, result);
     else if (result->rejected_prev >= p->match && p->state != RAFT_PROGRESS_SNAPSHOT)
-        on_no_room(r, p, result->hint.index);
+        on_window_full(r, p, result->hint.index);
 }
 
 /* ---- entries from the log store ---- */

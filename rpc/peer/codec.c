@@ -274,15 +274,15 @@ struct peer_out *peer_encode_forward_query(const struct peer_forward_query *quer
     return out_of_head(&message);
 }
 
-struct peer_out *peer_encode_forward_reach(const struct peer_forward_reach *reach)
+struct peer_out *peer_encode_forward_query_result(const struct peer_forward_query_result *result)
 {
-    Holdfastpb__ForwardReach pb = HOLDFASTPB__FORWARD_REACH__INIT;
-    pb.term = reach->term;
-    pb.context = reach->context;
-    pb.last_index = reach->last_index;
+    Holdfastpb__ForwardQueryResult pb = HOLDFASTPB__FORWARD_QUERY_RESULT__INIT;
+    pb.term = result->term;
+    pb.context = result->context;
+    pb.last_index = result->last_index;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_REACH;
-    message.forward_reach = &pb;
+    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY_RESULT;
+    message.forward_query_result = &pb;
     return out_of_head(&message);
 }
 
@@ -291,12 +291,12 @@ struct peer_out *peer_encode_forward_reach(const struct peer_forward_reach *reac
 struct peer_out *peer_encode_rpc_request(const struct peer_rpc_request *request,
                                          uint32_t frame_bytes_max)
 {
-    Holdfastpb__Ask pb = HOLDFASTPB__ASK__INIT;
+    Holdfastpb__RpcRequest pb = HOLDFASTPB__RPC_REQUEST__INIT;
     pb.id = request->id;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_ASK;
-    message.ask = &pb;
-    return out_with(&message, request->question, frame_bytes_max);
+    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_REQUEST;
+    message.rpc_request = &pb;
+    return out_with(&message, request->payload, frame_bytes_max);
 }
 
 struct peer_out *peer_encode_rpc_response(const struct peer_rpc_response *response,
@@ -308,14 +308,14 @@ struct peer_out *peer_encode_rpc_response(const struct peer_rpc_response *respon
     if (response->error.size > 0)
         memcpy(error, response->error.data, response->error.size);
     error[response->error.size] = '\0';
-    Holdfastpb__Answer pb = HOLDFASTPB__ANSWER__INIT;
+    Holdfastpb__RpcResponse pb = HOLDFASTPB__RPC_RESPONSE__INIT;
     pb.id = response->id;
     pb.error = error;
     pb.index = response->index;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_ANSWER;
-    message.answer = &pb;
-    return out_with(&message, response->answer, frame_bytes_max);
+    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_RESPONSE;
+    message.rpc_response = &pb;
+    return out_with(&message, response->payload, frame_bytes_max);
 }
 
 /* ---- joining ---- */
@@ -327,7 +327,7 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     pb.protocol_version = PEER_PROTOCOL_VERSION;
     pb.name = pb_text(query->name);
     pb.zone = pb_text(query->zone);
-    pb.wish = (Holdfastpb__JoinQuery__Wish)query->wish;
+    pb.kind = (Holdfastpb__JoinQuery__Kind)query->kind;
     pb.first_term = query->first_term;
     Holdfastpb__Position point = HOLDFASTPB__POSITION__INIT;
     uint8_t hashes[sizeof query->point.hashes];
@@ -335,7 +335,7 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     point.index = query->point.pos.index;
     for (size_t i = 0; i < query->point.hash_count; i++)
         put_le64(hashes + i * sizeof(uint64_t), query->point.hashes[i]);
-    pb.point = query->wish >= PEER_WISH_FOUND ? &point : NULL;
+    pb.point = query->kind >= PEER_JOIN_PROMOTE ? &point : NULL;
     pb.timeline = query->point.timeline;
     pb.state_hashes = pb_bytes(slice_of(hashes, query->point.hash_count * sizeof(uint64_t)));
     pb.n_peer_urls = query->peer_url_count;
@@ -351,14 +351,14 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
 bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_query *ret_query)
 {
     if (pb->n_peer_urls == 0 || pb->n_peer_urls > PEER_URLS_MAX ||
-        (unsigned)pb->wish > PEER_WISH_FOUND_HIGHER ||
+        (unsigned)pb->kind > PEER_JOIN_PROMOTE_BUMP ||
         pb->state_hashes.len > sizeof ret_query->point.hashes)
         return false;
     *ret_query = (struct peer_join_query){
         .name = pb->name,
         .zone = pb->zone,
         .peer_url_count = (uint32_t)pb->n_peer_urls,
-        .wish = (enum peer_wish)pb->wish,
+        .kind = (enum peer_join_kind)pb->kind,
         .first_term = pb->first_term,
         .point = { .timeline = pb->timeline,
                    .hash_count = (uint32_t)(pb->state_hashes.len / sizeof(uint64_t)) },
@@ -377,17 +377,17 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
 
 struct peer_out *peer_encode_join_response(const struct peer_join_response *response)
 {
-    Holdfastpb__JoinAnswer pb = HOLDFASTPB__JOIN_ANSWER__INIT;
+    Holdfastpb__JoinResponse pb = HOLDFASTPB__JOIN_RESPONSE__INIT;
     pb.refusal = pb_text(response->refusal);
     pb.cluster_id = response->cluster_id;
     pb.member_id = response->member_id;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER;
-    message.join_answer = &pb;
+    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_RESPONSE;
+    message.join_response = &pb;
     return out_of_head(&message);
 }
 
-bool peer_decode_join_response(const Holdfastpb__JoinAnswer *pb,
+bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
                                struct peer_join_response *ret_response)
 {
     *ret_response = (struct peer_join_response){ pb->cluster_id, pb->member_id, "" };
@@ -429,9 +429,9 @@ bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query
 struct peer_out *peer_encode_log_response(const struct peer_log_response *response,
                                           uint32_t frame_bytes_max)
 {
-    Holdfastpb__LogAnswer pb = HOLDFASTPB__LOG_ANSWER__INIT;
+    Holdfastpb__LogResponse pb = HOLDFASTPB__LOG_RESPONSE__INIT;
     pb.refusal = pb_text(response->refusal);
-    pb.is_level = response->is_level;
+    pb.is_caught_up = response->is_caught_up;
     pb.history = (ProtobufCBinaryData){ response->history.size,
                                         (uint8_t *)(uintptr_t)response->history.data };
     Holdfastpb__Position applied = HOLDFASTPB__POSITION__INIT;
@@ -440,8 +440,8 @@ struct peer_out *peer_encode_log_response(const struct peer_log_response *respon
     pb.applied = &applied;
     pb.auth_epoch = response->auth_epoch;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER;
-    message.log_answer = &pb;
+    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_RESPONSE;
+    message.log_response = &pb;
     return out_with(&message, response->segment, frame_bytes_max);
 }
 
@@ -461,15 +461,15 @@ struct peer_out *peer_encode_lease_rpc(const struct peer_lease_rpc *request)
 
 struct peer_out *peer_encode_lease_response(const struct peer_lease_response *response)
 {
-    Holdfastpb__LeaseAnswer pb = HOLDFASTPB__LEASE_ANSWER__INIT;
+    Holdfastpb__LeaseResponse pb = HOLDFASTPB__LEASE_RESPONSE__INIT;
     pb.context = response->context;
     pb.refused = response->refused;
     pb.found = response->found;
     pb.ttl_s = response->ttl_s;
     pb.remaining_s = response->remaining_s;
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_ANSWER;
-    message.lease_answer = &pb;
+    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RESPONSE;
+    message.lease_response = &pb;
     return out_of_head(&message);
 }
 

@@ -37,7 +37,7 @@ struct peer_out *peer_encode_formation(struct slice formation);
 struct peer_out *peer_encode_forward(const struct peer_forward *forward, uint32_t frame_bytes_max);
 struct peer_out *peer_encode_forward_refused(const struct peer_forward_refused *refused);
 struct peer_out *peer_encode_forward_query(const struct peer_forward_query *query);
-struct peer_out *peer_encode_forward_reach(const struct peer_forward_reach *reach);
+struct peer_out *peer_encode_forward_query_result(const struct peer_forward_query_result *result);
 struct peer_out *peer_encode_rpc_request(const struct peer_rpc_request *request,
                                          uint32_t frame_bytes_max);
 /* Also returns NULL if the error text is too long. */
@@ -71,7 +71,7 @@ bool peer_decode_forward(const Holdfastpb__Forward *pb, struct slice attachment,
 bool peer_decode_forward_refused(const Holdfastpb__ForwardRefused *pb,
                                  struct peer_forward_refused *ret_refused);
 bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_query *ret_query);
-bool peer_decode_join_response(const Holdfastpb__JoinAnswer *pb,
+bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
                                struct peer_join_response *ret_response);
 bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query *ret_query);
 bool peer_decode_snapshot_chunk(const Holdfastpb__SnapshotChunk *pb, struct block *block,

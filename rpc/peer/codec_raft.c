@@ -60,11 +60,11 @@ static void append_result_to_pb(struct raft_pb *pb, const struct raft_msg_append
 {
     PB_BODY(APPEND_RESULT, append_result);
     pb->append_result.rejected = m->rejected;
-    pb->append_result.no_room = m->no_room;
+    pb->append_result.window_full = m->window_full;
     pb->append_result.match = m->match;
     pb->append_result.rejected_prev = m->rejected_prev;
     pb->append_result.hint = position_to_pb(pb, m->hint);
-    pb->append_result.room_bytes = m->room_bytes;
+    pb->append_result.window_free_bytes = m->window_free_bytes;
     pb->append_result.repair_id = m->repair_id;
 }
 
@@ -84,7 +84,7 @@ static void heartbeat_result_to_pb(struct raft_pb *pb, const struct raft_msg_hea
     PB_BODY(HEARTBEAT_RESULT, heartbeat_result);
     pb->heartbeat_result.round = m->round;
     pb->heartbeat_result.state = state_to_pb(pb, m->state);
-    pb->heartbeat_result.room_bytes = m->room_bytes;
+    pb->heartbeat_result.window_free_bytes = m->window_free_bytes;
     pb->heartbeat_result.repair_id = m->repair_id;
 }
 
@@ -264,11 +264,11 @@ static void append_result_of_pb(const Holdfastpb__AppendResult *pb, struct raft_
     msg->type = RAFT_MSG_APPEND_RESULT;
     msg->append_result = (struct raft_msg_append_result){
         .rejected = pb->rejected,
-        .no_room = pb->no_room,
+        .window_full = pb->window_full,
         .match = pb->match,
         .rejected_prev = pb->rejected_prev,
         .hint = position_of_pb(pb->hint),
-        .room_bytes = pb->room_bytes,
+        .window_free_bytes = pb->window_free_bytes,
         .repair_id = pb->repair_id,
     };
 }
@@ -302,7 +302,7 @@ static bool small_of_pb(const Holdfastpb__RaftMessage *pb, struct raft_msg *msg)
         msg->heartbeat_result = (struct raft_msg_heartbeat_result){
             .round = pb->heartbeat_result->round,
             .state = state_of_pb(pb->heartbeat_result->state),
-            .room_bytes = pb->heartbeat_result->room_bytes,
+            .window_free_bytes = pb->heartbeat_result->window_free_bytes,
             .repair_id = pb->heartbeat_result->repair_id,
         };
         return true;

@@ -467,8 +467,8 @@ static bool on_message(struct peer_conn *c, const Holdfastpb__PeerMessage *messa
     if (is_hello && attachment.size > 0)
         return false;
     if (is_to_source(c))
-        return message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER &&
-               peer_log_on_response(c, message->log_answer, block, attachment);
+        return message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_RESPONSE &&
+               peer_log_on_response(c, message->log_response, block, attachment);
     if (c->is_dialled)
         return is_hello && c->state == PEER_CONN_HELLO && peer_link_on_hello(c, message->hello);
     if (!c->member)

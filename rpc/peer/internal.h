@@ -363,8 +363,8 @@ void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *mess
 
 /* Handles an authenticated reader's query. Returns false if the frame is invalid. */
 bool peer_log_on_query(struct peer_conn *c, const struct peer_log_query *query);
-bool peer_log_on_response(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
-                          struct slice segment);
+bool peer_log_on_response(struct peer_conn *c, const Holdfastpb__LogResponse *pb,
+                          struct block *block, struct slice segment);
 void peer_log_on_connected(struct peer_conn *c);
 /* Fails the pending request and removes the source, without redialling. */
 void peer_log_on_lost(struct peer_member *source, const char *why);

@@ -150,8 +150,8 @@ static bool response_decode(struct slice head, struct peer_join_response *ret_re
     arena_init(&a, 2 * (size_t)RESPONSE_BYTES_MAX);
     const Holdfastpb__PeerMessage *message = peer_decode(head, &a);
     bool is_ok = message &&
-                 message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER &&
-                 peer_decode_join_response(message->join_answer, ret_response);
+                 message->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_RESPONSE &&
+                 peer_decode_join_response(message->join_response, ret_response);
     arena_done(&a);
     return is_ok;
 }

@@ -117,14 +117,14 @@ void peer_log_on_connected(struct peer_conn *c)
         peer_conn_lose(c);
 }
 
-bool peer_log_on_response(struct peer_conn *c, const Holdfastpb__LogAnswer *pb, struct block *block,
-                          struct slice segment)
+bool peer_log_on_response(struct peer_conn *c, const Holdfastpb__LogResponse *pb,
+                          struct block *block, struct slice segment)
 {
     if (!c->awaits_log || !c->member || !c->member->is_source)
         return false;
     c->awaits_log = false;
     struct peer_log_response response = { .refusal = pb->refusal,
-                                          .is_level = pb->is_level,
+                                          .is_caught_up = pb->is_caught_up,
                                           .segment = segment,
                                           .block = block,
                                           .history = slice_of(pb->history.data, pb->history.len),

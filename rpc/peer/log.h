@@ -22,13 +22,13 @@ struct peer_log_query {
     uint64_t cluster_id;
     struct raft_pos after; /* the reader's newest entry */
     const char *peer_url;  /* the reader's; filled in by peer_log_request */
-    bool needs_read_index; /* set is_level only after a ReadIndex newer than this query */
+    bool needs_read_index; /* set is_caught_up only after a ReadIndex newer than this query */
     bool is_probe;         /* respond immediately, without entries */
 };
 
 struct peer_log_response {
     const char *refusal;     /* why the query was refused; "": it was not */
-    bool is_level;           /* the member serves clients, has a leader and has no more entries */
+    bool is_caught_up;       /* the member serves clients, has a leader and has no more entries */
     struct slice segment;    /* the next entries; empty: none */
     struct block *block;     /* on receipt, holds the segment and may be referenced */
     struct slice history;    /* the member's encoded history ID; empty: it cannot vouch for one */

@@ -11,8 +11,8 @@ void peer_net_observe(struct peer_net *net, peer_observer_fn *fn, void *owner)
 
 static const char *method_of_join(const Holdfastpb__JoinQuery *query)
 {
-    enum peer_wish wish = (enum peer_wish)query->wish;
-    return wish == PEER_WISH_SPARE ? "Spare" : wish >= PEER_WISH_FOUND ? "Promote" : "Join";
+    enum peer_join_kind kind = (enum peer_join_kind)query->kind;
+    return kind == PEER_JOIN_SPARE ? "Spare" : kind >= PEER_JOIN_PROMOTE ? "Promote" : "Join";
 }
 
 static uint64_t hash_strings(uint64_t hash, char *const *texts, size_t count)

@@ -383,7 +383,7 @@ static bool dispatch_lease_rpc(struct peer_conn *c, const Holdfastpb__LeaseRpc *
     return true;
 }
 
-static bool dispatch_lease_response(struct peer_conn *c, const Holdfastpb__LeaseAnswer *pb)
+static bool dispatch_lease_response(struct peer_conn *c, const Holdfastpb__LeaseResponse *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
     struct peer_lease_response response = { pb->context, pb->refused, pb->found, pb->ttl_s,
@@ -392,24 +392,25 @@ static bool dispatch_lease_response(struct peer_conn *c, const Holdfastpb__Lease
     return true;
 }
 
-static bool dispatch_forward_reach(struct peer_conn *c, const Holdfastpb__ForwardReach *pb)
+static bool dispatch_forward_query_result(struct peer_conn *c,
+                                          const Holdfastpb__ForwardQueryResult *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_forward_reach reach = { pb->term, pb->context, pb->last_index };
-    h->on_forward_reach(h->owner, c->member->id, &reach);
+    struct peer_forward_query_result result = { pb->term, pb->context, pb->last_index };
+    h->on_forward_query_result(h->owner, c->member->id, &result);
     return true;
 }
 
-static bool dispatch_rpc_request(struct peer_conn *c, const Holdfastpb__Ask *pb,
-                                 struct slice question)
+static bool dispatch_rpc_request(struct peer_conn *c, const Holdfastpb__RpcRequest *pb,
+                                 struct slice payload)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
-    struct peer_rpc_request request = { pb->id, question };
+    struct peer_rpc_request request = { pb->id, payload };
     h->on_rpc_request(h->owner, c->member->id, &request);
     return true;
 }
 
-static bool dispatch_rpc_response(struct peer_conn *c, const Holdfastpb__Answer *pb,
+static bool dispatch_rpc_response(struct peer_conn *c, const Holdfastpb__RpcResponse *pb,
                                   struct slice bytes)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
@@ -469,16 +470,17 @@ bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, 
         return attachment.size == 0 && dispatch_forward_refused(c, message->forward_refused);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY:
         return attachment.size == 0 && dispatch_forward_query(c, message->forward_query);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_REACH:
-        return attachment.size == 0 && dispatch_forward_reach(c, message->forward_reach);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_ASK:
-        return dispatch_rpc_request(c, message->ask, attachment);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_ANSWER:
-        return dispatch_rpc_response(c, message->answer, attachment);
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY_RESULT:
+        return attachment.size == 0 &&
+               dispatch_forward_query_result(c, message->forward_query_result);
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_REQUEST:
+        return dispatch_rpc_request(c, message->rpc_request, attachment);
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_RESPONSE:
+        return dispatch_rpc_response(c, message->rpc_response, attachment);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RPC:
         return attachment.size == 0 && dispatch_lease_rpc(c, message->lease_rpc);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_ANSWER:
-        return attachment.size == 0 && dispatch_lease_response(c, message->lease_answer);
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RESPONSE:
+        return attachment.size == 0 && dispatch_lease_response(c, message->lease_response);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_CHUNK:
         return dispatch_snapshot_chunk(c, message->snapshot_chunk, block, attachment);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_ACK:
@@ -486,9 +488,9 @@ bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, 
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_HELLO:
         return dispatch_refusal(c, message->hello);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY: /* not valid from a member */
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_RESPONSE:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_RESPONSE:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE__NOT_SET:
     case _HOLDFASTPB__PEER_MESSAGE__MESSAGE__CASE_IS_INT_SIZE:
         break;
@@ -562,12 +564,12 @@ void peer_net_send_forward_query(struct peer_net *net, uint64_t member,
                "counted; the requests will time out");
 }
 
-void peer_net_send_forward_reach(struct peer_net *net, uint64_t member,
-                                 const struct peer_forward_reach *reach)
+void peer_net_send_forward_query_result(struct peer_net *net, uint64_t member,
+                                        const struct peer_forward_query_result *result)
 {
     struct peer_conn *c = conn_to(net, member);
     if (c)
-        IGNORE(peer_conn_queue(c, peer_encode_forward_reach(reach)),
+        IGNORE(peer_conn_queue(c, peer_encode_forward_query_result(result)),
                "counted; the requests will time out");
 }
 

@@ -117,7 +117,7 @@ struct peer_forward_query {
     uint64_t context; /* chosen by the requester */
 };
 
-struct peer_forward_reach {
+struct peer_forward_query_result {
     uint64_t term;
     uint64_t context;
     uint64_t last_index; /* of the leader's log, in that term */
@@ -126,14 +126,14 @@ struct peer_forward_reach {
 /* A leader RPC and its response. Both payloads are opaque to this layer. */
 struct peer_rpc_request {
     uint64_t id; /* chosen by the requester */
-    struct slice question;
+    struct slice payload;
 };
 
 struct peer_rpc_response {
     uint64_t id;
     struct slice error; /* empty: none */
     uint64_t index;     /* the response is valid once this index is applied */
-    struct slice answer;
+    struct slice payload;
 };
 
 /* A lease request. It goes to the leader, which keeps the lease clock. */
@@ -177,12 +177,12 @@ struct peer_snapshot_ack {
 };
 
 /* The role that a joining process requests (join.h). */
-enum peer_wish {
-    PEER_WISH_KNOWN, /* a member that was already added */
-    PEER_WISH_ADD,
-    PEER_WISH_SPARE,        /* a spare, to replace a failed member */
-    PEER_WISH_FOUND,        /* a standby being promoted together with the recipient */
-    PEER_WISH_FOUND_HIGHER, /* the same, with a revision bump */
+enum peer_join_kind {
+    PEER_JOIN_KNOWN, /* a member that was already added */
+    PEER_JOIN_ADD,
+    PEER_JOIN_SPARE,        /* a spare, to replace a failed member */
+    PEER_JOIN_PROMOTE,      /* a standby being promoted together with the recipient */
+    PEER_JOIN_PROMOTE_BUMP, /* the same, with a revision bump */
 };
 
 struct peer_join_query {
@@ -190,7 +190,7 @@ struct peer_join_query {
     const char *zone;        /* "": none */
     uint32_t peer_url_count; /* the URLs at which members will dial the sender */
     const char *peer_urls[PEER_URLS_MAX];
-    enum peer_wish wish;
+    enum peer_join_kind kind;
     uint64_t first_term; /* of the promoted cluster */
     struct promotion_point point;
 };
@@ -230,7 +230,8 @@ struct peer_handlers {
      * senders. */
     void (*on_complaint)(void *owner, uint64_t member, const char *why);
     void (*on_forward_query)(void *owner, uint64_t member, const struct peer_forward_query *query);
-    void (*on_forward_reach)(void *owner, uint64_t member, const struct peer_forward_reach *reach);
+    void (*on_forward_query_result)(void *owner, uint64_t member,
+                                    const struct peer_forward_query_result *result);
     void (*on_join)(void *owner, const struct peer_join_query *query,
                     struct peer_join_response *ret_response);
     void (*on_rpc_request)(void *owner, uint64_t member, const struct peer_rpc_request *request);
@@ -338,8 +339,8 @@ void peer_net_send_forward_refused(struct peer_net *net, uint64_t member,
 
 void peer_net_send_forward_query(struct peer_net *net, uint64_t member,
                                  const struct peer_forward_query *query);
-void peer_net_send_forward_reach(struct peer_net *net, uint64_t member,
-                                 const struct peer_forward_reach *reach);
+void peer_net_send_forward_query_result(struct peer_net *net, uint64_t member,
+                                        const struct peer_forward_query_result *result);
 /* These two return false if the message could not be queued. */
 bool peer_net_send_rpc_request(struct peer_net *net, uint64_t member,
                                const struct peer_rpc_request *request);

@@ -152,7 +152,7 @@ void api_admit(struct api_call *call, const ProtobufCMessage *request)
         refuse(call, error);
         return;
     }
-    if (concerns_keys(call->method) && node_is_out(call->api->options.node)) {
+    if (concerns_keys(call->method) && node_has_corrupt_alarm(call->api->options.node)) {
         api_call_abort(call, ETCD_E_CORRUPT);
         return;
     }

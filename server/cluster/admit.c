@@ -13,8 +13,8 @@ enum { RPC_BYTES_MAX = 64 << 10 };
 
 /* Only one leader RPC is in flight at a time. Other joining processes have to retry. */
 struct node_admit {
-    struct node_call call;
-    struct node_rpc ask;
+    struct node_invitation invitation;
+    struct node_rpc rpc;
     struct arena arena;
     uint64_t id;         /* ID that the new member will have */
     uint64_t refused_id; /* the last ID that the leader rejected, and why */
@@ -48,10 +48,10 @@ static bool is_final(enum etcd_error error)
 
 /* ---- leader RPCs ---- */
 
-static void on_rpc_done(struct node_rpc *ask, enum etcd_error error, struct slice answer)
+static void on_rpc_done(struct node_rpc *rpc, enum etcd_error error, struct slice response)
 {
-    struct node_admit *a = LIST_ENTRY(ask, struct node_admit, ask);
-    (void)answer;
+    struct node_admit *a = LIST_ENTRY(rpc, struct node_admit, rpc);
+    (void)response;
     if (error != ETCD_OK)
         LOG_WARNF("cannot add a joining member yet", log_text("why", etcd_error_text(error)));
     if (is_final(error)) {
@@ -74,18 +74,18 @@ static uint64_t id_for(const struct node *node, const struct peer_join_query *qu
     return id;
 }
 
-static void ask(struct node *node, const Holdfastpb__Question *question, uint64_t id)
+static void send_rpc(struct node *node, const Holdfastpb__LeaderRequest *request, uint64_t id)
 {
     struct node_admit *a = node->admit;
     arena_init(&a->arena, RPC_BYTES_MAX);
-    if (!pb_arena_pack(&a->arena, &question->base, &a->ask.question)) {
+    if (!pb_arena_pack(&a->arena, &request->base, &a->rpc.request)) {
         arena_done(&a->arena);
         return; /* the joining process retries */
     }
     a->id = id;
     a->refused_id = 0;
-    a->ask.done = on_rpc_done;
-    node_call_leader(node, &a->ask);
+    a->rpc.done = on_rpc_done;
+    node_call_leader(node, &a->rpc);
 }
 
 static void add(struct node *node, const struct peer_join_query *query, uint64_t id)
@@ -93,7 +93,7 @@ static void add(struct node *node, const struct peer_join_query *query, uint64_t
     Holdfastpb__MemberChange change = HOLDFASTPB__MEMBER_CHANGE__INIT;
     Holdfastpb__MemberChange *changes[] = { &change };
     Holdfastpb__ChangeMembers all = HOLDFASTPB__CHANGE_MEMBERS__INIT;
-    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
+    Holdfastpb__LeaderRequest request = HOLDFASTPB__LEADER_REQUEST__INIT;
     change.type = MEMBER_ADD_LEARNER;
     change.aim = MEMBER_AIM_AS_VOTER;
     change.id = id;
@@ -101,34 +101,34 @@ static void add(struct node *node, const struct peer_join_query *query, uint64_t
     change.peer_urls = (char **)(uintptr_t)query->peer_urls; /* packing only reads them */
     all.changes = changes;
     all.n_changes = 1;
-    question.question_case = HOLDFASTPB__QUESTION__QUESTION_CHANGE_MEMBERS;
-    question.change_members = &all;
-    ask(node, &question, id);
+    request.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_CHANGE_MEMBERS;
+    request.change_members = &all;
+    send_rpc(node, &request, id);
 }
 
 static void offer(struct node *node, const struct peer_join_query *query, uint64_t id)
 {
     Holdfastpb__OfferSpare spare = HOLDFASTPB__OFFER_SPARE__INIT;
-    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
+    Holdfastpb__LeaderRequest request = HOLDFASTPB__LEADER_REQUEST__INIT;
     spare.id = id;
     spare.name = (char *)(uintptr_t)query->name;
     spare.zone = (char *)(uintptr_t)query->zone;
     spare.n_peer_urls = query->peer_url_count;
     spare.peer_urls = (char **)(uintptr_t)query->peer_urls;
-    question.question_case = HOLDFASTPB__QUESTION__QUESTION_OFFER_SPARE;
-    question.offer_spare = &spare;
-    ask(node, &question, id);
+    request.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_OFFER_SPARE;
+    request.offer_spare = &spare;
+    send_rpc(node, &request, id);
 }
 
 /* ---- join responses ---- */
 
-static void refuse(struct peer_join_response *answer, const char *format, const char *a,
+static void refuse(struct peer_join_response *response, const char *format, const char *a,
                    const char *b) PRINTF_FORMAT(2, 0);
 
-static void refuse(struct peer_join_response *answer, const char *format, const char *a,
+static void refuse(struct peer_join_response *response, const char *format, const char *a,
                    const char *b)
 {
-    snprintf(answer->refusal, sizeof answer->refusal, format, a, b);
+    snprintf(response->refusal, sizeof response->refusal, format, a, b);
 }
 
 /* A standby, or an initial member of a cluster that has not formed yet, only knows the membership
@@ -139,18 +139,18 @@ static bool may_confirm_member(const struct node *node)
 }
 
 static void handle_unknown_peer(struct node *node, const struct peer_join_query *query,
-                                struct peer_join_response *answer)
+                                struct peer_join_response *response)
 {
     uint64_t id = id_for(node, query);
-    if (query->wish == PEER_WISH_KNOWN)
-        refuse(answer,
+    if (query->kind == PEER_JOIN_KNOWN)
+        refuse(response,
                "no member of the cluster has the peer URL %.150s; add it first: holdfastctl member "
                "add %.60s --peer-urls=URL",
                query->peer_urls[0], query->name);
     else if (node->admit->refused_id == id)
-        refuse(answer, "%s%s",
+        refuse(response, "%s%s",
                "the cluster rejected the new member: ", etcd_error_text(node->admit->error));
-    else if (node->admit->id == 0 && query->wish == PEER_WISH_SPARE)
+    else if (node->admit->id == 0 && query->kind == PEER_JOIN_SPARE)
         offer(node, query, id);
     else if (node->admit->id == 0)
         add(node, query, id);
@@ -160,48 +160,49 @@ static void handle_unknown_peer(struct node *node, const struct peer_join_query 
  * is already a member, it responds with the sender's member ID, which may belong to a different
  * cluster from the one that the sender is trying to form. */
 static void handle_invitation(struct node *node, const struct peer_join_query *query,
-                              struct peer_join_response *answer)
+                              struct peer_join_response *response)
 {
     const struct membership_member *member = member_of(&node->membership, query);
     if (may_confirm_member(node) && member && !member->has_incarnation)
-        answer->member_id = member->id;
+        response->member_id = member->id;
     bool is_initial_member = node->is_forced && node_promoted_group(node);
     if (!(node->options.start.kind == START_STANDBY || is_initial_member) ||
         !member_of(node->options.initial, query) ||
-        query->first_term <= node->admit->call.first_term)
+        query->first_term <= node->admit->invitation.first_term)
         return;
-    node->admit->call = (struct node_call){ .first_term = query->first_term,
-                                            .point = query->point,
-                                            .raises = query->wish == PEER_WISH_FOUND_HIGHER };
+    node->admit->invitation =
+        (struct node_invitation){ .first_term = query->first_term,
+                                  .point = query->point,
+                                  .raises = query->kind == PEER_JOIN_PROMOTE_BUMP };
     node_want_turn(node);
 }
 
-const struct node_call *node_call(const struct node *node)
+const struct node_invitation *node_invitation(const struct node *node)
 {
-    return &node->admit->call;
+    return &node->admit->invitation;
 }
 
 void node_on_join(void *owner, const struct peer_join_query *query,
-                  struct peer_join_response *ret_answer)
+                  struct peer_join_response *ret_response)
 {
     struct node *node = owner;
-    ret_answer->cluster_id = node->identity.cluster_id;
-    if (query->wish >= PEER_WISH_FOUND) {
-        handle_invitation(node, query, ret_answer);
+    ret_response->cluster_id = node->identity.cluster_id;
+    if (query->kind >= PEER_JOIN_PROMOTE) {
+        handle_invitation(node, query, ret_response);
         return;
     }
     if (!node->is_serving || node->is_leaving)
         return; /* the joining process retries */
     const struct membership_member *member = member_of(&node->membership, query);
     if (member && member->has_incarnation)
-        refuse(ret_answer,
+        refuse(ret_response,
                "the member at %.150s was already started with a different data directory; use that "
                "directory, or replace the member%s",
                query->peer_urls[0], "");
     else if (member)
-        ret_answer->member_id = may_confirm_member(node) ? member->id : 0;
+        ret_response->member_id = may_confirm_member(node) ? member->id : 0;
     else
-        handle_unknown_peer(node, query, ret_answer);
+        handle_unknown_peer(node, query, ret_response);
 }
 
 /* ---- module hooks ---- */

@@ -8,15 +8,16 @@
 #include "server/node/replica/module.h"
 
 void node_on_join(void *owner, const struct peer_join_query *query,
-                  struct peer_join_response *ret_answer);
+                  struct peer_join_response *ret_response);
 
 /* An invitation from another standby in this group to join the cluster that it is forming. */
-struct node_call {
+struct node_invitation {
     uint64_t first_term; /* 0: no invitation */
     struct promotion_point point;
     bool raises; /* the new cluster bumps its revision */
 };
-const struct node_call *node_call(const struct node *node); /* the one with the highest term */
+const struct node_invitation *node_invitation(
+    const struct node *node); /* the one with the highest term */
 
 extern const struct node_module node_admit_module;
 

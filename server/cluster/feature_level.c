@@ -48,7 +48,7 @@ static void level_on_hello(struct node *node, const struct peer_hello *hello)
     l->seen[i].level_max = hello->feature_level_max;
 }
 
-uint32_t node_level_known_by(const struct node *node, uint64_t member)
+uint32_t node_level_supported_by(const struct node *node, uint64_t member)
 {
     const struct node_level *l = node->level;
     if (member == node->identity.member_id)
@@ -66,7 +66,7 @@ static uint32_t common_level(const struct node *node, bool skips_unknown)
 {
     uint32_t level = machine_level_max();
     for (uint32_t i = 0; i < node->membership.member_count; i++) {
-        uint32_t known = node_level_known_by(node, node->membership.members[i].id);
+        uint32_t known = node_level_supported_by(node, node->membership.members[i].id);
         if (known < level && (known != 0 || !skips_unknown))
             level = known;
     }
@@ -156,7 +156,7 @@ bool node_level_is_settled(const struct node *node)
     return node->level->settled_term == node->status.term;
 }
 
-bool node_level_is_known_before(const struct node *node)
+bool node_level_allows_downgrade(const struct node *node)
 {
     return machine_state(node->machine)->feature_level < machine_level_max();
 }

@@ -8,14 +8,14 @@
 bool node_level_is_settled(const struct node *node);
 
 /* Returns the highest level that a member supports, or 0 if it has not sent us a Hello yet. */
-uint32_t node_level_known_by(const struct node *node, uint64_t member);
+uint32_t node_level_supported_by(const struct node *node, uint64_t member);
 
 /* Allows the cluster to move to the newest level. Leader only. Returns false if a member is down or
  * does not support that level. */
 bool node_level_finish_upgrade(struct node *node) MUST_USE;
 
 /* Whether the previous release supports the cluster's level, and can therefore still join. */
-bool node_level_is_known_before(const struct node *node);
+bool node_level_allows_downgrade(const struct node *node);
 
 extern const struct node_module node_level_module;
 

@@ -98,12 +98,12 @@ static enum exit_code force_begin(struct node *node, struct error *error)
 static bool is_reachable(const struct node *node, const char *url)
 {
     struct peer_join_query query = { .name = node->options.name, .zone = "" };
-    struct peer_join_response answer;
+    struct peer_join_response response;
     struct error error;
     query.peer_urls[query.peer_url_count++] = url;
-    return peer_join_request(url, node->options.peer_filter, &query, PROBE_TIMEOUT_MS, &answer,
+    return peer_join_request(url, node->options.peer_filter, &query, PROBE_TIMEOUT_MS, &response,
                              &error) &&
-           (answer.cluster_id == node->identity.cluster_id || answer.cluster_id == 0);
+           (response.cluster_id == node->identity.cluster_id || response.cluster_id == 0);
 }
 
 /* Refuses to start while another member is reachable. Blocks; called before the event loop runs. */
@@ -153,7 +153,7 @@ static void force_on_refused(struct node *node, const struct raft_msg *msg)
     for (uint32_t i = 0; i < a->entry_count && !has_diverged; i++)
         has_diverged = conflicts(node, a->entries[i].pos);
     if (has_diverged)
-        node_fail_strayed(node);
+        node_fail_diverged(node);
 }
 
 bool node_force_withdraw(struct node *node)

@@ -7,8 +7,8 @@
 #include "server/node/node.h"
 #include "server/node/replica/module.h"
 
-void node_on_rpc(void *owner, uint64_t member, const struct peer_rpc_request *ask);
-void node_on_answer(void *owner, uint64_t member, const struct peer_rpc_response *answer);
+void node_on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_request *request);
+void node_on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_response *response);
 
 /* Called when another member reports that this one was removed. Completes any RPCs that requested
  * the removal, and returns whether there were any. */
@@ -18,12 +18,12 @@ bool node_rpc_on_removed(struct node *node);
  * including the leader itself. The RPC waits until there is a leader. If it changes the membership,
  * it completes only once the change is applied locally. */
 struct node_rpc {
-    struct slice question; /* borrowed until done */
-    uint64_t removes;      /* the member that the RPC removes; 0: none */
+    struct slice request; /* borrowed until done */
+    uint64_t removes;     /* the member that the RPC removes; 0: none */
     /* Called exactly once, unless cancelled, and possibly from within the call that starts the RPC.
      * After ETCD_E_LEADER_CHANGED or a timeout, the outcome is unknown. `response` is valid only
      * during the call. */
-    void (*done)(struct node_rpc *ask, enum etcd_error error, struct slice answer);
+    void (*done)(struct node_rpc *rpc, enum etcd_error error, struct slice response);
     /* Internal. */
     struct node *node; /* NULL: not in flight */
     struct list link;
@@ -34,17 +34,18 @@ struct node_rpc {
     uint64_t index;     /* completes when this is applied; 0: no response yet */
 };
 enum { NODE_RPCS_MAX = 256 }; /* in flight; more fail with ETCD_E_TOO_MANY_REQUESTS */
-void node_call_leader(struct node *node, struct node_rpc *ask);
+void node_call_leader(struct node *node, struct node_rpc *rpc);
 /* Sends the RPC to a specific member, which need not be the leader. Fails with ETCD_E_UNHEALTHY if
  * that member is unreachable. The request is borrowed only for this call. */
-void node_call_member(struct node *node, uint64_t member, struct node_rpc *ask);
-void node_cancel_rpc(struct node_rpc *ask);
+void node_call_member(struct node *node, uint64_t member, struct node_rpc *rpc);
+void node_cancel_rpc(struct node_rpc *rpc);
 
 /* Handles another member's request for our statistics. Packs a MemberStatsResponse into the arena,
  * or returns false. */
 typedef bool node_stats_fn(void *owner, const Holdfastpb__MemberStatsRequest *request,
                            struct arena *a, struct slice *ret_bytes);
-void node_tell_stats(struct node *node, node_stats_fn *fn, void *owner); /* NULL: unregister */
+void node_set_stats_handler(struct node *node, node_stats_fn *fn,
+                            void *owner); /* NULL: unregister */
 
 extern const struct node_module node_rpc_module;
 

@@ -115,7 +115,7 @@ static void disks_turn(struct alarms *a)
 
 static void corrupt_turn(struct alarms *a)
 {
-    uint64_t diverged = node_odd_member(a->node);
+    uint64_t diverged = node_diverged_member(a->node);
     if (diverged == 0 || a->corrupt.is_running ||
         machine_alarm_is_on(node_alarms(a->node), diverged, MACHINE_ALARM_CORRUPT))
         return;

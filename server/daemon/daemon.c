@@ -289,7 +289,7 @@ static enum exit_code open_node(struct daemon *d, struct error *error)
         return code;
     LOG_WARNF("cannot open the standby's data", log_text("why", error->message));
     error_set(error, "the standby's data is damaged; restarting with a new copy");
-    return EXIT_CODE_STRAYED; /* a standby has no leader to repair it */
+    return EXIT_CODE_DIVERGED; /* a standby has no leader to repair it */
 }
 
 /* ---- services ---- */

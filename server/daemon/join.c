@@ -91,9 +91,9 @@ static enum exit_code read_flags(struct join *join, const struct options *flags,
     join->query = (struct peer_join_query){
         .name = self->name,
         .zone = flags->zone,
-        .wish = is_spare(flags)         ? PEER_WISH_SPARE
-                : flags->join.count > 0 ? PEER_WISH_ADD
-                                        : PEER_WISH_KNOWN,
+        .kind = is_spare(flags)         ? PEER_JOIN_SPARE
+                : flags->join.count > 0 ? PEER_JOIN_ADD
+                                        : PEER_JOIN_KNOWN,
     };
     for (; join->query.peer_url_count < self->peer.count; join->query.peer_url_count++)
         join->query.peer_urls[join->query.peer_url_count] =
@@ -120,7 +120,7 @@ static enum exit_code join_retry(struct join *join, const struct options *flags,
                                  bool (*backoff)(void *owner, uint32_t ms), void *owner,
                                  bool *ret_gave_up, struct error *error)
 {
-    bool waits = join->query.wish == PEER_WISH_SPARE;
+    bool waits = join->query.kind == PEER_JOIN_SPARE;
     for (uint32_t round = 0;; round++) {
         const char *url = next_url(join, flags, round);
         struct peer_join_response response = { .member_id = 0 };

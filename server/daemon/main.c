@@ -132,7 +132,7 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
         LOG_ERRORF(text);
         reexec();
     }
-    if (code == EXIT_CODE_STRAYED)
+    if (code == EXIT_CODE_DIVERGED)
         restart_with_copy(&m->options, text);
     LOG_AT(LOG_FATAL, text);
     fail(text);
@@ -494,7 +494,7 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
     struct history_pos own, made;
     if (!standby_copy_find_origin(loop_io(m->loop), &m->options, &cluster_id, &own, &error)) {
         fail(error.message);
-        return EXIT_CODE_STRAYED;
+        return EXIT_CODE_DIVERGED;
     }
     do {
         bootstrap_signals_allow(true);
@@ -502,7 +502,7 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
         bootstrap_signals_allow(false);
         if (ok) {
             restart_with_copy(&m->options, why);
-            return EXIT_CODE_STRAYED;
+            return EXIT_CODE_DIVERGED;
         }
         LOG_WARNF("cannot replace the damaged data of this standby; retrying",
                   log_text("why", error.message));
@@ -560,7 +560,7 @@ static enum exit_code open_daemon(struct main *m)
     OPENSSL_cleanse(&m->encryption, sizeof m->encryption);
     if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0)
         restart_as_spare(&m->options);
-    if (code == EXIT_CODE_STRAYED)
+    if (code == EXIT_CODE_DIVERGED)
         return damaged_data_replace(m, error.message);
     if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')
         standby_copy_discard(m->options.data_dir);

@@ -596,7 +596,7 @@ void node_lease_clear_checkpoint(struct node *node, int64_t id)
     node_want_turn(node);
 }
 
-uint64_t node_lease_clock_news(const struct node *node)
+uint64_t node_lease_clock_generation(const struct node *node)
 {
     return node->lease_clock->generation;
 }

@@ -22,7 +22,7 @@ void node_lease_renew(struct node *node, struct lease_entry *e);
 void node_lease_clear_checkpoint(struct node *node, int64_t id);
 /* Returns a counter that increases when a batch of revocations or checkpoints completes, or the
  * clock changes state. A turn follows every increase. */
-uint64_t node_lease_clock_news(const struct node *node);
+uint64_t node_lease_clock_generation(const struct node *node);
 
 extern const struct node_module node_lease_expiry_module;
 

@@ -166,8 +166,8 @@ static void rpc_serve(struct node *node, struct lease_rpc *rpc)
     if (e && rpc->renews)
         node_lease_renew(node, e);
     if (e)
-        rpc->answer =
-            (struct lease_answer){ true, e->ttl_s, (int64_t)(node_lease_left_ms(node, e) / 1000) };
+        rpc->result =
+            (struct lease_result){ true, e->ttl_s, (int64_t)(node_lease_left_ms(node, e) / 1000) };
     rpc_finish(node, rpc, ETCD_OK);
 }
 
@@ -202,8 +202,8 @@ static void rpc_serve_from_store(struct node *node, struct lease_rpc *rpc,
         return;
     }
     if (item->found)
-        rpc->answer =
-            (struct lease_answer){ true, lease->ttl_s,
+        rpc->result =
+            (struct lease_result){ true, lease->ttl_s,
                                    lease->remaining_s > 0 ? lease->remaining_s : lease->ttl_s };
     rpc_finish(node, rpc, ETCD_OK);
 }
@@ -392,34 +392,35 @@ static void send_gathered(struct node *node)
     }
 }
 
-static void on_peer_response(void *owner, uint64_t member, const struct peer_lease_response *answer)
+static void on_peer_response(void *owner, uint64_t member,
+                             const struct peer_lease_response *response)
 {
     struct node *node = owner;
-    struct lease_rpc *rpc = map_get(&node->lease_rpcs->by_context, answer->context);
+    struct lease_rpc *rpc = map_get(&node->lease_rpcs->by_context, response->context);
     (void)member; /* the sender was the leader when it responded */
     if (!rpc)
         return;
-    if (answer->refused) {
+    if (response->refused) {
         stage_set(rpc, &node->lease_rpcs->gathered);
         node_want_turn_in(node, 1);
         return;
     }
-    rpc->answer = (struct lease_answer){ answer->found, answer->ttl_s, answer->remaining_s };
+    rpc->result = (struct lease_result){ response->found, response->ttl_s, response->remaining_s };
     rpc_finish(node, rpc, ETCD_OK);
 }
 
 static void remote_done(struct lease_rpc *rpc, enum etcd_error error)
 {
     struct remote_rpc *remote = LIST_ENTRY(rpc, struct remote_rpc, rpc);
-    struct peer_lease_response answer = {
+    struct peer_lease_response response = {
         .context = remote->context,
         .refused = error != ETCD_OK,
-        .found = rpc->answer.found,
-        .ttl_s = rpc->answer.ttl_s,
-        .remaining_s = rpc->answer.remaining_s,
+        .found = rpc->result.found,
+        .ttl_s = rpc->result.ttl_s,
+        .remaining_s = rpc->result.remaining_s,
     };
     if (error != ETCD_E_STOPPED)
-        peer_net_send_lease_response(remote->node->peers, remote->member, &answer);
+        peer_net_send_lease_response(remote->node->peers, remote->member, &response);
     remote->node->lease_rpcs->remote_count--;
     free(remote);
 }
@@ -452,7 +453,7 @@ void node_lease_rpc(struct node *node, struct lease_rpc *rpc)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     enum etcd_error error = ETCD_OK;
-    rpc->answer = (struct lease_answer){ 0 };
+    rpc->result = (struct lease_result){ 0 };
     rpc->context = a->next_context++;
     rpc->index = 0;
     if (node->has_failed || node->is_leaving)
@@ -494,9 +495,9 @@ static void rpcs_on_turn(struct node *node)
     uint64_t leader = node->status.leader;
     bool leads = node->status.role == RAFT_LEADER;
     clock_follow(node);
-    if (a->generation != node_lease_clock_news(node))
+    if (a->generation != node_lease_clock_generation(node))
         list_splice_back(&a->gathered, &a->held);
-    a->generation = node_lease_clock_news(node);
+    a->generation = node_lease_clock_generation(node);
     if (list_is_empty(&a->by_age) || node->is_closing)
         return;
     if (machine_newest(node->machine)->applied.index >= a->behind_index ||

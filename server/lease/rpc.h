@@ -16,7 +16,7 @@
 #include "proto/etcd_error.h"
 #include "server/node/replica/module.h"
 
-struct lease_answer {
+struct lease_result {
     bool found; /* false: the lease does not exist, or has expired */
     int64_t ttl_s;
     int64_t remaining_s;
@@ -26,8 +26,8 @@ struct lease_rpc {
     int64_t id;
     bool renews; /* reset the lease to its full TTL */
     /* Called exactly once, within the request timeout; may run inside node_lease_rpc. */
-    void (*done)(struct lease_rpc *ask, enum etcd_error error);
-    struct lease_answer answer; /* valid with ETCD_OK */
+    void (*done)(struct lease_rpc *rpc, enum etcd_error error);
+    struct lease_result result; /* valid with ETCD_OK */
     /* Internal. */
     struct list link; /* in the list for its stage */
     struct list age;  /* in by_age, oldest first */
@@ -38,7 +38,7 @@ struct lease_rpc {
 
 /* A request cannot be cancelled. It occupies the link and the leader until it completes, so the
  * caller must charge it to its client until then. */
-void node_lease_rpc(struct node *node, struct lease_rpc *ask);
+void node_lease_rpc(struct node *node, struct lease_rpc *rpc);
 
 extern const struct node_module node_lease_rpc_module;
 

@@ -246,7 +246,7 @@ static const struct metric metrics[] = {
       "Time spent applying committed entries, per event loop turn." },
     { "holdfast_flush_duration_seconds", TIMES, AT(node.flush_times),
       "Duration of memtable flushes, which are paced and run in the background." },
-    { "holdfast_background_deletes_total", COUNTER, AT(node.deletes_passed),
+    { "holdfast_background_deletes_total", COUNTER, AT(node.background_deletes),
       "Number of large range deletes that continued while later writes were applied." },
     { "holdfast_flushes_total", COUNTER, AT(node.flushes), "Number of memtable flushes." },
     { "holdfast_journal_writes_total", COUNTER, AT(node.journal_writes),

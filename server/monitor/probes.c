@@ -87,7 +87,7 @@ static const char *check_run(const struct probe *p, enum probe_check check,
         return p->endpoint == PROBE_READYZ && lacks_auth(api) ? etcd_error_text(ETCD_E_NO_AUTH)
                                                               : check_serializable_read(api);
     case PROBE_DATA_CORRUPTION:
-        return node_is_out(api->options.node) ? "alarm activated: CORRUPT" : NULL;
+        return node_has_corrupt_alarm(api->options.node) ? "alarm activated: CORRUPT" : NULL;
     case PROBE_LINEARIZABLE_READ:
         return read_error == ETCD_OK ? NULL : etcd_error_text(read_error);
     case PROBE_NON_LEARNER:
@@ -228,7 +228,8 @@ static bool is_text(struct slice a, const char *text)
 static void handle_health(struct probe *p, struct slice query)
 {
     struct node_status status = node_status(p->probes->api->options.node);
-    bool is_corrupt = node_is_out(p->probes->api->options.node); /* ignores other members' alarms */
+    bool is_corrupt =
+        node_has_corrupt_alarm(p->probes->api->options.node); /* ignores other members' alarms */
     bool lacks_space =
         machine_alarm_is_on(node_alarms(p->probes->api->options.node), 0, MACHINE_ALARM_NOSPACE);
     bool serializable = false;

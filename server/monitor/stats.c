@@ -114,12 +114,12 @@ void stats_begin(struct monitor *p)
 {
     p->services->fill_stats = fill;
     p->services->stats_owner = p;
-    node_tell_stats(p->api->options.node, on_peer_request, p);
+    node_set_stats_handler(p->api->options.node, on_peer_request, p);
 }
 
 void stats_end(struct monitor *p)
 {
     p->services->fill_stats = NULL;
     if (p->api->options.node)
-        node_tell_stats(p->api->options.node, NULL, NULL);
+        node_set_stats_handler(p->api->options.node, NULL, NULL);
 }

@@ -90,7 +90,7 @@ static enum auth_state current_state(const struct node *node)
         return AUTH_STATE_REPAIRING;
     if (node->auth_state->is_superseded)
         return AUTH_STATE_SUPERSEDED;
-    if (node_auth_is_known(node) && (node_is_out(node) || node_apply_is_disputed(node)))
+    if (node_auth_is_known(node) && (node_has_corrupt_alarm(node) || node_apply_is_disputed(node)))
         return AUTH_STATE_CORRUPT;
     bool lacks_auth = node_requires_auth(node) && node_auth_is_known(node) &&
                       !users_auth(keyspace_users(node->keyspace))->is_enabled;

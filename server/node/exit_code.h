@@ -17,7 +17,7 @@ enum exit_code {
     EXIT_CODE_VERSION = 11,     /* data or log written by a newer version */
     EXIT_CODE_REMOVED = 12,     /* this member was permanently removed from the cluster */
     EXIT_CODE_REPAIR = 13,      /* damaged and marked for repair on the next start */
-    EXIT_CODE_STRAYED = 14,     /* a standby has diverged and needs a new copy */
+    EXIT_CODE_DIVERGED = 14,    /* a standby has diverged and needs a new copy */
 };
 
 #endif

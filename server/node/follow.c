@@ -144,16 +144,16 @@ void node_log_serve(struct node *node, peer_log_query_fn *fn, void *owner)
     peer_log_serve(node->peers, fn, owner);
 }
 
-void node_log_answer(struct node *node, uint64_t reader, const struct peer_log_response *answer)
+void node_log_respond(struct node *node, uint64_t reader, const struct peer_log_response *response)
 {
-    peer_log_respond(node->peers, reader, answer);
+    peer_log_respond(node->peers, reader, response);
     node_want_turn(node);
 }
 
-enum peer_err node_log_ask(struct node *node, struct peer_log_request *ask)
+enum peer_err node_log_request(struct node *node, struct peer_log_request *request)
 {
     node_want_turn(node);
-    return peer_log_request(node->peers, ask);
+    return peer_log_request(node->peers, request);
 }
 
 void node_log_hang_up(struct node *node, uint32_t channel)

@@ -33,8 +33,8 @@ void node_follow_on_caught_up(struct node *node);
 
 /* Wrappers for rpc/peer/log.h that use this node's links. Do not call them after node_close. */
 void node_log_serve(struct node *node, peer_log_query_fn *fn, void *owner);
-void node_log_answer(struct node *node, uint64_t reader, const struct peer_log_response *answer);
-enum peer_err node_log_ask(struct node *node, struct peer_log_request *ask) MUST_USE;
+void node_log_respond(struct node *node, uint64_t reader, const struct peer_log_response *response);
+enum peer_err node_log_request(struct node *node, struct peer_log_request *request) MUST_USE;
 void node_log_hang_up(struct node *node, uint32_t channel);
 
 /* Returns the term of the last log entry, which may be uncommitted. */

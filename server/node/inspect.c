@@ -9,10 +9,11 @@
 static enum node_snapshot_stage snapshot_stage(const struct node *node)
 {
     if (gate_is_busy(&node->gate, GATE_INSTALL))
-        return node_snapshot_install_switches(node) ? NODE_SNAPSHOT_SWITCHES : NODE_SNAPSHOT_RESETS;
+        return node_snapshot_install_switches(node) ? NODE_SNAPSHOT_SWITCHING
+                                                    : NODE_SNAPSHOT_RESETTING;
     if (gate_is_busy(&node->gate, GATE_INSTALL_WAITS))
         return NODE_SNAPSHOT_COMPLETE;
-    return node_snapshot_receive_chunks(node) > 0 ? NODE_SNAPSHOT_TAKEN : NODE_SNAPSHOT_NONE;
+    return node_snapshot_receive_chunks(node) > 0 ? NODE_SNAPSHOT_RECEIVING : NODE_SNAPSHOT_NONE;
 }
 
 bool node_window(const struct node *node, struct node_window *ret_window)

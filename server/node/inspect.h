@@ -16,10 +16,10 @@
 /* Progress of installing a snapshot from another member. */
 enum node_snapshot_stage {
     NODE_SNAPSHOT_NONE,
-    NODE_SNAPSHOT_TAKEN,    /* chunks are arriving */
-    NODE_SNAPSHOT_COMPLETE, /* waiting for the store and journal to be idle */
-    NODE_SNAPSHOT_RESETS,   /* the journal is being reset */
-    NODE_SNAPSHOT_SWITCHES, /* the store is being replaced */
+    NODE_SNAPSHOT_RECEIVING, /* chunks are arriving */
+    NODE_SNAPSHOT_COMPLETE,  /* waiting for the store and journal to be idle */
+    NODE_SNAPSHOT_RESETTING, /* the journal is being reset */
+    NODE_SNAPSHOT_SWITCHING, /* the store is being replaced */
 };
 
 struct node_window {

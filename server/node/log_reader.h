@@ -23,10 +23,10 @@ struct log_reader;
 
 /* Opens a reader whose first entry is next_index. Returns NULL if out of memory. */
 struct log_reader *log_reader_open(struct node *node, uint64_t next_index);
-void log_reader_close(struct log_reader *f); /* accepts NULL; also releases the batch */
+void log_reader_close(struct log_reader *reader); /* accepts NULL; also releases the batch */
 
 /* Returns the first index that has not been consumed. */
-uint64_t log_reader_next(const struct log_reader *f);
+uint64_t log_reader_next(const struct log_reader *reader);
 
 /* The entries that are ready to be consumed. Entries that only advance a replication slot are not
  * counted, because they do not justify a batch on their own. */
@@ -34,7 +34,7 @@ struct log_reader_waiting {
     bool any;
     uint64_t bytes; /* approximate; excludes entries from before the reader was opened */
 };
-struct log_reader_waiting log_reader_waiting(const struct log_reader *f);
+struct log_reader_waiting log_reader_waiting(const struct log_reader *reader);
 
 struct log_reader_batch {
     const struct raft_entry *entries;
@@ -48,11 +48,11 @@ enum log_reader_outcome {
     LOG_READER_GONE,  /* the log was trimmed past the next entry */
 };
 
-enum log_reader_outcome log_reader_lend(struct log_reader *f, uint32_t bytes_max,
+enum log_reader_outcome log_reader_lend(struct log_reader *reader, uint32_t bytes_max,
                                         struct log_reader_batch *ret_batch);
 
 /* Returns the lent batch. The next one starts at next_index, which must not be past the end of this
  * one. */
-void log_reader_return(struct log_reader *f, uint64_t next_index);
+void log_reader_return(struct log_reader *reader, uint64_t next_index);
 
 #endif

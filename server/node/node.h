@@ -194,11 +194,11 @@ const struct raft_entry *node_log_tail(const struct node *node, uint64_t index);
 
 /* Progress of the applied log, excluding entries that only advance a replication slot: archiving
  * those promptly would produce more of them, forever. */
-struct node_log_news {
+struct node_log_progress {
     uint64_t index; /* of the newest counted entry; at startup, the last applied one */
     uint64_t bytes; /* total size of the counted entries since startup */
 };
-struct node_log_news node_log_news(const struct node *node);
+struct node_log_progress node_log_progress(const struct node *node);
 
 /* Reads older entries from the log store in a job. The caller keeps the struct and `entries` alive
  * until `done` runs. */
@@ -248,9 +248,9 @@ const struct machine_state *node_machine_state(const struct node *node);
 struct keyspace *node_keyspace(const struct node *node); /* lives as long as the node */
 /* On the leader, returns the member whose state differs from the majority's, or 0 if none is
  * known. */
-uint64_t node_odd_member(const struct node *node);
+uint64_t node_diverged_member(const struct node *node);
 /* Whether this member has the CORRUPT alarm, so that its keys cannot be trusted. */
-bool node_is_out(const struct node *node);
+bool node_has_corrupt_alarm(const struct node *node);
 /* Returns the bytes in use in the store, plus the unflushed bytes in memory. */
 uint64_t node_used_bytes(const struct node *node);
 const struct machine_alarms *node_alarms(const struct node *node);
@@ -295,7 +295,7 @@ struct node_counters {
     uint64_t requests_timed_out; /* writes and reads */
     uint64_t reads_timed_out;
     uint64_t forwards_refused;   /* by this member: not the leader, or no capacity */
-    uint64_t deletes_passed;     /* background deletes, which later writes may overtake */
+    uint64_t background_deletes; /* background deletes, which later writes may overtake */
     uint64_t entries_read_ahead; /* whose pages a job read before they were applied */
     uint64_t heartbeats_late;    /* by a full interval or more, as the leader */
     uint64_t raft_refused;       /* rejected events: no capacity, or invalid messages */

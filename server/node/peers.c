@@ -41,7 +41,7 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
     struct node *node = owner;
     const char *refusal = check_hello(node, hello, ret_why);
     if (!refusal && !node_config_is_linked(node, hello->member_id) &&
-        !node_config_admit_stranger(node, hello))
+        !node_config_admit_unknown_peer(node, hello))
         refusal = "not a member of this cluster";
     if (!refusal)
         node_modules_on_hello(node, hello);
@@ -51,7 +51,7 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
 static void on_refused(void *owner, uint64_t member, struct slice text, enum peer_unwelcome why)
 {
     struct node *node = owner;
-    if (node_config_refusal_is_news(node, member, text))
+    if (node_config_should_log_refusal(node, member, text))
         LOG_WARNF("a member rejected our connection", log_id("member", member),
                   log_bytes("why", text));
     node_modules_on_refused(node, member, why);
@@ -120,7 +120,7 @@ static struct peer_options peer_options_of(struct node *node)
                       .on_forward_refused = node_on_forward_refused,
                       .on_complaint = on_complaint,
                       .on_forward_query = node_on_forward_query,
-                      .on_forward_reach = node_on_forward_reach,
+                      .on_forward_query_result = node_on_forward_query_result,
                       .on_snapshot_chunk = node_on_snapshot_chunk,
                       .on_snapshot_ack = node_on_snapshot_ack },
         .members_max = NODE_LINKS_MAX,

@@ -88,7 +88,7 @@ uint64_t node_used_bytes(const struct node *node)
     return store_usage(node->store).in_use_bytes + kv_unflushed_bytes(node->kv);
 }
 
-bool node_is_out(const struct node *node)
+bool node_has_corrupt_alarm(const struct node *node)
 {
     return machine_alarm_is_on(machine_alarms(node->machine), node->identity.member_id,
                                MACHINE_ALARM_CORRUPT);

@@ -71,12 +71,12 @@ void node_turn_end(struct node *node)
     /* Send to the peers before writing to our own disk, because submitting the write takes time. */
     peer_net_flush(node->peers);
     if (!node->is_closing && !node_persist_write(node))
-        node_flush_for_room(node);
+        node_flush_for_space(node);
     node_flush_if_due(node);
     if (node->has_failed)
         return;
     forget_lost_leader(node);
     node_read_ahead_on_turn(node);
-    if (kv_trim(node->kv, node_flush_rests(node) ? 0 : KV_SPARE_BYTES_MAX))
+    if (kv_trim(node->kv, node_flush_is_idle(node) ? 0 : KV_SPARE_BYTES_MAX))
         node_want_turn(node); /* one chunk per turn (I10) */
 }

@@ -56,7 +56,7 @@ static enum etcd_error target_check(const struct node *node, const struct versio
 {
     if (target->major != previous_version.major || target->minor != previous_version.minor)
         return ETCD_E_DOWNGRADE_TARGET;
-    if (node_level_is_known_before(node))
+    if (node_level_allows_downgrade(node))
         return ETCD_OK;
     LOG_WARNF("downgrade rejected: the previous version does not support the cluster's "
               "feature level, which cannot be lowered",

@@ -95,7 +95,7 @@ static bool renewal_send(struct renewal *renewal)
     api_fill_header(call->api, &header);
     response.header = &header;
     response.id = renewal->rpc.id;
-    response.ttl = renewal->rpc.answer.found ? renewal->rpc.answer.ttl_s : 0;
+    response.ttl = renewal->rpc.result.found ? renewal->rpc.result.ttl_s : 0;
     return api_call_send(call, &response.base);
 }
 

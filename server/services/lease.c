@@ -145,12 +145,12 @@ struct time_call {
 
 struct keys_query {
     int64_t lease;
-    struct lease_answer clock;
+    struct lease_result clock;
 };
 
 static void time_fill(Etcdserverpb__LeaseTimeToLiveResponse *response,
                       Etcdserverpb__ResponseHeader *header, int64_t lease,
-                      const struct lease_answer *clock)
+                      const struct lease_result *clock)
 {
     etcdserverpb__lease_time_to_live_response__init(response);
     response->header = header;
@@ -204,15 +204,15 @@ static void time_reply(const struct time_call *t, enum etcd_error error)
         api_call_finish(t->call, error);
         return;
     }
-    if (t->wants_keys && rpc->answer.found) {
-        const struct keys_query query = { rpc->id, rpc->answer };
+    if (t->wants_keys && rpc->result.found) {
+        const struct keys_query query = { rpc->id, rpc->result };
         api_lookup(t->call, keys_list, &query, sizeof query); /* sees any preceding put */
         return;
     }
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__LeaseTimeToLiveResponse response;
     api_fill_header(t->call->api, &header);
-    time_fill(&response, &header, rpc->id, &rpc->answer);
+    time_fill(&response, &header, rpc->id, &rpc->result);
     api_call_reply(t->call, &response.base);
 }
 

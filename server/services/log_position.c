@@ -18,7 +18,7 @@ static void reply(struct api_call *call)
     struct node_digest digest;
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Holdfastpb__LogPositionResponse response = HOLDFASTPB__LOG_POSITION_RESPONSE__INIT;
-    response.index = node_log_news(node).index;
+    response.index = node_log_progress(node).index;
     if (node_digest_at(node, response.index, &digest))
         header.revision = digest.revision;
     api_fill_header(call->api, &header);

@@ -65,7 +65,7 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
     response.islearner = is_learner(api->options.node, status.member_id);
     /* As in etcd, report the older version until the upgrade is finished. */
     response.storageversion =
-        node_level_is_known_before(api->options.node) ? storage_version_before : storage_version;
+        node_level_allows_downgrade(api->options.node) ? storage_version_before : storage_version;
     api_call_reply(call, &response.base);
 }
 

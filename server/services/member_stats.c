@@ -88,12 +88,12 @@ static void query_other(struct api_call *call, const Holdfastpb__MemberStatsRequ
     Holdfastpb__MemberStatsRequest known = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
     known.id = request->id;
     known.after_ms = request->after_ms;
-    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
-    question.question_case = HOLDFASTPB__QUESTION__QUESTION_MEMBER_STATS;
-    question.member_stats = &known;
+    Holdfastpb__LeaderRequest forwarded = HOLDFASTPB__LEADER_REQUEST__INIT;
+    forwarded.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS;
+    forwarded.member_stats = &known;
     struct budget_account *account = api_call_account(call);
     struct stats_query *q = calloc(1, sizeof *q);
-    if (!q || !pb_arena_pack(call->arena, &question.base, &q->rpc.question) ||
+    if (!q || !pb_arena_pack(call->arena, &forwarded.base, &q->rpc.request) ||
         !budget_take(account, BUDGET_MEMBER_RPCS, 1)) {
         free(q);
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);

@@ -30,7 +30,7 @@ static void on_gone(void *owner, struct api_call *call)
 }
 
 /* Sends the request to the leader. Returns false if the call was rejected. */
-static bool forward(struct change_call *c, const Holdfastpb__Question *question,
+static bool forward(struct change_call *c, const Holdfastpb__LeaderRequest *forwarded,
                     void (*done)(struct node_rpc *, enum etcd_error, struct slice))
 {
     struct node_caller identity = caller_identity(c->call);
@@ -38,9 +38,9 @@ static bool forward(struct change_call *c, const Holdfastpb__Question *question,
     caller.user =
         (ProtobufCBinaryData){ identity.user.size, (uint8_t *)(uintptr_t)identity.user.data };
     caller.password_revision = identity.password_revision;
-    Holdfastpb__Question sent = *question;
+    Holdfastpb__LeaderRequest sent = *forwarded;
     sent.caller = identity.is_client ? &caller : NULL;
-    if (!pb_arena_pack(c->call->arena, &sent.base, &c->rpc.question)) {
+    if (!pb_arena_pack(c->call->arena, &sent.base, &c->rpc.request)) {
         api_call_finish(c->call, ETCD_E_REQUEST_TOO_LARGE);
         return false;
     }
@@ -84,15 +84,15 @@ static void change(struct change_call *c, Holdfastpb__MemberChange *changes, siz
 {
     Holdfastpb__MemberChange *pointers[CHANGES_MAX];
     Holdfastpb__ChangeMembers all = HOLDFASTPB__CHANGE_MEMBERS__INIT;
-    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
+    Holdfastpb__LeaderRequest forwarded = HOLDFASTPB__LEADER_REQUEST__INIT;
     ASSERT(count <= CHANGES_MAX);
     for (size_t i = 0; i < count; i++)
         pointers[i] = &changes[i];
     all.changes = pointers;
     all.n_changes = count;
-    question.question_case = HOLDFASTPB__QUESTION__QUESTION_CHANGE_MEMBERS;
-    question.change_members = &all;
-    IGNORE(!forward(c, &question, on_changed), "the call has already been rejected");
+    forwarded.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_CHANGE_MEMBERS;
+    forwarded.change_members = &all;
+    IGNORE(!forward(c, &forwarded, on_changed), "the call has already been rejected");
 }
 
 static int compare_urls(const void *a, const void *b)
@@ -316,12 +316,12 @@ void service_operations_cluster_state(struct api_call *call, const ProtobufCMess
 {
     struct change_call *c = change_call_new(call);
     Holdfastpb__ClusterStateRequest state = HOLDFASTPB__CLUSTER_STATE_REQUEST__INIT;
-    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
+    Holdfastpb__LeaderRequest forwarded = HOLDFASTPB__LEADER_REQUEST__INIT;
     (void)request;
-    question.question_case = HOLDFASTPB__QUESTION__QUESTION_CLUSTER_STATE;
-    question.cluster_state = &state;
+    forwarded.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_CLUSTER_STATE;
+    forwarded.cluster_state = &state;
     if (c)
-        IGNORE(!forward(c, &question, on_state), "the call has already been rejected");
+        IGNORE(!forward(c, &forwarded, on_state), "the call has already been rejected");
 }
 
 static void on_upgrade_finished(struct node_rpc *rpc, enum etcd_error error, struct slice result)
@@ -342,9 +342,9 @@ static void on_upgrade_finished(struct node_rpc *rpc, enum etcd_error error, str
 void service_operations_finish_upgrade(struct api_call *call, const ProtobufCMessage *request)
 {
     struct change_call *c = change_call_new(call);
-    Holdfastpb__Question question = HOLDFASTPB__QUESTION__INIT;
-    question.question_case = HOLDFASTPB__QUESTION__QUESTION_FINISH_UPGRADE;
-    question.finish_upgrade = (Holdfastpb__FinishUpgradeRequest *)(uintptr_t)request;
+    Holdfastpb__LeaderRequest forwarded = HOLDFASTPB__LEADER_REQUEST__INIT;
+    forwarded.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_FINISH_UPGRADE;
+    forwarded.finish_upgrade = (Holdfastpb__FinishUpgradeRequest *)(uintptr_t)request;
     if (c)
-        IGNORE(!forward(c, &question, on_upgrade_finished), "the call has already been rejected");
+        IGNORE(!forward(c, &forwarded, on_upgrade_finished), "the call has already been rejected");
 }

@@ -287,7 +287,7 @@ static bool live_begin(struct hub *hub)
                       state->compact_revision);
     live->phase = HUB_LIVE_FINDING;
     if (kv_changes_need_store(&live->batch.changes))
-        live_find_end(live, HUB_LIVE_GIVING_UP);
+        live_find_end(live, HUB_LIVE_FALLING_BACK);
     return true;
 }
 
@@ -301,7 +301,7 @@ static void live_find(struct hub *hub, struct hub_slice *slice)
     }
     if (result == WATCH_BATCH_FAILED)
         node_fail_store(hub->options.node, kv_view_kv(live->view), live->batch.kv_err);
-    live_find_end(live, result == WATCH_BATCH_DONE ? HUB_LIVE_HANDING_OUT : HUB_LIVE_GIVING_UP);
+    live_find_end(live, result == WATCH_BATCH_DONE ? HUB_LIVE_DELIVERING : HUB_LIVE_FALLING_BACK);
 }
 
 /* Returns true once all watchers in the group have received their events. */
@@ -339,9 +339,9 @@ static void live_advance(struct hub *hub)
     struct hub_slice slice = hub_slice_begin(hub);
     if (live->phase == HUB_LIVE_FINDING)
         live_find(hub, &slice);
-    if (live->phase == HUB_LIVE_HANDING_OUT)
+    if (live->phase == HUB_LIVE_DELIVERING)
         live_deliver(hub, &slice);
-    if (live->phase == HUB_LIVE_GIVING_UP)
+    if (live->phase == HUB_LIVE_FALLING_BACK)
         live_fall_back(hub, &slice);
     if (live->phase != HUB_LIVE_IDLE ||
         hub->revision < keyspace_history(hub->options.keyspace)->revision)
@@ -353,7 +353,7 @@ void hub_turn_end(struct hub *hub)
     if (!hub->is_paused)
         live_advance(hub);
     /* Watchers that caught up now would only be moved back to history. */
-    if (hub->live.phase != HUB_LIVE_GIVING_UP && !hub->is_paused)
+    if (hub->live.phase != HUB_LIVE_FALLING_BACK && !hub->is_paused)
         hub_history_advance(hub);
 }
 
@@ -437,7 +437,7 @@ void hub_remove(struct hub *hub, struct watcher *w)
     hub_group_unref(hub, w->group);
     /* At shutdown, nothing else would close the view. */
     if (hub->live_count == 0 && hub->live.phase == HUB_LIVE_FINDING)
-        live_find_end(&hub->live, HUB_LIVE_GIVING_UP);
+        live_find_end(&hub->live, HUB_LIVE_FALLING_BACK);
 }
 
 void hub_resume(struct hub *hub, struct hub_client *client)

@@ -46,8 +46,8 @@ struct hub_group {
 enum hub_live_phase {
     HUB_LIVE_IDLE,
     HUB_LIVE_FINDING,
-    HUB_LIVE_HANDING_OUT,
-    HUB_LIVE_GIVING_UP, /* events are dropped, and live watchers move to history */
+    HUB_LIVE_DELIVERING,
+    HUB_LIVE_FALLING_BACK, /* events are dropped, and live watchers move to history */
 };
 
 /* Newly applied changes that are being delivered to live watchers, possibly over several turns. */

@@ -116,7 +116,8 @@ static void on_forward_query(void *owner, uint64_t member, const struct peer_for
     (void)owner, (void)member, (void)query;
 }
 
-static void on_forward_reach(void *owner, uint64_t member, const struct peer_forward_reach *reach)
+static void on_forward_query_result(void *owner, uint64_t member,
+                                    const struct peer_forward_query_result *reach)
 {
     (void)owner, (void)member, (void)reach;
 }
@@ -176,7 +177,7 @@ static void on_log_query(void *owner, uint64_t reader, const struct peer_log_que
     (void)owner;
     if (query->after.index % 2 == 0)
         peer_log_respond(peers, reader,
-                         &(struct peer_log_response){ .refusal = "", .is_level = true });
+                         &(struct peer_log_response){ .refusal = "", .is_caught_up = true });
 }
 
 /* ---- lifecycle ---- */
@@ -239,7 +240,7 @@ static void node_create(uint8_t start)
             .on_forward_refused = on_forward_refused,
             .on_complaint = on_complaint,
             .on_forward_query = on_forward_query,
-            .on_forward_reach = on_forward_reach,
+            .on_forward_query_result = on_forward_query_result,
             .on_join = on_join,
             .on_rpc_request = on_rpc_request,
             .on_rpc_response = on_rpc_response,
@@ -309,8 +310,8 @@ static void join_response_read(struct slice head)
     struct peer_join_response response;
     arena_init(&arena, CHECK_BYTES);
     const Holdfastpb__PeerMessage *m = peer_decode(head, &arena);
-    if (m && m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER &&
-        peer_decode_join_response(m->join_answer, &response))
+    if (m && m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_RESPONSE &&
+        peer_decode_join_response(m->join_response, &response))
         ASSERT(strlen(response.refusal) < sizeof response.refusal);
     arena_done(&arena);
 }
@@ -504,7 +505,7 @@ static void seed_repair(fuzz_seed_fn *add, void *owner)
         { .type = RAFT_MSG_APPEND, .term = 3, .append = { { 2, 4 }, 4, NULL, 0, NULL, 0 } },
         { .type = RAFT_MSG_HEARTBEAT_RESULT,
           .term = 3,
-          .heartbeat_result = { .round = 1, .room_bytes = 9, .repair_id = 9 } },
+          .heartbeat_result = { .round = 1, .window_free_bytes = 9, .repair_id = 9 } },
         { .type = RAFT_MSG_APPEND_RESULT,
           .term = 3,
           .append_result = { .match = 5, .repair_id = 9 } },
@@ -539,7 +540,7 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
 {
     struct slice bytes = slice_of_text("a");
     struct peer_join_query query = {
-        "n", "z", 1, { "http://a:1" }, PEER_WISH_SPARE, 0, { .hash_count = 2 }
+        "n", "z", 1, { "http://a:1" }, PEER_JOIN_SPARE, 0, { .hash_count = 2 }
     };
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_rpc_request(&(struct peer_rpc_request){ 1, bytes }, FRAME_BYTES_MAX));
@@ -548,7 +549,7 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
     put_frame(peer_encode_lease_rpc(&(struct peer_lease_rpc){ 1, 1, true }));
     put_frame(peer_encode_lease_response(&(struct peer_lease_response){ 1, false, true, 2, 1 }));
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
-    put_frame(peer_encode_forward_reach(&(struct peer_forward_reach){ 1, 1, 1 }));
+    put_frame(peer_encode_forward_query_result(&(struct peer_forward_query_result){ 1, 1, 1 }));
     put_frame(peer_encode_join_response(&(struct peer_join_response){ CLUSTER, 4, "no" }));
     fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);

@@ -124,11 +124,11 @@ static void body_build(struct fuzz_reader *r, const struct core *c, struct raft_
         return;
     case RAFT_MSG_APPEND_RESULT:
         msg->append_result = (struct raft_msg_append_result){ .rejected = flags & 1,
-                                                              .no_room = flags & 2,
+                                                              .window_full = flags & 2,
                                                               .match = index_near(r, c),
                                                               .rejected_prev = index_near(r, c),
                                                               .hint = pos_near(r, c),
-                                                              .room_bytes = index_near(r, c),
+                                                              .window_free_bytes = index_near(r, c),
                                                               .repair_id = flags >> 2 };
         return;
     case RAFT_MSG_HEARTBEAT:
@@ -140,7 +140,7 @@ static void body_build(struct fuzz_reader *r, const struct core *c, struct raft_
         return;
     case RAFT_MSG_HEARTBEAT_RESULT:
         msg->heartbeat_result = (struct raft_msg_heartbeat_result){ .round = index_near(r, c),
-                                                                    .room_bytes = flags,
+                                                                    .window_free_bytes = flags,
                                                                     .repair_id = flags >> 6 };
         return;
     case RAFT_MSG_READ_INDEX:

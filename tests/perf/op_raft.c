@@ -44,10 +44,11 @@ static void flushed(uint64_t index)
 
 static void accept(uint64_t from, uint64_t match)
 {
-    receive((struct raft_msg){ .type = RAFT_MSG_APPEND_RESULT,
-                               .from = from,
-                               .term = raft_status(rig.raft).term,
-                               .append_result = { .match = match, .room_bytes = ROOM_BYTES } });
+    receive(
+        (struct raft_msg){ .type = RAFT_MSG_APPEND_RESULT,
+                           .from = from,
+                           .term = raft_status(rig.raft).term,
+                           .append_result = { .match = match, .window_free_bytes = ROOM_BYTES } });
 }
 
 static void core_open(void)
@@ -153,11 +154,11 @@ static void read_point(void)
     uint64_t round = asked->heartbeat.round;
     uint32_t confirmed = 0;
     for (uint64_t from = 2; from <= 3; from++) {
-        receive(
-            (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT_RESULT,
-                               .from = from,
-                               .term = raft_status(rig.raft).term,
-                               .heartbeat_result = { .round = round, .room_bytes = ROOM_BYTES } });
+        receive((struct raft_msg){
+            .type = RAFT_MSG_HEARTBEAT_RESULT,
+            .from = from,
+            .term = raft_status(rig.raft).term,
+            .heartbeat_result = { .round = round, .window_free_bytes = ROOM_BYTES } });
         confirmed += rig.ready.read_count;
     }
     ASSERT(confirmed == 1);

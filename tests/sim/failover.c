@@ -137,7 +137,7 @@ static void writes_stop(struct takeover_play *t)
     if (scenario_run_has_failed(&t->scenario_run))
         return;
     const struct node *leader = sim_host_node(scenario_run_host(&t->scenario_run, node));
-    t->kept_index = node_log_news(leader).index;
+    t->kept_index = node_log_progress(leader).index;
     t->fence = (struct raft_pos){ .term = node_machine_state(leader)->applied.term,
                                   .index = t->kept_index };
 }

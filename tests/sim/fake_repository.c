@@ -511,7 +511,7 @@ bool fake_repository_is_level(const struct sim *sim)
     if (!leader || sim->now_us < sim->fake_repository->level_us)
         return false;
     const struct machine_log_slot *slot = slot_find(leader);
-    return slot && slot->base_index > 0 && slot->index >= node_log_news(leader).index;
+    return slot && slot->base_index > 0 && slot->index >= node_log_progress(leader).index;
 }
 
 struct loop *fake_repository_loop_open(void)

@@ -77,15 +77,15 @@ static bool is_the_moment(const struct planned *p, const struct node_window *nod
 {
     switch ((enum moment)(p->fault->size % MOMENTS)) {
     case MOMENT_TAKES:
-        return node->snapshot_stage == NODE_SNAPSHOT_TAKEN;
+        return node->snapshot_stage == NODE_SNAPSHOT_RECEIVING;
     case MOMENT_MANY:
-        return node->snapshot_stage == NODE_SNAPSHOT_TAKEN && node->snapshot_chunks > 5;
+        return node->snapshot_stage == NODE_SNAPSHOT_RECEIVING && node->snapshot_chunks > 5;
     case MOMENT_WAITS:
         return node->snapshot_stage == NODE_SNAPSHOT_COMPLETE;
     case MOMENT_RESETS:
-        return node->snapshot_stage == NODE_SNAPSHOT_RESETS;
+        return node->snapshot_stage == NODE_SNAPSHOT_RESETTING;
     case MOMENT_SWITCHES:
-        return node->snapshot_stage == NODE_SNAPSHOT_SWITCHES;
+        return node->snapshot_stage == NODE_SNAPSHOT_SWITCHING;
     case MOMENTS:
         break;
     }

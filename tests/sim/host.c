@@ -373,7 +373,7 @@ static void judge_end(struct sim_host *h)
         sim_host_retire(h);
     else if (h->exit_code == EXIT_CODE_REPAIR)
         sim_host_start_later(h, START_US_MIN);
-    else if (h->exit_code == EXIT_CODE_STRAYED)
+    else if (h->exit_code == EXIT_CODE_DIVERGED)
         h->lacks_copy = ++h->copies > 0;
     else if (h->hurt != HURT_VOTE && h->hurt != HURT_BLANK) /* else it awaits a replacement */
         sim_host_start_later(h, RESTART_US);
@@ -436,7 +436,7 @@ bool sim_host_may_end_so(const struct sim_host *h)
         return h->hurt == HURT_BLANK;
     case EXIT_CODE_REMOVED:
         return sim_check_was_removed(h->sim, h->member_id);
-    case EXIT_CODE_STRAYED:
+    case EXIT_CODE_DIVERGED:
         return h->changes_role;
     case EXIT_CODE_FAILURE:
     case EXIT_CODE_USAGE:

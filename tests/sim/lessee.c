@@ -172,7 +172,7 @@ static void on_renewed(struct lease_rpc *ask, enum etcd_error error)
 {
     struct lessee *l = LIST_ENTRY(ask, struct lessee, ask);
     l->is_asking = false;
-    if (error == ETCD_OK && ask->answer.found)
+    if (error == ETCD_OK && ask->result.found)
         promised(l);
     else if (error == ETCD_OK)
         l->state = LESSEE_LETS_GO;

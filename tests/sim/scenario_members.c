@@ -229,7 +229,7 @@ static bool admits_stranger(struct scenario_run *s, uint32_t node)
                                       .peer_url_count = 1,
                                       .peer_urls = { "http://10.0.0.201:1" } };
     struct sim_proc *before = sim_proc_enter(h->proc);
-    bool is_admitted = node_config_admit_stranger(sim_host_node(h), &hello);
+    bool is_admitted = node_config_admit_unknown_peer(sim_host_node(h), &hello);
     sim_proc_enter(before);
     sim_proc_wake(h->proc, s->sim->now_us);
     return is_admitted;

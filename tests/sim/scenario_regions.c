@@ -139,7 +139,7 @@ static void write_in_vain(struct story *t)
     scenario_run_put(t->scenario_run, leader, "key", "lost");
     if (!scenario_run_has_failed(t->scenario_run))
         t->lost_index =
-            node_log_news(sim_host_node(scenario_run_host(t->scenario_run, leader))).index;
+            node_log_progress(sim_host_node(scenario_run_host(t->scenario_run, leader))).index;
 }
 
 static void come_back(struct story *t)

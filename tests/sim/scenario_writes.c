@@ -438,12 +438,14 @@ static void play_huge_revoke(struct scenario_run *s)
 static struct scenario_run_op *begin_long(struct scenario_run *s, uint32_t node)
 {
     const struct node *n = sim_host_node(scenario_run_host(s, node));
-    uint64_t before = node_counters(n).deletes_passed;
+    uint64_t before = node_counters(n).background_deletes;
     struct scenario_run_op *op = scenario_run_begin_delete(s, node, "k", "l");
     for (int i = 0;
-         i < 10000 && !scenario_run_has_failed(s) && node_counters(n).deletes_passed == before; i++)
+         i < 10000 && !scenario_run_has_failed(s) && node_counters(n).background_deletes == before;
+         i++)
         scenario_run_run_us(s, 100);
-    scenario_run_expect(s, node_counters(n).deletes_passed > before, "nothing may pass the delete");
+    scenario_run_expect(s, node_counters(n).background_deletes > before,
+                        "nothing may pass the delete");
     return op;
 }
 

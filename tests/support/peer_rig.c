@@ -133,7 +133,8 @@ static void on_forward_query(void *owner, uint64_t member, const struct peer_for
     n->query = *query;
 }
 
-static void on_forward_reach(void *owner, uint64_t member, const struct peer_forward_reach *reach)
+static void on_forward_query_result(void *owner, uint64_t member,
+                                    const struct peer_forward_query_result *reach)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
@@ -155,8 +156,8 @@ static void on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_r
     cr_assert_neq(member, n->id);
     n->rpc_requests++;
     n->rpc_id = request->id;
-    cr_assert_lt(request->question.size, sizeof n->rpc_request);
-    memcpy(n->rpc_request, request->question.data, request->question.size);
+    cr_assert_lt(request->payload.size, sizeof n->rpc_request);
+    memcpy(n->rpc_request, request->payload.data, request->payload.size);
 }
 
 static void on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_response *response)
@@ -165,11 +166,11 @@ static void on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_
     cr_assert_neq(member, n->id);
     n->rpc_responses++;
     n->rpc_index = response->index;
-    cr_assert_lt(response->error.size + response->answer.size, sizeof n->rpc_response);
+    cr_assert_lt(response->error.size + response->payload.size, sizeof n->rpc_response);
     memcpy(n->rpc_response, response->error.data, response->error.size);
-    if (response->answer.size > 0)
-        memcpy(n->rpc_response + response->error.size, response->answer.data,
-               response->answer.size);
+    if (response->payload.size > 0)
+        memcpy(n->rpc_response + response->error.size, response->payload.data,
+               response->payload.size);
 }
 
 static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *request)
@@ -261,7 +262,7 @@ void peer_rig_open(struct peer_rig *rig)
                       .server_version = slice_of_text("0.1.0") },
             .handlers = { n, on_hello, on_refused, on_link, on_process_dead, on_raft, on_formation,
                           on_forward, on_forward_refused, on_complaint, on_forward_query,
-                          on_forward_reach, on_join, on_rpc_request, on_rpc_response,
+                          on_forward_query_result, on_join, on_rpc_request, on_rpc_response,
                           on_snapshot_chunk, on_snapshot_ack, on_lease_rpc, on_lease_response },
             .members_max = 4,
             .strangers_max = PEER_STRANGERS_MIN,

@@ -48,7 +48,7 @@ struct peer_rig_node {
     uint32_t queries;
     struct peer_forward_query query;
     uint32_t reaches;
-    struct peer_forward_reach reach;
+    struct peer_forward_query_result reach;
     uint32_t rpc_requests;
     uint64_t rpc_id;
     char rpc_request[PEER_RIG_TEXT_BYTES];

@@ -247,7 +247,8 @@ static void execute_ready(struct cluster *c, struct cluster_node *n, const struc
         cluster_write(c, n, ready);
     for (uint32_t i = 0; i < ready->message_count; i++) {
         const struct raft_msg *msg = &ready->messages[i];
-        n->no_room_count += msg->type == RAFT_MSG_APPEND_RESULT && msg->append_result.no_room;
+        n->window_full_count +=
+            msg->type == RAFT_MSG_APPEND_RESULT && msg->append_result.window_full;
         n->timeout_now_count += msg->type == RAFT_MSG_TIMEOUT_NOW;
         cluster_send(c, msg);
     }

@@ -86,7 +86,7 @@ struct cluster_node {
     uint64_t commit_seen;
     bool noop_due;
     uint64_t refused_messages; /* count of RAFT_E_MESSAGE; stays 0 among honest nodes */
-    uint64_t no_room_count;
+    uint64_t window_full_count;
     uint64_t fetch_count;
     uint64_t snapshot_count; /* installed here */
     uint64_t repair_count;

@@ -44,8 +44,9 @@ static void trace_result(struct cluster *c, const struct raft_msg *m)
                       LU(result->match), LU(m->to));
     else
         cluster_trace(c, m->from, "%s term=%lu prev=%lu hint=%lu.%lu to=n%lu",
-                      result->no_room ? "noroom" : "reject", LU(m->term), LU(result->rejected_prev),
-                      LU(result->hint.term), LU(result->hint.index), LU(m->to));
+                      result->window_full ? "noroom" : "reject", LU(m->term),
+                      LU(result->rejected_prev), LU(result->hint.term), LU(result->hint.index),
+                      LU(m->to));
 }
 
 static void trace_vote(struct cluster *c, const struct raft_msg *m)

@@ -191,11 +191,11 @@ enum raft_err rig_append_configs(struct rig *rig, uint64_t term, struct raft_pos
 
 enum raft_err rig_accept(struct rig *rig, uint64_t from, uint64_t match)
 {
-    return rig_receive(rig,
-                       (struct raft_msg){ .type = RAFT_MSG_APPEND_RESULT,
-                                          .from = from,
-                                          .term = raft_status(rig->raft).term,
-                                          .append_result = { .match = match, .room_bytes = 50 } });
+    return rig_receive(
+        rig, (struct raft_msg){ .type = RAFT_MSG_APPEND_RESULT,
+                                .from = from,
+                                .term = raft_status(rig->raft).term,
+                                .append_result = { .match = match, .window_free_bytes = 50 } });
 }
 
 enum raft_err rig_reject(struct rig *rig, uint64_t from, uint64_t prev, struct raft_pos hint)
@@ -214,7 +214,7 @@ enum raft_err rig_alive(struct rig *rig, uint64_t from, uint64_t round)
         rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT_RESULT,
                                 .from = from,
                                 .term = raft_status(rig->raft).term,
-                                .heartbeat_result = { .round = round, .room_bytes = 50 } });
+                                .heartbeat_result = { .round = round, .window_free_bytes = 50 } });
 }
 
 static void grant_votes(struct rig *rig, bool pre_vote)

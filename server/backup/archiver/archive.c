@@ -157,7 +157,7 @@ static uint64_t restorable_until_ms(const struct archive *a, const struct machin
         return 0;
     if (sight_lacks(&a->ship.sight, a->ship.before.last.index))
         return a->ship.sight.until_ms;
-    if (slot->index >= node_log_news(a->options.node).index)
+    if (slot->index >= node_log_progress(a->options.node).index)
         return now_ms;
     uint64_t waiting_ms = oldest_waiting_ms(a, slot);
     return waiting_ms < now_ms ? waiting_ms : now_ms; /* clocks differ a little */

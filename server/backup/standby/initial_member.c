@@ -10,7 +10,7 @@ enum { CALL_INTERVAL_MS = 500 };
 static void call(struct initial_member *m, const struct membership_member *other)
 {
     struct peer_join_query query = {
-        .wish = m->role.raises ? PEER_WISH_FOUND_HIGHER : PEER_WISH_FOUND,
+        .kind = m->role.raises ? PEER_JOIN_PROMOTE_BUMP : PEER_JOIN_PROMOTE,
         .first_term = m->role.first_term,
         .point = m->role.point,
     };
@@ -50,7 +50,7 @@ static void calls_begin(struct initial_member *m)
 static bool yield_to_rival(struct initial_member *m)
 {
     uint64_t own = m->role.first_term;
-    return !era_is_claimed(own) && node_call(m->config->node)->first_term > own &&
+    return !era_is_claimed(own) && node_invitation(m->config->node)->first_term > own &&
            node_force_withdraw(m->config->node);
 }
 

@@ -108,8 +108,8 @@ static void succeed(struct log_receiver *t)
     error_clear(&t->trouble);
     t->failures = 0;
     t->answered_ms = now_ms(t);
-    t->not_before_ms = t->answered_ms + (t->is_level ? GATHER_MS : 0);
-    if (!t->is_level || !shares_history(t))
+    t->not_before_ms = t->answered_ms + (t->is_caught_up ? GATHER_MS : 0);
+    if (!t->is_caught_up || !shares_history(t))
         return;
     t->level_ms = t->answered_ms;
     node_follow_on_caught_up(t->options.node);
@@ -186,7 +186,7 @@ static void open_done(struct io_job *job)
         pending_segment_drop(&t->pending_segment);
     if (why)
         fail(t, why);
-    else if (!t->is_stopped && t->is_fenced && t->is_level &&
+    else if (!t->is_stopped && t->is_fenced && t->is_caught_up &&
              !pending_segment_changes_alarms(&t->pending_segment))
         stay_at_fence(t);
 }
@@ -216,14 +216,14 @@ static void on_answer(struct peer_log_request *ask, const struct peer_log_respon
 {
     struct log_receiver *t = LIST_ENTRY(ask, struct log_receiver, ask);
     t->is_asking = false;
-    t->is_level = answer->is_level;
+    t->is_caught_up = answer->is_caught_up;
     t->has_history = answer->history.size == HISTORY_ID_BYTES;
     if (t->has_history)
         t->history = history_id_decode(answer->history.data);
     probe_note(t->options.probe, t->url, answer);
     if (answer->refusal[0] != '\0') {
         fail(t, answer->refusal);
-    } else if (answer->segment.size == 0 && !answer->is_level) {
+    } else if (answer->segment.size == 0 && !answer->is_caught_up) {
         fail(t, "its answer is empty");
     } else if (answer->segment.size == 0 && !shares_history(t)) {
         fail(t, "it has another history than this standby");
@@ -256,7 +256,7 @@ static void ask(struct log_receiver *t)
                    .needs_read_index = node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN },
         .done = on_answer,
     };
-    enum peer_err err = node_log_ask(node, &t->ask);
+    enum peer_err err = node_log_request(node, &t->ask);
     t->is_asking = err == PEER_OK;
     if (err != PEER_OK)
         fail(t, err == PEER_E_ADDRESS ? "it is no peer URL, or needs --peer-cert-file"

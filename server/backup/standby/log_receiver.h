@@ -49,7 +49,7 @@ struct log_receiver {
     struct error why_not_first;
     bool is_fenced; /* by a MOVED alarm: it applies only segments that may lift or renew that */
     bool is_asking;
-    bool is_level; /* says the answer that is being taken */
+    bool is_caught_up; /* says the answer that is being taken */
     bool has_history;
     struct history_id history; /* the member's, according to that answer */
     bool is_stopped;

@@ -19,7 +19,7 @@ struct query {
     struct log_reader *log; /* NULL: there is no entry for it yet */
     /* Of the job while it runs. */
     struct io_job job;
-    bool is_level;
+    bool is_caught_up;
     struct log_reader_batch batch;
     struct segment segment;
     uint8_t *bytes; /* NULL: no memory */
@@ -76,7 +76,7 @@ static void answer_send(struct node *node, uint64_t reader, const struct peer_lo
         sent.applied = node_machine_state(node)->applied;
         sent.auth_epoch = node_auth_epoch(node);
     }
-    node_log_answer(node, reader, &sent);
+    node_log_respond(node, reader, &sent);
 }
 
 static void query_end(struct query *q, const struct peer_log_response *answer)
@@ -113,7 +113,7 @@ static void pack_done(struct io_job *job)
     } else {
         r->counters.sent_bytes += q->size;
         query_end(q, &(struct peer_log_response){ .refusal = "",
-                                                  .is_level = q->is_level,
+                                                  .is_caught_up = q->is_caught_up,
                                                   .segment = slice_of(q->bytes, q->size) });
     }
 }
@@ -126,8 +126,8 @@ static void pack_begin(struct query *q)
         node_digest_at(o->node, q->after.index, &before) ? before.state_hash : 0;
     q->segment.revision = q->batch.digest.revision;
     q->segment.state_hash = q->batch.digest.state_hash;
-    q->is_level = !why_unconfirmed(q) &&
-                  q->after.index + q->batch.count == node_machine_state(o->node)->applied.index;
+    q->is_caught_up = !why_unconfirmed(q) &&
+                      q->after.index + q->batch.count == node_machine_state(o->node)->applied.index;
     q->log_sender->packing = q;
     q->job = (struct io_job){
         .run = pack_run, .done = pack_done, .lane = IO_LANE_CHUNK, .is_first = true
@@ -159,7 +159,7 @@ static void query_wait_end(struct query *q)
     else if (!node_follow_is_applied(node))
         query_refuse(q, "it is behind its leader");
     else
-        query_end(q, &(struct peer_log_response){ .refusal = "", .is_level = true });
+        query_end(q, &(struct peer_log_response){ .refusal = "", .is_caught_up = true });
 }
 
 /* NULL: the query's log is open. */
@@ -213,8 +213,8 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
 {
     struct log_sender *r = owner;
     if (query->cluster_id != node_status(r->options.node).cluster_id) { /* so: no history */
-        node_log_answer(r->options.node, reader,
-                        &(struct peer_log_response){ .refusal = "it belongs to another cluster" });
+        node_log_respond(r->options.node, reader,
+                         &(struct peer_log_response){ .refusal = "it belongs to another cluster" });
         return;
     }
     if (query->is_probe) {

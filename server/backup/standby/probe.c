@@ -124,7 +124,7 @@ static void member_ask(struct probe_member *m)
     m->ask.query =
         (struct peer_log_query){ .cluster_id = node_status(node).cluster_id, .is_probe = true };
     m->is_asking = true;
-    if (node_log_ask(node, &m->ask) != PEER_OK)
+    if (node_log_request(node, &m->ask) != PEER_OK)
         member_end(m);
 }
 

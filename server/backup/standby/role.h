@@ -22,7 +22,7 @@ typedef bool promotion_ask_fn(const char *url, struct wire_filter *filter,
 
 /* Builds a new copy of the cluster beside the data directory, in the background, and is called
  * repeatedly. True: a verified copy that is later than `own` is ready, and a restart with
- * EXIT_CODE_STRAYED swaps it in. */
+ * EXIT_CODE_DIVERGED swaps it in. */
 typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct history_pos *own);
 
 /* All pointers are borrowed. */

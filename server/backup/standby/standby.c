@@ -39,7 +39,7 @@ static void on_role_change_failure(struct role_change *change, const char *why)
 /* A call replaces this standby's own promotion, unless that already has its first term. */
 static void call_take(struct standby *s)
 {
-    const struct node_call *call = node_call(s->config->node);
+    const struct node_invitation *call = node_invitation(s->config->node);
     if (call->first_term == 0 || s->next_role.first_term != 0)
         return;
     LOG_INFOF("another standby founds a cluster, and this one joins in",
@@ -327,7 +327,7 @@ void standby_turn_end(struct standby *s, uint64_t now_ms)
         break;
     case STANDBY_REPLACING:
         if (role_await_min_point(s->config))
-            s->config->restart(s->config->owner, EXIT_CODE_STRAYED, s->replace_reason);
+            s->config->restart(s->config->owner, EXIT_CODE_DIVERGED, s->replace_reason);
         break;
     case STANDBY_INCONSISTENT:
         break;

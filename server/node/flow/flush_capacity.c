@@ -2,15 +2,15 @@
 
 #include <stdbool.h>
 
-uint32_t flush_capacity_most(uint32_t held, uint32_t progress)
+uint32_t flush_capacity_limit(uint32_t held, uint32_t progress)
 {
     enum {
         FREE = 450,
         PACED = 400,
         ALL = 1000
     }; /* permille of the memory not held by the flush; the rest is headroom */
-    bool holds_most = held > FLUSH_CAPACITY_WHOLE - FLUSH_CAPACITY_LEAST;
-    uint64_t left = holds_most ? FLUSH_CAPACITY_LEAST : FLUSH_CAPACITY_WHOLE - held;
+    bool holds_most = held > FLUSH_CAPACITY_WHOLE - FLUSH_CAPACITY_MIN;
+    uint64_t left = holds_most ? FLUSH_CAPACITY_MIN : FLUSH_CAPACITY_WHOLE - held;
     uint64_t limit = left * (FREE + (uint64_t)progress * PACED / ALL) / ALL;
     return limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX;
 }

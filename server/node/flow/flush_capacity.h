@@ -16,12 +16,12 @@ enum {
     FLUSH_CAPACITY_WHOLE = 3000, /* all memory */
     /* The minimum that may be added during a flush that holds nearly all memory, as after a replay.
      * Total allocation is bounded elsewhere (raft_log_room, admits_proposals). */
-    FLUSH_CAPACITY_LEAST = 500,
+    FLUSH_CAPACITY_MIN = 500,
 };
 
 /* Returns how much may have been added since the flush started; never 0. `held` is the amount being
  * flushed. `progress` may slightly exceed 1000 if it is an estimate. */
-uint32_t flush_capacity_most(uint32_t held, uint32_t progress);
+uint32_t flush_capacity_limit(uint32_t held, uint32_t progress);
 
 /* Returns how many more entries may be accepted without exceeding `limit`. `applied` entries have
  * filled memory to `fill`. `accepted` also counts entries that are not applied yet, which are

@@ -34,15 +34,15 @@ bool gate_admits(const struct gate *gate, enum gate_activity activity)
 
 void gate_enter(struct gate *gate, enum gate_activity activity)
 {
-    ASSERT(gate->under_way[activity] < GATE_UNDER_WAY_MAX);
-    gate->under_way[activity]++;
+    ASSERT(gate->active[activity] < GATE_ACTIVE_MAX);
+    gate->active[activity]++;
     gate->busy |= 1u << activity;
 }
 
 void gate_leave(struct gate *gate, enum gate_activity activity)
 {
-    ASSERT(gate->under_way[activity] > 0);
-    if (--gate->under_way[activity] == 0)
+    ASSERT(gate->active[activity] > 0);
+    if (--gate->active[activity] == 0)
         gate->busy &= ~(1u << activity);
 }
 

@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { GATE_UNDER_WAY_MAX = UINT16_MAX };
+enum { GATE_ACTIVE_MAX = UINT16_MAX };
 
 enum gate_activity {
     GATE_APPLY,         /* applying entries, synchronously */
@@ -27,7 +27,7 @@ enum gate_activity {
 };
 
 struct gate {
-    uint16_t under_way[GATE_COUNT];
+    uint16_t active[GATE_COUNT];
     uint32_t busy; /* one bit per running activity */
 };
 

@@ -4,11 +4,11 @@
 
 bool read_ahead_window_is_due(struct read_ahead_window *t, uint64_t applied, uint64_t last)
 {
-    if (t->asked < applied)
-        t->asked = applied;
-    if (t->asked > last)
-        t->asked = last; /* a new leader has truncated the log */
-    return t->cold.is_cold && t->asked < last && t->running < READ_AHEAD_WINDOW_JOBS_MAX;
+    if (t->assigned < applied)
+        t->assigned = applied;
+    if (t->assigned > last)
+        t->assigned = last; /* a new leader has truncated the log */
+    return t->cold.is_cold && t->assigned < last && t->running < READ_AHEAD_WINDOW_JOBS_MAX;
 }
 
 int read_ahead_window_begin(struct read_ahead_window *t, uint64_t last)
@@ -19,11 +19,11 @@ int read_ahead_window_begin(struct read_ahead_window *t, uint64_t last)
         job++;
     /* The disk serves many reads in parallel, so spread the entries over all idle jobs. */
     uint32_t idle = READ_AHEAD_WINDOW_JOBS_MAX - t->running;
-    uint64_t part = (last - t->asked + idle - 1) / idle;
+    uint64_t part = (last - t->assigned + idle - 1) / idle;
     uint32_t count =
         part < READ_AHEAD_WINDOW_ENTRIES_MAX ? (uint32_t)part : READ_AHEAD_WINDOW_ENTRIES_MAX;
-    t->jobs[job] = (struct read_ahead_window_job){ t->asked + 1, count };
-    t->asked += count;
+    t->jobs[job] = (struct read_ahead_window_job){ t->assigned + 1, count };
+    t->assigned += count;
     t->running++;
     return job;
 }
@@ -38,7 +38,7 @@ void read_ahead_window_end(struct read_ahead_window *t, int job, bool has_waited
 
 uint64_t read_ahead_window_limit(const struct read_ahead_window *t, uint64_t last)
 {
-    uint64_t limit = t->cold.is_cold && t->asked < last ? t->asked : last;
+    uint64_t limit = t->cold.is_cold && t->assigned < last ? t->assigned : last;
     for (int i = 0; t->running > 0 && i < READ_AHEAD_WINDOW_JOBS_MAX; i++) {
         if (t->jobs[i].count > 0 && t->jobs[i].first <= limit)
             limit = t->jobs[i].first - 1;

@@ -23,7 +23,7 @@ struct read_ahead_window_job {
 
 struct read_ahead_window {
     struct cold cold;
-    uint64_t asked; /* entries up to this index have been assigned to a job */
+    uint64_t assigned; /* entries up to this index have been assigned to a job */
     uint32_t running;
     struct read_ahead_window_job jobs[READ_AHEAD_WINDOW_JOBS_MAX];
 };

@@ -8,7 +8,7 @@ void reads_init(struct reads *set, struct io *io, size_t count_max, uint32_t tim
         .io = io, .count_max = count_max, .timeout_ms = timeout_ms, .next_context = 1
     };
     list_init(&set->gathered);
-    list_init(&set->asked);
+    list_init(&set->submitted);
     list_init(&set->ready);
     list_init(&set->confirmed);
     list_init(&set->held);
@@ -65,14 +65,14 @@ void reads_cancel(struct reads *set, struct read *read)
 
 uint64_t reads_next_context(struct reads *set)
 {
-    uint64_t under_way = set->next_context - 1 - set->answered_context;
-    if (list_is_empty(&set->gathered) || under_way >= READS_CONTEXTS_MAX)
+    uint64_t in_flight = set->next_context - 1 - set->resolved_context;
+    if (list_is_empty(&set->gathered) || in_flight >= READS_CONTEXTS_MAX)
         return 0;
     uint64_t context = set->next_context++;
     struct list *node;
     while ((node = list_pop_front(&set->gathered)) != NULL) {
         LIST_ENTRY(node, struct read, link)->context = context;
-        list_push_back(&set->asked, node);
+        list_push_back(&set->submitted, node);
     }
     return context;
 }
@@ -80,17 +80,17 @@ uint64_t reads_next_context(struct reads *set)
 /* Returns the first submitted read, if its context is at most `context`. */
 static struct read *submitted_up_to(struct reads *set, uint64_t context)
 {
-    if (list_is_empty(&set->asked))
+    if (list_is_empty(&set->submitted))
         return NULL;
-    struct read *read = LIST_ENTRY(set->asked.next, struct read, link);
+    struct read *read = LIST_ENTRY(set->submitted.next, struct read, link);
     return read->context <= context ? read : NULL;
 }
 
 static void context_resolved(struct reads *set, uint64_t context)
 {
     ASSERT(context < set->next_context);
-    if (context > set->answered_context)
-        set->answered_context = context;
+    if (context > set->resolved_context)
+        set->resolved_context = context;
 }
 
 void reads_on_confirmed(struct reads *set, uint64_t context, uint64_t index)
@@ -196,7 +196,7 @@ static void fail_list(struct list *head, enum etcd_error error)
 void reads_fail_all(struct reads *set, enum etcd_error error)
 {
     fail_list(&set->gathered, error);
-    fail_list(&set->asked, error);
+    fail_list(&set->submitted, error);
     fail_list(&set->ready, error);
     fail_list(&set->confirmed, error);
     fail_list(&set->held, error);

@@ -37,14 +37,14 @@ struct read {
 struct reads {
     struct io *io;
     struct list gathered;  /* not yet submitted to Raft */
-    struct list asked;     /* by context, ascending */
+    struct list submitted; /* by context, ascending */
     struct list ready;     /* confirmed, with skips_apply */
     struct list confirmed; /* by index, ascending */
     struct list held;      /* likewise, but waiting for a background delete */
     size_t count;
     size_t count_max;
     uint64_t next_context;
-    uint64_t answered_context;
+    uint64_t resolved_context;
     uint32_t timeout_ms;
     bool leader_was_lost;
     uint64_t served;

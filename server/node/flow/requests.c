@@ -8,7 +8,7 @@ void requests_init(struct requests *set, struct io *io, size_t count_max, uint32
     map_init(&set->by_id, hash_seed_random(io), count_max);
     list_init(&set->queued);
     list_init(&set->sent);
-    list_init(&set->passed);
+    list_init(&set->detached);
     /* Start at random, so that two processes do not use the same ID in one log. ID 0 marks an entry
      * that no request waits for. */
     set->next_id = io->ops->random(io);
@@ -140,8 +140,8 @@ struct request *requests_find(const struct requests *set, uint64_t id)
 void requests_on_detached(struct requests *set, struct request *request)
 {
     list_remove(&request->link);
-    list_push_back(&set->passed, &request->link);
-    request->state = REQUEST_PASSED;
+    list_push_back(&set->detached, &request->link);
+    request->state = REQUEST_DETACHED;
 }
 
 void requests_finish(struct requests *set, struct request *request)
@@ -171,26 +171,26 @@ bool requests_on_link_lost(struct requests *set, uint64_t term)
            LIST_ENTRY(set->sent.prev, struct request, link)->term == term;
 }
 
-void requests_on_reach(struct requests *set, uint64_t term, uint64_t losses, uint64_t index)
+void requests_on_last_index(struct requests *set, uint64_t term, uint64_t losses, uint64_t index)
 {
     if (losses != set->losses)
         return; /* the link was lost again, so another query follows */
-    set->reach.is_set = true;
-    set->reach.loss = losses;
-    set->reach.term = term;
-    set->reach.index = index;
+    set->leader_last.is_set = true;
+    set->leader_last.loss = losses;
+    set->leader_last.term = term;
+    set->leader_last.index = index;
 }
 
 void requests_on_applied(struct requests *set, uint64_t index)
 {
-    if (!set->reach.is_set || index < set->reach.index)
+    if (!set->leader_last.is_set || index < set->leader_last.index)
         return;
-    set->reach.is_set = false;
+    set->leader_last.is_set = false;
     /* Requeueing in reverse preserves their order. */
     for (struct list *node = set->sent.prev; node != &set->sent;) {
         struct request *request = LIST_ENTRY(node, struct request, link);
         node = node->prev;
-        if (request->term == set->reach.term && request->loss < set->reach.loss)
+        if (request->term == set->leader_last.term && request->loss < set->leader_last.loss)
             request_requeue(set, request);
     }
 }
@@ -200,8 +200,8 @@ void requests_on_skipped(struct requests *set, uint64_t term)
     /* Unlink them first, because `done` may append new requests to the list. */
     struct list skipped;
     list_init(&skipped);
-    while (!list_is_empty(&set->passed))
-        list_push_back(&skipped, list_pop_front(&set->passed));
+    while (!list_is_empty(&set->detached))
+        list_push_back(&skipped, list_pop_front(&set->detached));
     while (!list_is_empty(&set->sent)) {
         struct request *request = LIST_ENTRY(set->sent.next, struct request, link);
         if (request->term > term)
@@ -235,5 +235,5 @@ void requests_fail_all(struct requests *set, enum etcd_error error)
 {
     fail_list(set, &set->queued, error);
     fail_list(set, &set->sent, error);
-    fail_list(set, &set->passed, error);
+    fail_list(set, &set->detached, error);
 }

@@ -23,7 +23,7 @@
 #include "server/keyspace/cost.h"
 #include "server/machine/machine.h"
 
-enum request_state { REQUEST_IDLE, REQUEST_QUEUED, REQUEST_SENT, REQUEST_PASSED };
+enum request_state { REQUEST_IDLE, REQUEST_QUEUED, REQUEST_SENT, REQUEST_DETACHED };
 
 struct request {
     struct slice command;      /* an encoded holdfastpb.Command */
@@ -53,7 +53,7 @@ struct requests {
     struct map by_id;
     struct list queued;
     struct list sent;
-    struct list passed; /* applied as background deletes that are still running */
+    struct list detached; /* applied as background deletes that are still running */
     uint64_t next_id;
     uint32_t timeout_ms;
     uint64_t losses; /* number of times a link to a leader was lost */
@@ -62,7 +62,7 @@ struct requests {
         uint64_t loss;
         uint64_t term;
         uint64_t index;
-    } reach;              /* the leader's last index, queried after a link loss */
+    } leader_last;        /* the leader's last index, queried after a link loss */
     bool has_new_alarm;   /* an alarm may be queued behind other requests */
     bool leader_was_lost; /* while requests were pending; selects the timeout error */
     uint64_t refused;     /* because of count_max */
@@ -114,7 +114,7 @@ bool requests_on_link_lost(struct requests *set, uint64_t term);
 
 /* Records the last index reported by the leader of `term`. `losses` is the loss count at the time
  * of the query. */
-void requests_on_reach(struct requests *set, uint64_t term, uint64_t losses, uint64_t index);
+void requests_on_last_index(struct requests *set, uint64_t term, uint64_t losses, uint64_t index);
 
 /* Call when all entries up to `index` have been applied locally. */
 void requests_on_applied(struct requests *set, uint64_t index);

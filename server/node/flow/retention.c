@@ -20,7 +20,7 @@ static uint32_t mark_to_forget(const struct retention *r)
     uint64_t best_bytes = UINT64_MAX;
     if (r->bytes - r->marks[1].bytes_before > r->bytes_max)
         return 0;
-    for (uint32_t i = 1; i + 1 < r->restore_point_count; i++) {
+    for (uint32_t i = 1; i + 1 < r->mark_count; i++) {
         uint64_t bytes = r->marks[i + 1].bytes_before - r->marks[i - 1].bytes_before;
         if (bytes < best_bytes) {
             best = i;
@@ -32,27 +32,27 @@ static uint32_t mark_to_forget(const struct retention *r)
 
 void retention_on_flush(struct retention *r, uint64_t index, uint64_t bytes)
 {
-    if (r->restore_point_count == RETENTION_MARKS_MAX) {
+    if (r->mark_count == RETENTION_MARKS_MAX) {
         uint32_t i = mark_to_forget(r);
-        r->restore_point_count--;
-        memmove(&r->marks[i], &r->marks[i + 1], (r->restore_point_count - i) * sizeof r->marks[0]);
+        r->mark_count--;
+        memmove(&r->marks[i], &r->marks[i + 1], (r->mark_count - i) * sizeof r->marks[0]);
     }
     r->bytes += bytes;
-    r->marks[r->restore_point_count].index = index;
-    r->marks[r->restore_point_count].bytes_before = r->bytes;
-    r->restore_point_count++;
+    r->marks[r->mark_count].index = index;
+    r->marks[r->mark_count].bytes_before = r->bytes;
+    r->mark_count++;
 }
 
 void retention_reset(struct retention *r)
 {
-    r->restore_point_count = 0;
+    r->mark_count = 0;
 }
 
 uint64_t retention_floor(const struct retention *r, uint64_t applied)
 {
     uint64_t floor = applied > r->entries_max ? applied - r->entries_max + 1 : 1;
     /* Find the newest mark that has too many bytes after it. */
-    for (uint32_t i = r->restore_point_count; i-- > 0;) {
+    for (uint32_t i = r->mark_count; i-- > 0;) {
         if (r->bytes - r->marks[i].bytes_before <= r->bytes_max)
             continue;
         uint64_t after = r->marks[i].index + 1;

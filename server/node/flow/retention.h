@@ -18,7 +18,7 @@ struct retention {
         uint64_t index;
         uint64_t bytes_before;    /* bytes of all entries flushed up to the index */
     } marks[RETENTION_MARKS_MAX]; /* ascending */
-    uint32_t restore_point_count;
+    uint32_t mark_count;
     uint64_t bytes; /* total bytes flushed */
 };
 

@@ -38,8 +38,8 @@ struct node_apply {
     uint64_t membership_changes; /* the machine's count when modules were last notified */
     struct raft_state_hash hashes[NODE_HASHES];
     int64_t revisions[NODE_HASHES]; /* parallel to `hashes` */
-    struct node_log_news progress;
-    struct node_log_news newest;     /* includes entries that overtook a background delete */
+    struct node_log_progress progress;
+    struct node_log_progress newest; /* includes entries that overtook a background delete */
     struct raft_state_hash expected; /* the leader's, not yet reached; index 0: none */
     uint64_t disputed_by;            /* the leader whose hash differed from ours; 0: none */
     uint64_t disputed_index;
@@ -121,7 +121,7 @@ void node_apply_compare(struct node *node, uint64_t member, struct raft_state_ha
         agreement_note(&node->apply->agreement, member, theirs.index, differs);
 }
 
-uint64_t node_odd_member(const struct node *node)
+uint64_t node_diverged_member(const struct node *node)
 {
     return node->is_corrupt && node->status.role == RAFT_LEADER
                ? agreement_diverged_member(&node->apply->agreement, &node->membership,
@@ -134,7 +134,7 @@ bool node_apply_is_disputed(const struct node *node)
     uint64_t other = node->apply->disputed_by;
     if (!node->is_corrupt)
         return false;
-    return node_odd_member(node) == node->identity.member_id ||
+    return node_diverged_member(node) == node->identity.member_id ||
            (other != 0 && !machine_alarm_is_on(node_alarms(node), other, MACHINE_ALARM_CORRUPT));
 }
 
@@ -328,7 +328,7 @@ static void delete_detach(struct node *node)
     struct request *request = requests_find(&node->requests, header.request_id);
     if (request)
         requests_on_detached(&node->requests, request);
-    node->counters.deletes_passed++;
+    node->counters.background_deletes++;
     notify_raft(node);
 }
 
@@ -380,7 +380,7 @@ static void delete_continue(struct node *node)
 static uint64_t apply_batch(struct node *node)
 {
     node->apply->has_more = false;
-    node_read_ahead_ahead(node);
+    node_read_ahead_start(node);
     uint64_t last = node_read_ahead_limit(node, node->apply->to_index);
     if (!gate_admits(&node->gate, GATE_APPLY))
         return 0;
@@ -493,7 +493,7 @@ bool node_digest_at(const struct node *node, uint64_t index, struct node_digest 
     return true;
 }
 
-struct node_log_news node_log_news(const struct node *node)
+struct node_log_progress node_log_progress(const struct node *node)
 {
     return node->apply->progress;
 }

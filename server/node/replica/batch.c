@@ -25,8 +25,9 @@ static size_t batch_place(const struct batch *b, struct entry_header *header, st
 
 /* Users must leave headroom for one request from root. Their limit is a threshold that a write may
  * cross, so that small writes cannot starve a large one. */
-bool batch_has_room(const struct node *node, const struct batch *b, enum write_priority priority,
-                    struct entry_header header, struct slice payload)
+bool batch_has_capacity(const struct node *node, const struct batch *b,
+                        enum write_priority priority, struct entry_header header,
+                        struct slice payload)
 {
     size_t bytes = batch_place(b, &header, payload);
     if (b->count == b->count_max || (b->count > 0 && b->bytes + bytes > NODE_BATCH_BYTES_MAX))

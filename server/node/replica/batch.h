@@ -34,8 +34,9 @@ struct batch *batch_begin(struct node *node, struct batch *b);
 
 /* Whether both the batch and Raft have capacity for this command. Check before adding it: a batch
  * that Raft rejects would be encoded again in every turn. */
-bool batch_has_room(const struct node *node, const struct batch *b, enum write_priority priority,
-                    struct entry_header header, struct slice payload);
+bool batch_has_capacity(const struct node *node, const struct batch *b,
+                        enum write_priority priority, struct entry_header header,
+                        struct slice payload);
 
 void batch_add(struct batch *b, struct entry_header header, struct slice payload);
 

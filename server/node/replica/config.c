@@ -194,7 +194,7 @@ void node_config_announce(struct node *node, struct slice formation)
         peer_net_send_formation(node->peers, node->config->links[i].id, formation);
 }
 
-bool node_config_refusal_is_news(struct node *node, uint64_t id, struct slice text)
+bool node_config_should_log_refusal(struct node *node, uint64_t id, struct slice text)
 {
     uint32_t i = link_find(node, id);
     return i == node->config->link_count ||
@@ -207,7 +207,7 @@ bool node_config_refusal_is_news(struct node *node, uint64_t id, struct slice te
  * either. That is the only reason to accept an unknown peer, so none is accepted while another
  * member is the leader. The next configuration drops the link unless it includes the peer. If the
  * table is full, the oldest such link is evicted. */
-bool node_config_admit_stranger(struct node *node, const struct peer_hello *hello)
+bool node_config_admit_unknown_peer(struct node *node, const struct peer_hello *hello)
 {
     struct node_config *c = node->config;
     bool has_other_leader = node->status.leader != 0 && node->status.leader != hello->member_id;

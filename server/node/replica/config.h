@@ -20,8 +20,8 @@ bool node_config_is_linked(const struct node *node, uint64_t id);
 /* Sends the formation record to all linked peers. */
 void node_config_announce(struct node *node, struct slice formation);
 /* Whether to log a member's rejection, which it repeats each time we reconnect. */
-bool node_config_refusal_is_news(struct node *node, uint64_t id, struct slice text);
-bool node_config_admit_stranger(struct node *node, const struct peer_hello *hello);
+bool node_config_should_log_refusal(struct node *node, uint64_t id, struct slice text);
+bool node_config_admit_unknown_peer(struct node *node, const struct peer_hello *hello);
 
 extern const struct node_module node_config_module;
 

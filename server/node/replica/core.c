@@ -194,7 +194,7 @@ static void on_ready(struct node *node, const struct raft_ready *ready)
     if (ready->committed.first <= ready->committed.last)
         effects->apply(node, ready->committed);
     if (ready->repair_caught_up)
-        effects->on_whole(node);
+        effects->on_repair_caught_up(node);
     on_reads(node, ready);
     for (uint32_t i = 0; i < ready->fetch_count; i++)
         effects->fetch(node, &ready->fetches[i]);

@@ -18,7 +18,7 @@ struct core_effects {
     void (*on_config)(struct node *node); /* a new configuration is in force or committed */
     void (*send)(struct node *node, const struct raft_msg *msg);
     void (*apply)(struct node *node, struct raft_range committed);
-    void (*on_whole)(struct node *node);
+    void (*on_repair_caught_up)(struct node *node);
     void (*fetch)(struct node *node, const struct raft_fetch *wanted);
     void (*send_snapshot)(struct node *node, uint64_t member);
     void (*on_status)(struct node *node, const struct raft_status *before);

@@ -109,7 +109,7 @@ static bool memory_is_due(const struct node *node, uint64_t unflushed)
            (memory_is_full(node) || journal_is_short(node) || node_apply_is_slow_to_replay(node));
 }
 
-bool node_flush_rests(const struct node *node)
+bool node_flush_is_idle(const struct node *node)
 {
     uint64_t now_us = node->io->ops->now_us(node->io);
     return now_us - node->flush->began_us > (uint64_t)IDLE_MS * 1000;
@@ -119,7 +119,7 @@ bool node_flush_rests(const struct node *node)
 static bool memory_is_old(const struct node *node)
 {
     return kv_active_bytes(node->kv) > node->options.memtable_bytes_max / IDLE_SHARE &&
-           node_flush_rests(node);
+           node_flush_is_idle(node);
 }
 
 /* Whether a pending entry whose changes exceed memory needs a flush, to spill or to complete. */
@@ -182,7 +182,7 @@ static bool is_archived(const struct node *node, uint64_t index)
 static bool is_fully_archived(const struct node *node)
 {
     bool is_moved = machine_alarm_is_on(machine_alarms(node->machine), 0, MACHINE_ALARM_MOVED);
-    return !has_slot(node) || (!is_moved && is_archived(node, node_log_news(node).index));
+    return !has_slot(node) || (!is_moved && is_archived(node, node_log_progress(node).index));
 }
 
 static void hold_end(struct node *node)
@@ -277,7 +277,7 @@ uint64_t node_flush_capacity(struct node *node)
     if (!gate_is_busy(&node->gate, GATE_FLUSH) || kv_has_lower(node->kv))
         return UINT64_MAX;
     uint64_t flushing = f->flush.state.applied.index;
-    return flush_capacity_entries(flush_capacity_most(f->fill, flush_progress(node)),
+    return flush_capacity_entries(flush_capacity_limit(f->fill, flush_progress(node)),
                                   memory_fill(node, flushing),
                                   machine_flush_pos(node->machine).index - flushing,
                                   raft_last_pos(node->raft).index - flushing);
@@ -549,7 +549,7 @@ static void flush_begin(struct node *node)
     node_apply_on_flush_begun(node);
     gate_enter(&node->gate, GATE_FLUSH);
     f->began_us = node->io->ops->now_us(node->io);
-    f->archive_index = node_log_news(node).index;
+    f->archive_index = node_log_progress(node).index;
     f->is_held = true;
     node_flush_pace(node);
 }
@@ -594,13 +594,13 @@ void node_flush_if_due(struct node *node)
  * disk space. */
 static void log_journal_full(struct node *node, uint32_t segments_in_use)
 {
-    if (node_persist_full_is_news(node))
+    if (node_persist_should_log_full(node))
         LOG_WARNF(
             "no space for the next journal segment; writes are blocked until disk space is freed",
             log_number("segments_in_use", segments_in_use));
 }
 
-void node_flush_for_room(struct node *node)
+void node_flush_for_space(struct node *node)
 {
     if (flush_is_held(node))
         return;

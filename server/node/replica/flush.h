@@ -6,11 +6,11 @@
 
 void node_flush_if_due(struct node *node);
 /* Whether no flush has been needed for a while, so that spare memory can be released. */
-bool node_flush_rests(const struct node *node);
+bool node_flush_is_idle(const struct node *node);
 
 /* Call when the journal is full. Flushes whatever there is, or stops the node if that cannot
  * help. */
-void node_flush_for_room(struct node *node);
+void node_flush_for_space(struct node *node);
 
 /* Updates the urgency of the running flush. */
 void node_flush_pace(struct node *node);

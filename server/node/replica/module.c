@@ -18,7 +18,7 @@ bool node_modules_open(struct node *node)
             node->proposing[proposing++] = *m;
         if ((*m)->on_turn)
             node->turning[turning++] = *m;
-        ASSERT(proposing < NODE_TURNING_MAX && turning < NODE_TURNING_MAX);
+        ASSERT(proposing < NODE_TURN_HOOKS_MAX && turning < NODE_TURN_HOOKS_MAX);
     }
     return true;
 }

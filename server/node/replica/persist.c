@@ -233,7 +233,7 @@ enum journal_err node_persist_reset(struct node *node, struct raft_pos pos, jour
     return JOURNAL_OK;
 }
 
-bool node_persist_full_is_news(struct node *node)
+bool node_persist_should_log_full(struct node *node)
 {
     bool is_first = !node->persist->has_logged_full;
     node->persist->has_logged_full = true;

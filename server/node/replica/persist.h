@@ -23,7 +23,7 @@ enum journal_err node_persist_reset(struct node *node, struct raft_pos pos, jour
                                     uint64_t *ret_seq);
 
 /* Whether to log that no journal segment can be created. True only once until a write succeeds. */
-bool node_persist_full_is_news(struct node *node);
+bool node_persist_should_log_full(struct node *node);
 
 extern const struct node_module node_persist_module;
 

@@ -320,7 +320,7 @@ static bool batch_admit(struct node *node, const struct waiting_write *write,
             backlog_cost_of(counts, command.size, node->options.request_bytes_max, b->store_bytes);
     cost.user_read_bytes = is_limited ? cost.user_read_bytes : 0;
     uint64_t unapplied_bytes = p->backlog.total.log_bytes + b->cost.log_bytes;
-    if (!batch_has_room(node, b, write->priority, header, command) ||
+    if (!batch_has_capacity(node, b, write->priority, header, command) ||
         !backlog_admits(&p->backlog, &b->cost, &cost) ||
         (cost.log_bytes > 0 && !node_flush_admits(node, unapplied_bytes))) {
         p->awaits_apply = true;
@@ -530,19 +530,20 @@ static void respond_to_queries(struct node *node)
 {
     for (uint32_t i = 0; i < node->propose->query_count; i++) {
         const struct forward_query *q = &node->propose->queries[i];
-        struct peer_forward_reach reach = { q->query.term, q->query.context,
-                                            raft_last_pos(node->raft).index };
+        struct peer_forward_query_result result = { q->query.term, q->query.context,
+                                                    raft_last_pos(node->raft).index };
         if (node->status.role == RAFT_LEADER && node->status.term == q->query.term)
-            peer_net_send_forward_reach(node->peers, q->member, &reach);
+            peer_net_send_forward_query_result(node->peers, q->member, &result);
     }
     node->propose->query_count = 0;
 }
 
-void node_on_forward_reach(void *owner, uint64_t member, const struct peer_forward_reach *reach)
+void node_on_forward_query_result(void *owner, uint64_t member,
+                                  const struct peer_forward_query_result *result)
 {
     struct node *node = owner;
     (void)member; /* only the term's leader responds */
-    requests_on_reach(&node->requests, reach->term, reach->context, reach->last_index);
+    requests_on_last_index(&node->requests, result->term, result->context, result->last_index);
 }
 
 /* ---- on a follower ---- */

@@ -24,7 +24,8 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
 void node_on_forward_refused(void *owner, uint64_t member,
                              const struct peer_forward_refused *refused);
 void node_on_forward_query(void *owner, uint64_t member, const struct peer_forward_query *query);
-void node_on_forward_reach(void *owner, uint64_t member, const struct peer_forward_reach *reach);
+void node_on_forward_query_result(void *owner, uint64_t member,
+                                  const struct peer_forward_query_result *result);
 void node_propose_on_link_lost(struct node *node);
 
 extern const struct node_module node_propose_module;

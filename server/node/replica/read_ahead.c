@@ -72,7 +72,7 @@ static void read_ahead_begin(struct node *node, int number, struct kv_view *view
     io_offload(node->io, &job->job);
 }
 
-void node_read_ahead_ahead(struct node *node)
+void node_read_ahead_start(struct node *node)
 {
     struct read_ahead_window *t = &node->read_ahead->window;
     uint64_t applied = machine_newest(node->machine)->applied.index;

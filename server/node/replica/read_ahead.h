@@ -8,7 +8,7 @@
 #include "server/node/replica/module.h"
 
 /* Starts jobs for newly appended entries. Call before applying committed entries. */
-void node_read_ahead_ahead(struct node *node);
+void node_read_ahead_start(struct node *node);
 
 /* Returns the last index that may be applied, at most `last`. */
 uint64_t node_read_ahead_limit(const struct node *node, uint64_t last);

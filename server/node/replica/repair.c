@@ -103,7 +103,7 @@ void node_fail_damaged(struct node *node, const char *what, const char *why)
     fail_marked(node, REPAIR_CAUSE_ROW, what, why);
 }
 
-void node_fail_strayed(struct node *node)
+void node_fail_diverged(struct node *node)
 {
     fail_marked(node, REPAIR_CAUSE_DIVERGED, "the new cluster started without this standby",
                 repair_cause_text(REPAIR_CAUSE_DIVERGED));
@@ -147,7 +147,7 @@ static void clear_done(struct io_job *job)
     node->repairing->is_finished = true;
 }
 
-void node_repair_on_whole(struct node *node)
+void node_repair_on_caught_up(struct node *node)
 {
     job_begin(node, clear_run, clear_done);
 }
@@ -159,7 +159,7 @@ static void repair_on_turn(struct node *node)
     if (node->repair.state == REPAIR_CATCH_UP && !node_repair_is_needed(node) && !node->is_forced &&
         !node_is_read_only(node) && !node->repairing->is_saving && !node->has_failed &&
         !node->is_leaving && membership_by_id(&node->membership, node->identity.member_id))
-        node_repair_on_whole(node); /* it has applied the new cluster's first configuration */
+        node_repair_on_caught_up(node); /* it has applied the new cluster's first configuration */
     if (!node->repairing->is_finished || !node_step(node, &repaired))
         return;
     node->repairing->is_finished = false;

@@ -11,14 +11,14 @@ void node_fail_damaged(struct node *node, const char *what, const char *why);
 
 /* Like node_fail_damaged, for a store that holds entries of a previous cluster that the current one
  * lacks. */
-void node_fail_strayed(struct node *node);
+void node_fail_diverged(struct node *node);
 
 /* Whether the node may have lost entries that it acknowledged, and so must not vote. */
 bool node_repair_is_needed(const struct node *node);
 
 /* Call once Raft has recovered all data. Removes the data that was set aside, then the mark, and
  * then notifies Raft. */
-void node_repair_on_whole(struct node *node);
+void node_repair_on_caught_up(struct node *node);
 
 /* Whether a job is writing or removing the mark. */
 bool node_repair_is_saving(const struct node *node);

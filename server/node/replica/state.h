@@ -20,7 +20,7 @@ enum {
     NODE_BATCH_BYTES_MAX = 4 << 20,
     NODE_BATCH_ENTRIES_MAX = 4096, /* at most half a window, or a batch might never fit */
     NODE_PATH_BYTES_MAX = 4096,
-    NODE_TURNING_MAX = 16,                 /* modules per per-turn hook, plus a NULL */
+    NODE_TURN_HOOKS_MAX = 16,              /* modules per per-turn hook, plus a NULL */
     NODE_LINKS_MAX = RAFT_MEMBERS_MAX + 8, /* members, plus some unknown peers */
 };
 
@@ -56,8 +56,8 @@ struct node {
     struct gate gate;
     const struct core_effects *effects; /* callbacks for the core's effects */
     /* NULL-terminated lists of the modules that have a per-turn hook. */
-    const struct node_module *proposing[NODE_TURNING_MAX];
-    const struct node_module *turning[NODE_TURNING_MAX];
+    const struct node_module *proposing[NODE_TURN_HOOKS_MAX];
+    const struct node_module *turning[NODE_TURN_HOOKS_MAX];
     struct node_core *core;
     struct node_propose *propose;
     struct node_persist *persist;
@@ -71,7 +71,7 @@ struct node {
     struct node_force *force;
     struct node_prefer *prefer;
     struct node_spare *spare;
-    struct node_rpcs *asks;
+    struct node_rpcs *rpcs;
     struct node_forming *forming;
     struct node_admit *admit;
     struct node_min_point *min_point;

@@ -98,8 +98,8 @@ static uint64_t last_request_id(void)
         ASSERT(peer_frame_decode(header, 8 * FRAME_BYTES_MAX, &frame) == PEER_FRAME_OK);
         const Holdfastpb__PeerMessage *m = peer_decode(fuzz_take(&r, frame.head_bytes), &arena);
         fuzz_take(&r, frame.attachment_bytes);
-        if (m && m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_ASK)
-            id = m->ask->id;
+        if (m && m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_REQUEST)
+            id = m->rpc_request->id;
     }
     arena_done(&arena);
     return id;
@@ -120,9 +120,9 @@ static int stats_request(void)
 void peer_step_request(struct recipe *r)
 {
     int fd = learner_connection();
-    struct peer_rpc_request request = { .id = ++peers.last_id,
-                                        .question =
-                                            recipe_message(r, &holdfastpb__question__descriptor) };
+    struct peer_rpc_request request = {
+        .id = ++peers.last_id, .payload = recipe_message(r, &holdfastpb__leader_request__descriptor)
+    };
     out_send(HARNESS_PEERS, fd, peer_encode_rpc_request(&request, FRAME_BYTES_MAX));
 }
 
@@ -159,7 +159,7 @@ void peer_step_response(struct recipe *r)
     struct peer_rpc_response response = {
         .id = last_request_id(),
         .error = slice_of_text(""),
-        .answer = recipe_message(r, &holdfastpb__member_stats_response__descriptor),
+        .payload = recipe_message(r, &holdfastpb__member_stats_response__descriptor),
     };
     out_send(HARNESS_PEERS, fd, peer_encode_rpc_response(&response, FRAME_BYTES_MAX));
 }

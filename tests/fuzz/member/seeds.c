@@ -202,7 +202,7 @@ static void each_field_seed(const char *name, enum step_kind kind,
 
 static void peer_seeds(void)
 {
-    const ProtobufCMessageDescriptor *request = &holdfastpb__question__descriptor;
+    const ProtobufCMessageDescriptor *request = &holdfastpb__leader_request__descriptor;
     const ProtobufCMessageDescriptor *message = &holdfastpb__peer_message__descriptor;
     json_step_put(STEP_PEER_REQUEST, request,
                   "{'change_members':{'changes':[{'type':1,'id':3,'peer_urls':['http://a:3']}]}}");
@@ -211,11 +211,11 @@ static void peer_seeds(void)
     each_field_seed("peer-requests", STEP_PEER_REQUEST, request);
     each_field_seed("peer-commands", STEP_PEER_FORWARD, &holdfastpb__command__descriptor);
     json_step_put(STEP_PEER_MESSAGE, message,
-                  "{'raft':{'term':1,'append_result':{'match':4,'room_bytes':99999}}}");
+                  "{'raft':{'term':1,'append_result':{'match':4,'window_free_bytes':99999}}}");
     each_field_seed("peer-messages", STEP_PEER_MESSAGE, message);
     json_step_put(
         STEP_PEER_STRANGER, message,
-        "{'join_query':{'protocol_version':2,'name':'n','wish':1,'peer_urls':['http://a:5']}}");
+        "{'join_query':{'protocol_version':2,'name':'n','kind':1,'peer_urls':['http://a:5']}}");
     each_field_seed("peer-strangers", STEP_PEER_STRANGER, message);
     step_begin(STEP_PEER_ERROR);
     fuzz_put(&seeds.w, slice_of_text(etcd_error_text(ETCD_E_TIMEOUT)));

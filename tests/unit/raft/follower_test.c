@@ -193,7 +193,7 @@ Test(raft_follower, heartbeat_exchanges_keep_index_and_state_hash)
         &rig_message(&rig, RAFT_MSG_HEARTBEAT_RESULT, 2)->heartbeat_result;
     cr_assert_eq(result->round, 3);
     cr_assert(result->state.index == 2 && result->state.hash == 22);
-    cr_assert_eq(result->room_bytes, 980);
+    cr_assert_eq(result->window_free_bytes, 980);
     cr_assert_eq(raft_keep_index(rig.raft), 7);
     rig_close(&rig);
 }
@@ -205,17 +205,17 @@ Test(raft_follower, full_window_rejects_and_later_reports_space)
     struct rig rig = open_rig("", 0);
     cr_assert_eq(rig_append(&rig, 1, none, "1111", 0, 400), RAFT_OK);
     const struct raft_msg_append_result *result = append_result(&rig);
-    cr_assert(result && result->rejected && result->no_room);
+    cr_assert(result && result->rejected && result->window_full);
     cr_assert(result->hint.index == 2 && result->hint.term == 1, "two entries were appended");
-    cr_assert_eq(result->room_bytes, 200);
+    cr_assert_eq(result->window_free_bytes, 200);
     rig_durable(&rig);
     cr_assert_eq(append_result(&rig)->match, 2);
     rig_append(&rig, 1, (struct raft_pos){ 1, 2 }, "1", 2, 400);
-    cr_assert(append_result(&rig)->no_room);
+    cr_assert(append_result(&rig)->window_full);
     rig_apply(&rig);
     rig_flush(&rig, 1);
     cr_assert_not(append_result(&rig)->rejected, "the leader is notified immediately");
-    cr_assert_eq(append_result(&rig)->room_bytes, 600);
+    cr_assert_eq(append_result(&rig)->window_free_bytes, 600);
     rig_flush(&rig, 1);
     cr_assert_null(append_result(&rig), "once");
     rig_append(&rig, 1, (struct raft_pos){ 1, 2 }, "1", 2, 400);
@@ -229,12 +229,12 @@ Test(raft_follower, full_window_in_entries)
 {
     struct rig rig = open_rig("", 0);
     rig_append(&rig, 1, none, "11111111111111111", 0, 10);
-    cr_assert(append_result(&rig)->no_room);
+    cr_assert(append_result(&rig)->window_full);
     cr_assert_eq(append_result(&rig)->hint.index, 16);
     rig_flush(&rig, 0);
     cr_assert_null(append_result(&rig), "still no space");
     rig_append(&rig, 1, (struct raft_pos){ 1, 16 }, "1", 0, 10);
-    cr_assert_eq(append_result(&rig)->room_bytes, 0);
+    cr_assert_eq(append_result(&rig)->window_free_bytes, 0);
     rig_close(&rig);
 }
 
@@ -251,7 +251,7 @@ Test(raft_follower, noop_is_exempt_from_the_byte_limit)
                             .term = 2,
                             .append = { .prev = { 1, 2 }, .entries = &e, .entry_count = 1 } };
     rig_receive(&rig, msg);
-    cr_assert(append_result(&rig)->no_room);
+    cr_assert(append_result(&rig)->window_full);
     e.type = RAFT_ENTRY_NOOP;
     rig_receive(&rig, msg);
     rig_durable(&rig);
@@ -266,7 +266,7 @@ Test(raft_follower, oversized_entry_is_accepted_alone)
     struct rig rig = open_rig("", 0);
     rig_append(&rig, 1, none, "1", 1, 10);
     rig_append(&rig, 1, (struct raft_pos){ 1, 1 }, "1", 1, 5000);
-    cr_assert(append_result(&rig)->no_room);
+    cr_assert(append_result(&rig)->window_full);
     rig_durable(&rig);
     rig_apply(&rig);
     rig_flush(&rig, 1);

@@ -14,13 +14,15 @@ static struct rig leader(const char *terms, uint64_t term)
     return rig;
 }
 
-static enum raft_err alive(struct rig *rig, uint64_t from, uint64_t round, uint64_t room_bytes)
+static enum raft_err alive(struct rig *rig, uint64_t from, uint64_t round,
+                           uint64_t window_free_bytes)
 {
     return rig_receive(
-        rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT_RESULT,
-                                .from = from,
-                                .term = raft_status(rig->raft).term,
-                                .heartbeat_result = { .round = round, .room_bytes = room_bytes } });
+        rig, (struct raft_msg){
+                 .type = RAFT_MSG_HEARTBEAT_RESULT,
+                 .from = from,
+                 .term = raft_status(rig->raft).term,
+                 .heartbeat_result = { .round = round, .window_free_bytes = window_free_bytes } });
 }
 
 static uint64_t round_now(struct rig *rig)
@@ -272,8 +274,9 @@ Test(raft_leader, pipelines_within_the_limit_in_bytes)
     rig_close(&rig);
 }
 
-/* A no_room rejection whose hint is below the match index must not move `next` back that far. */
-Test(raft_leader, no_room_hint_below_match)
+/* A window_full rejection whose hint is below the match index must not move `next` back that far.
+ */
+Test(raft_leader, window_full_hint_below_match)
 {
     struct rig rig = leader("", 0);
     rig_accept(&rig, 2, 1);
@@ -281,7 +284,7 @@ Test(raft_leader, no_room_hint_below_match)
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_APPEND_RESULT,
                                          .term = 1,
                                          .append_result = { .rejected = true,
-                                                            .no_room = true,
+                                                            .window_full = true,
                                                             .rejected_prev = 2,
                                                             .hint = { 1, 0 } } });
     cr_assert_eq(rig.raft->members[1].next, 2, "next stays above match");
@@ -348,7 +351,7 @@ Test(raft_leader, reports_member_progress)
     struct rig rig = leader("", 0);
     struct raft_member_progress progress;
     cr_assert(raft_member_progress(rig.raft, 1, &progress));
-    cr_assert(progress.match == 1 && progress.active && progress.room_bytes > 0);
+    cr_assert(progress.match == 1 && progress.active && progress.window_free_bytes > 0);
     cr_assert(raft_member_progress(rig.raft, 2, &progress));
     cr_assert(progress.match == 0 && !progress.active && !progress.needs_snapshot);
     cr_assert_not(raft_member_progress(rig.raft, 9, &progress));
@@ -412,11 +415,12 @@ Test(raft_leader, waits_for_a_member_without_room)
     struct rig rig = leader("", 0);
     rig_accept(&rig, 2, 1);
     rig_propose(&rig, RAFT_ENTRY_COMMAND, 60);
-    struct raft_msg full = {
-        .type = RAFT_MSG_APPEND_RESULT,
-        .term = 1,
-        .append_result = { .rejected = true, .no_room = true, .rejected_prev = 1, .hint = { 1, 1 } }
-    };
+    struct raft_msg full = { .type = RAFT_MSG_APPEND_RESULT,
+                             .term = 1,
+                             .append_result = { .rejected = true,
+                                                .window_full = true,
+                                                .rejected_prev = 1,
+                                                .hint = { 1, 1 } } };
     rig_receive(&rig, full);
     cr_assert_null(rig_append_to(&rig, 2));
     rig_propose(&rig, RAFT_ENTRY_COMMAND, 60);
@@ -433,7 +437,7 @@ Test(raft_leader, waits_for_a_member_without_room)
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 1);
     struct raft_member_progress progress;
     cr_assert(raft_member_progress(rig.raft, 2, &progress));
-    cr_assert(progress.match == 1 && progress.room_bytes == 50);
+    cr_assert(progress.match == 1 && progress.window_free_bytes == 50);
     rig_close(&rig);
 }
 

@@ -320,7 +320,7 @@ static void heal_and_demand_progress(struct cluster *c)
 }
 
 struct totals {
-    uint64_t steps, elections, committed, reads, served, no_room, fetches;
+    uint64_t steps, elections, committed, reads, served, window_full, fetches;
     uint64_t snapshots, repairs, configs, transfers;
 };
 
@@ -345,7 +345,7 @@ static void run_seed(uint64_t seed, struct totals *t)
     for (uint64_t i = 0; i < c->read_count; i++)
         t->served += c->reads[i].done && !c->reads[i].refused;
     for (uint64_t i = 0; i < c->options.node_count; i++) {
-        t->no_room += c->nodes[i].no_room_count;
+        t->window_full += c->nodes[i].window_full_count;
         t->fetches += c->nodes[i].fetch_count;
         t->snapshots += c->nodes[i].snapshot_count;
         t->repairs += c->nodes[i].repair_count;
@@ -372,14 +372,14 @@ static void run_seeds(uint64_t first, uint64_t count)
             "%lu steps, %lu elections, %lu committed, %lu of %lu reads served, %lu without "
             "room, %lu fetches, %lu snapshots, %lu repairs, %lu configurations, %lu transfers\n",
             (unsigned long)t.steps, (unsigned long)t.elections, (unsigned long)t.committed,
-            (unsigned long)t.served, (unsigned long)t.reads, (unsigned long)t.no_room,
+            (unsigned long)t.served, (unsigned long)t.reads, (unsigned long)t.window_full,
             (unsigned long)t.fetches, (unsigned long)t.snapshots, (unsigned long)t.repairs,
             (unsigned long)t.configs, (unsigned long)t.transfers);
     /* A run in which little happens proves little. */
     cr_assert_gt(t.elections, count);
     cr_assert_gt(t.committed, 20 * count);
     cr_assert_gt(t.served, 5 * count);
-    cr_assert_gt(t.no_room, 0);
+    cr_assert_gt(t.window_full, 0);
     cr_assert_gt(t.fetches, 0);
     cr_assert_gt(t.snapshots, count / 4);
     cr_assert_gt(t.repairs, count / 8);

@@ -176,11 +176,11 @@ static struct rig leader(void)
 
 static void accept_repairing(struct rig *rig, uint64_t match, uint64_t repair_id)
 {
-    rig_receive(
-        rig, (struct raft_msg){
-                 .type = RAFT_MSG_APPEND_RESULT,
-                 .term = 1,
-                 .append_result = { .match = match, .room_bytes = 50, .repair_id = repair_id } });
+    rig_receive(rig, (struct raft_msg){ .type = RAFT_MSG_APPEND_RESULT,
+                                        .term = 1,
+                                        .append_result = { .match = match,
+                                                           .window_free_bytes = 50,
+                                                           .repair_id = repair_id } });
 }
 
 static void alive_repairing(struct rig *rig, uint64_t round, uint64_t repair_id)

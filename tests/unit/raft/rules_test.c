@@ -188,7 +188,8 @@ Test(raft_rules, conflict_hints)
         rig_open(&rig, hints[i].terms);
         cr_assert_eq(rig_append(&rig, 6, hints[i].prev, "", 0, 0), RAFT_OK);
         const struct raft_msg *m = rig_message(&rig, RAFT_MSG_APPEND_RESULT, 2);
-        cr_assert(m && m->append_result.rejected && !m->append_result.no_room, "%s", hints[i].rule);
+        cr_assert(m && m->append_result.rejected && !m->append_result.window_full, "%s",
+                  hints[i].rule);
         cr_assert_eq(m->append_result.rejected_prev, hints[i].prev.index, "%s", hints[i].rule);
         cr_assert_eq(m->append_result.hint.index, hints[i].hint.index, "%s", hints[i].rule);
         cr_assert_eq(m->append_result.hint.term, hints[i].hint.term, "%s", hints[i].rule);

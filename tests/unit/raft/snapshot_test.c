@@ -133,7 +133,7 @@ Test(raft_snapshot, a_member_may_be_restored_by_other_means)
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_APPEND_RESULT,
                                          .term = 4,
                                          .append_result = { .rejected = true,
-                                                            .no_room = true,
+                                                            .window_full = true,
                                                             .rejected_prev = 4,
                                                             .hint = { 1, 4 } } });
     rig.now_ms += 100;

@@ -97,11 +97,11 @@ static void append_result_equal(const struct raft_msg_append_result *a,
                                 const struct raft_msg_append_result *b)
 {
     cr_assert_eq(a->rejected, b->rejected);
-    cr_assert_eq(a->no_room, b->no_room);
+    cr_assert_eq(a->window_full, b->window_full);
     cr_assert_eq(a->match, b->match);
     cr_assert_eq(a->rejected_prev, b->rejected_prev);
     pos_equal(a->hint, b->hint);
-    cr_assert_eq(a->room_bytes, b->room_bytes);
+    cr_assert_eq(a->window_free_bytes, b->window_free_bytes);
     cr_assert_eq(a->repair_id, b->repair_id);
 }
 
@@ -137,7 +137,7 @@ static void msg_equal(const struct raft_msg *a, const struct raft_msg *b)
     case RAFT_MSG_HEARTBEAT_RESULT:
         cr_assert_eq(a->heartbeat_result.round, b->heartbeat_result.round);
         state_equal(a->heartbeat_result.state, b->heartbeat_result.state);
-        cr_assert_eq(a->heartbeat_result.room_bytes, b->heartbeat_result.room_bytes);
+        cr_assert_eq(a->heartbeat_result.window_free_bytes, b->heartbeat_result.window_free_bytes);
         cr_assert_eq(a->heartbeat_result.repair_id, b->heartbeat_result.repair_id);
         break;
     case RAFT_MSG_READ_INDEX:
@@ -562,17 +562,17 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
         return peer_decode_snapshot_ack(m->snapshot_ack, &ack);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY:
         return peer_decode_join_query(m->join_query, &query);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_ANSWER:
-        return peer_decode_join_response(m->join_answer, &response);
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_RESPONSE:
+        return peer_decode_join_response(m->join_response, &response);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY:
         return peer_decode_log_query(m->log_query, &log_query);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_ANSWER:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_RESPONSE:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_REACH:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_ASK:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_ANSWER:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY_RESULT:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_REQUEST:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_RESPONSE:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RPC:
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_ANSWER:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RESPONSE:
         return true;
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORMATION:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE__NOT_SET:
@@ -643,9 +643,10 @@ Test(peer_codec, decoders_survive_corrupt_input)
     torture(peer_encode_snapshot_ack(&(struct peer_snapshot_ack){ 7, 3, PEER_SNAPSHOT_BUSY }),
             &prng);
     torture(peer_encode_forward_query(&(struct peer_forward_query){ 7, 3 }), &prng);
-    torture(peer_encode_forward_reach(&(struct peer_forward_reach){ 7, 3, 9 }), &prng);
+    torture(peer_encode_forward_query_result(&(struct peer_forward_query_result){ 7, 3, 9 }),
+            &prng);
     struct peer_join_query join = {
-        "n4", "a", 1, { "http://h4:2380" }, PEER_WISH_FOUND, 7, { { 3, 9 }, 5, 2, { 11, 12 } }
+        "n4", "a", 1, { "http://h4:2380" }, PEER_JOIN_PROMOTE, 7, { { 3, 9 }, 5, 2, { 11, 12 } }
     };
     torture(peer_encode_join_query(&join), &prng);
     torture(peer_encode_join_response(&(struct peer_join_response){ 7, 8, "no" }), &prng);

@@ -122,7 +122,7 @@ static struct peer_out *hello_of(uint64_t member, const char *url, const char *s
 static struct peer_out *join_of(const char *url, const char *second_url)
 {
     struct peer_join_query query = {
-        "n", "", 2, { url, second_url }, PEER_WISH_ADD, 0, { .hash_count = 0 }
+        "n", "", 2, { url, second_url }, PEER_JOIN_ADD, 0, { .hash_count = 0 }
     };
     return peer_encode_join_query(&query);
 }
@@ -167,15 +167,15 @@ Test(peer_handshake, the_owner_sees_only_urls_that_are_safe_to_dial)
 
 Test(peer_handshake, a_join_must_authenticate_every_url)
 {
-    cr_assert_eq(exchange(join_of(PROVEN, UNPROVEN), true)->join_answer->cluster_id, 0);
-    cr_assert_eq(exchange(join_of(PROVEN, PROVEN_PLAINTEXT), true)->join_answer->cluster_id, 0);
+    cr_assert_eq(exchange(join_of(PROVEN, UNPROVEN), true)->join_response->cluster_id, 0);
+    cr_assert_eq(exchange(join_of(PROVEN, PROVEN_PLAINTEXT), true)->join_response->cluster_id, 0);
     cr_assert_eq(joins, 0);
-    cr_assert_neq(exchange(join_of(PROVEN, PROVEN), true)->join_answer->cluster_id, 0);
+    cr_assert_neq(exchange(join_of(PROVEN, PROVEN), true)->join_response->cluster_id, 0);
 }
 
 Test(peer_handshake, an_unauthenticated_log_reader_is_disconnected)
 {
-    cr_assert_str_not_empty(exchange(log_query_of(UNPROVEN), true)->log_answer->refusal);
+    cr_assert_str_not_empty(exchange(log_query_of(UNPROVEN), true)->log_response->refusal);
     cr_assert_eq(queries, 0);
 }
 

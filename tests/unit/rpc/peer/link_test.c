@@ -116,7 +116,8 @@ Test(peer_link, other_message_types_arrive, .init = pair_up, .fini = rig_done)
     struct peer_forward_refused refused = { 9, 3, PEER_REFUSED_BUSY };
     peer_net_send_forward_refused(a->net, b->id, &refused);
     peer_net_send_forward_query(a->net, b->id, &(struct peer_forward_query){ 4, 5 });
-    peer_net_send_forward_reach(a->net, b->id, &(struct peer_forward_reach){ 6, 7, 8 });
+    peer_net_send_forward_query_result(a->net, b->id,
+                                       &(struct peer_forward_query_result){ 6, 7, 8 });
     struct peer_rpc_request request = { 11, slice_of_text("who?") };
     cr_assert(peer_net_send_rpc_request(a->net, b->id, &request));
     struct peer_rpc_response response = { 12, slice_of_text("no: "), 13, slice_of_text("nobody") };

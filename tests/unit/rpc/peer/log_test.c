@@ -19,7 +19,7 @@ static struct peer_log_query query;
 
 static struct peer_log_request request;
 static bool is_done;
-static bool is_level;
+static bool is_caught_up;
 static char refusal[PEER_RIG_TEXT_BYTES];
 static size_t segment_bytes;
 
@@ -35,7 +35,7 @@ static void on_done(struct peer_log_request *a, const struct peer_log_response *
 {
     cr_assert(a == &request && !is_done);
     is_done = true;
-    is_level = response->is_level;
+    is_caught_up = response->is_caught_up;
     segment_bytes = response->segment.size;
     snprintf(refusal, sizeof refusal, "%s", response->refusal);
 }
@@ -95,12 +95,12 @@ Test(peer_log, one_connection_serves_successive_queries)
         cr_assert_eq(reader, first_reader);
         peer_log_respond(member->net, reader,
                          &(struct peer_log_response){ .refusal = "",
-                                                      .is_level = index == 12,
+                                                      .is_caught_up = index == 12,
                                                       .segment = slice_of(bytes, sizeof bytes) });
         peer_rig_run(&rig, has_response);
         cr_assert_str_empty(refusal);
         cr_assert_eq(segment_bytes, sizeof bytes);
-        cr_assert_eq(is_level, index == 12);
+        cr_assert_eq(is_caught_up, index == 12);
     }
     cr_assert_eq(member->hellos + standby->links_up, 0);
 }

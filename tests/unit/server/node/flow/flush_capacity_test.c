@@ -4,40 +4,42 @@
 
 Test(flush_capacity, nearly_half_fills_freely_and_the_rest_as_the_flush_goes_on)
 {
-    cr_assert_eq(flush_capacity_most(1000, 0), 900);
-    cr_assert_eq(flush_capacity_most(1000, 500), 1300);
-    cr_assert_eq(flush_capacity_most(1000, 1000), 1700);
+    cr_assert_eq(flush_capacity_limit(1000, 0), 900);
+    cr_assert_eq(flush_capacity_limit(1000, 500), 1300);
+    cr_assert_eq(flush_capacity_limit(1000, 1000), 1700);
     for (uint32_t progress = 0; progress < 1000; progress++)
-        cr_assert_leq(flush_capacity_most(1000, progress + 1) - flush_capacity_most(1000, progress),
+        cr_assert_leq(flush_capacity_limit(1000, progress + 1) -
+                          flush_capacity_limit(1000, progress),
                       2, "without a leap");
 }
 
 Test(flush_capacity, some_is_left_at_the_end_of_any_flush)
 {
-    for (uint32_t held = 0; held <= FLUSH_CAPACITY_WHOLE - FLUSH_CAPACITY_LEAST; held += 100)
-        cr_assert_lt(held + flush_capacity_most(held, 1200), FLUSH_CAPACITY_WHOLE, "held %u", held);
+    for (uint32_t held = 0; held <= FLUSH_CAPACITY_WHOLE - FLUSH_CAPACITY_MIN; held += 100)
+        cr_assert_lt(held + flush_capacity_limit(held, 1200), FLUSH_CAPACITY_WHOLE, "held %u",
+                     held);
 }
 
 /* The more the flush holds, the less may come, and a steady load finds its place between. */
 Test(flush_capacity, a_flush_that_holds_more_leaves_less)
 {
-    for (uint32_t held = 0; held < FLUSH_CAPACITY_WHOLE - FLUSH_CAPACITY_LEAST; held += 100)
-        cr_assert_gt(flush_capacity_most(held, 1000), flush_capacity_most(held + 100, 1000),
+    for (uint32_t held = 0; held < FLUSH_CAPACITY_WHOLE - FLUSH_CAPACITY_MIN; held += 100)
+        cr_assert_gt(flush_capacity_limit(held, 1000), flush_capacity_limit(held + 100, 1000),
                      "held %u", held);
 }
 
 /* Writes never stop for the whole of a flush, though it may hold all that memory is meant for. */
 Test(flush_capacity, there_is_room_beside_the_largest_flush)
 {
-    cr_assert_eq(flush_capacity_most(FLUSH_CAPACITY_WHOLE, 0), 225);
-    cr_assert_eq(flush_capacity_most(UINT32_MAX, 0), 225);
-    cr_assert_eq(flush_capacity_most(UINT32_MAX, 1000), 425);
+    cr_assert_eq(flush_capacity_limit(FLUSH_CAPACITY_WHOLE, 0), 225);
+    cr_assert_eq(flush_capacity_limit(UINT32_MAX, 0), 225);
+    cr_assert_eq(flush_capacity_limit(UINT32_MAX, 1000), 425);
 }
 
 Test(flush_capacity, the_largest_numbers_do_no_harm)
 {
-    cr_assert_lt(flush_capacity_most(UINT32_MAX, 1200), FLUSH_CAPACITY_LEAST);
-    cr_assert_gt(flush_capacity_most(0, UINT32_MAX), FLUSH_CAPACITY_WHOLE);
+    cr_assert_lt(flush_capacity_limit(UINT32_MAX, 1200), FLUSH_CAPACITY_MIN);
+    cr_assert_gt(flush_capacity_limit(0, UINT32_MAX), FLUSH_CAPACITY_WHOLE);
 }
 
 Test(flush_capacity, what_is_on_its_way_takes_room_too)

@@ -43,7 +43,7 @@ Test(read_ahead_window, no_more_jobs_than_there_are)
     enum { ENTRIES = 1000, MOST = READ_AHEAD_WINDOW_JOBS_MAX * READ_AHEAD_WINDOW_ENTRIES_MAX };
     struct read_ahead_window t = cold();
     cr_assert_eq(begin_all(&t, 0, ENTRIES), READ_AHEAD_WINDOW_JOBS_MAX);
-    cr_assert_eq(t.asked, MOST);
+    cr_assert_eq(t.assigned, MOST);
     read_ahead_window_end(&t, 0, true);
     cr_assert_eq(read_ahead_window_limit(&t, ENTRIES), READ_AHEAD_WINDOW_ENTRIES_MAX);
     cr_assert_eq(begin_all(&t, READ_AHEAD_WINDOW_ENTRIES_MAX, ENTRIES), 1);

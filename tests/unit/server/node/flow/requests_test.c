@@ -217,10 +217,10 @@ Test(requests, what_a_lost_link_took_is_sent_again)
     add_and_send(1, 3, 3);
     cr_assert(requests_on_link_lost(&set, 3));
     add_and_send(3, 4, 3);
-    requests_on_reach(&set, 3, 1, 50);
+    requests_on_last_index(&set, 3, 1, 50);
     requests_on_applied(&set, 60);
     assert_queue(NULL, 0); /* that answer was to an earlier loss */
-    requests_on_reach(&set, 3, 2, 70);
+    requests_on_last_index(&set, 3, 2, 70);
     requests_on_applied(&set, 69);
     assert_queue(NULL, 0);
     requests_on_applied(&set, 70);

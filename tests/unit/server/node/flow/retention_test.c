@@ -39,7 +39,7 @@ Test(retention, the_oldest_flushes_are_forgotten)
     for (uint64_t i = 1; i <= 2 * RETENTION_MARKS_MAX; i++)
         retention_on_flush(&r, i, 100);
     uint64_t floor = retention_floor(&r, 2 * RETENTION_MARKS_MAX);
-    cr_assert_eq(r.restore_point_count, RETENTION_MARKS_MAX);
+    cr_assert_eq(r.mark_count, RETENTION_MARKS_MAX);
     cr_assert_eq(floor, 2 * RETENTION_MARKS_MAX - RETENTION_MARKS_MAX / 10);
 }
 
