@@ -17,7 +17,7 @@ enum { KEYS = 1000, SETTLE_MS = 5000 };
 static struct scenario_run scenario_run;
 static uint32_t leader;
 static uint32_t follower;
-static struct prng chance;
+static struct prng rng;
 
 static const char *key_of(uint32_t number)
 {
@@ -28,33 +28,33 @@ static const char *key_of(uint32_t number)
 
 static uint32_t key_number(void)
 {
-    return (uint32_t)prng_below(&chance, KEYS);
+    return (uint32_t)prng_below(&rng, KEYS);
 }
 
-static struct scenario_run_op *put(uint32_t node, uint32_t number)
+static struct scenario_op *put(uint32_t node, uint32_t number)
 {
     char value[PERF_VALUE_BYTES + 1];
-    memset(value, 'a' + (int)prng_below(&chance, 26), PERF_VALUE_BYTES);
+    memset(value, 'a' + (int)prng_below(&rng, 26), PERF_VALUE_BYTES);
     value[PERF_VALUE_BYTES] = '\0';
-    return scenario_run_begin_put(&scenario_run, node, key_of(number), value);
+    return scenario_begin_put(&scenario_run, node, key_of(number), value);
 }
 
 static void cluster_open(void)
 {
     scenario_run_open(&scenario_run, &(struct scenario_run_options){
                                          .seed = 1, .node_count = 3, .is_plain = true });
-    scenario_run_start(&scenario_run);
-    leader = scenario_run_leader(&scenario_run);
+    scenario_start(&scenario_run);
+    leader = scenario_leader(&scenario_run);
     follower = (leader + 1) % 3;
-    chance = prng_seeded(3);
-    struct scenario_run_op *last = NULL;
+    rng = prng_seeded(3);
+    struct scenario_op *last = NULL;
     for (uint32_t number = 0; number < KEYS; number++) {
         last = put(number % 3, number);
         if (number % PERF_BATCH == 0)
-            ASSERT(scenario_run_end(&scenario_run, last)->is_ok);
+            ASSERT(scenario_await(&scenario_run, last)->is_ok);
     }
-    ASSERT(scenario_run_end(&scenario_run, last)->is_ok);
-    scenario_run_run(&scenario_run, SETTLE_MS); /* what the puts lead to: flushes, trims */
+    ASSERT(scenario_await(&scenario_run, last)->is_ok);
+    scenario_advance(&scenario_run, SETTLE_MS); /* what the puts lead to: flushes, trims */
 }
 
 static void cluster_close(void)
@@ -62,20 +62,20 @@ static void cluster_close(void)
     ASSERT(scenario_run_close(&scenario_run));
 }
 
-static struct scenario_run_op *begin_put(uint32_t node)
+static struct scenario_op *begin_put(uint32_t node)
 {
     return put(node, key_number());
 }
 
-static struct scenario_run_op *begin_get(uint32_t node)
+static struct scenario_op *begin_get(uint32_t node)
 {
-    return scenario_run_begin_get(&scenario_run, node, key_of(key_number()));
+    return scenario_begin_get(&scenario_run, node, key_of(key_number()));
 }
 
-static struct scenario_run_op *ops[PERF_BATCH];
+static struct scenario_op *ops[PERF_BATCH];
 static uint32_t op_count;
 
-static void prepare(struct scenario_run_op *(*begin)(uint32_t node), uint32_t node, uint32_t count)
+static void prepare(struct scenario_op *(*begin)(uint32_t node), uint32_t node, uint32_t count)
 {
     for (op_count = 0; op_count < count; op_count++)
         ops[op_count] = begin(node);
@@ -110,8 +110,8 @@ static void get_64_at_follower(void)
 static void run(void)
 {
     for (uint32_t i = 0; i < op_count; i++)
-        ASSERT(scenario_run_end(&scenario_run, ops[i])->is_ok);
-    scenario_run_run(&scenario_run, 2);
+        ASSERT(scenario_await(&scenario_run, ops[i])->is_ok);
+    scenario_advance(&scenario_run, 2);
 }
 
 const struct perf_operation perf_cluster_operations[] = {

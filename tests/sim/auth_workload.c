@@ -12,24 +12,24 @@ enum {
     TIMEOUT_MS = 3000,
     RETRY_MS = 200,
     WORK_MS = 600,
-    REST_MS = 3000,     /* a member that is cut off has time to come back */
-    LOGIN_US = 5000000, /* a token is good for 20 s */
+    IDLE_MS = 3000,     /* long enough for a partitioned member to return */
+    LOGIN_US = 5000000, /* a token is valid for 20 s */
     GUESTS = 3,
 };
 
-/* What the operator does, one after the other; the last ones again and again. */
+/* The operator's steps, in order. Those from ROLE_ADD on repeat. */
 enum step {
     ROOT_ADD,
     ROOT_ROLE_ADD,
-    ROOT_ROLE_GIVE,
+    ROOT_ROLE_GRANT,
     GUEST_ADD,
     ENABLE,
-    ROLE_ADD, /* each time a new one: a request that was given up may still arrive much later */
+    ROLE_ADD, /* a new role each round: an abandoned request may still arrive much later */
     ROLE_PERMIT,
-    ROLE_GIVE, /* from here on the guests may read and write */
-    ROLE_TAKE, /* and now not any more */
-    LOOK,      /* which revision is the newest then, unless the answer has said it */
-    LOOK_AGAIN,
+    ROLE_GRANT,    /* the guests may now read and write */
+    ROLE_DELETE,   /* the guests lose access */
+    READ_REVISION, /* read the current revision, unless the previous response had it */
+    READ_REVISION_AGAIN,
 };
 
 struct auth_workload {
@@ -37,14 +37,14 @@ struct auth_workload {
     struct {
         struct fleet_client base; /* the operator */
     } root;
-    struct guests *guests; /* NULL: they were not allowed anything yet */
+    struct guests *guests; /* NULL until the first grant */
     bool may_write;
     enum step step;
     uint32_t round;
-    bool may_be_done; /* the answer to the step was lost */
+    bool may_be_done; /* the response to this step was lost */
     bool is_busy;
     bool is_stopping;
-    uint64_t login_us; /* when the token was given */
+    uint64_t login_us; /* when the token was issued */
     uint8_t request[REQUEST_BYTES];
 };
 
@@ -57,12 +57,12 @@ union message {
     ProtobufCMessage base;
     Etcdserverpb__AuthUserAddRequest user_add;
     Etcdserverpb__AuthRoleAddRequest role_add;
-    Etcdserverpb__AuthUserGrantRoleRequest role_give;
+    Etcdserverpb__AuthUserGrantRoleRequest role_grant;
     Etcdserverpb__AuthEnableRequest enable;
     Etcdserverpb__AuthRoleGrantPermissionRequest permit;
-    Etcdserverpb__AuthRoleDeleteRequest role_take;
+    Etcdserverpb__AuthRoleDeleteRequest role_delete;
     Etcdserverpb__AuthenticateRequest login;
-    Etcdserverpb__RangeRequest look;
+    Etcdserverpb__RangeRequest range;
 };
 
 static const char *user_add(union message *m, char *name)
@@ -79,11 +79,11 @@ static const char *role_add(union message *m, char *name)
     return "/etcdserverpb.Auth/RoleAdd";
 }
 
-static const char *role_give(union message *m, char *user, char *role)
+static const char *role_grant(union message *m, char *user, char *role)
 {
-    etcdserverpb__auth_user_grant_role_request__init(&m->role_give);
-    m->role_give.user = user;
-    m->role_give.role = role;
+    etcdserverpb__auth_user_grant_role_request__init(&m->role_grant);
+    m->role_grant.user = user;
+    m->role_grant.role = role;
     return "/etcdserverpb.Auth/UserGrantRole";
 }
 
@@ -100,7 +100,7 @@ static const char *permit(union message *m, char *role)
     return "/etcdserverpb.Auth/RoleGrantPermission";
 }
 
-/* Returns the path of the step's call. */
+/* Builds the request for the current step and returns its method path. */
 static const char *message_make(const struct auth_workload *w, union message *m, char role[16])
 {
     snprintf(role, 16, "round %u", w->round);
@@ -109,11 +109,11 @@ static const char *message_make(const struct auth_workload *w, union message *m,
         return user_add(m, root_name);
     case ROOT_ROLE_ADD:
         return role_add(m, root_name);
-    case ROOT_ROLE_GIVE:
-        return role_give(m, root_name, root_name);
+    case ROOT_ROLE_GRANT:
+        return role_grant(m, root_name, root_name);
     case GUEST_ADD:
         return user_add(m, guest_name);
-    case ENABLE: /* from now on, other clients expect that they may be refused */
+    case ENABLE: /* from now on, other clients expect that they may be rejected */
         memcpy(w->fleet.sim->token, "none", sizeof "none");
         etcdserverpb__auth_enable_request__init(&m->enable);
         return "/etcdserverpb.Auth/AuthEnable";
@@ -121,26 +121,26 @@ static const char *message_make(const struct auth_workload *w, union message *m,
         return role_add(m, role);
     case ROLE_PERMIT:
         return permit(m, role);
-    case ROLE_GIVE:
-        return role_give(m, guest_name, role);
-    case ROLE_TAKE:
-        etcdserverpb__auth_role_delete_request__init(&m->role_take);
-        m->role_take.role = role;
+    case ROLE_GRANT:
+        return role_grant(m, guest_name, role);
+    case ROLE_DELETE:
+        etcdserverpb__auth_role_delete_request__init(&m->role_delete);
+        m->role_delete.role = role;
         return "/etcdserverpb.Auth/RoleDelete";
-    case LOOK:
-    case LOOK_AGAIN:
+    case READ_REVISION:
+    case READ_REVISION_AGAIN:
         break;
     }
-    etcdserverpb__range_request__init(&m->look);
-    m->look.key = (ProtobufCBinaryData){ 1, (uint8_t *)root_name };
+    etcdserverpb__range_request__init(&m->range);
+    m->range.key = (ProtobufCBinaryData){ 1, (uint8_t *)root_name };
     return "/etcdserverpb.KV/Range";
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static int64_t revision_of(struct slice response)
 {
-    Etcdserverpb__RangeResponse *r = /* all answers have the same header */
+    Etcdserverpb__RangeResponse *r = /* all responses have the same header */
         etcdserverpb__range_response__unpack(NULL, response.size, response.data);
     ASSERT(r && r->header);
     int64_t revision = r->header->revision;
@@ -148,36 +148,36 @@ static int64_t revision_of(struct slice response)
     return revision;
 }
 
-/* Returns how long the operator waits, at most. */
+/* Completes the current step. Returns the longest pause before the next one, in ms. */
 static uint64_t step_end(struct auth_workload *w, struct slice response)
 {
     enum step step = w->step++;
     w->may_be_done = false;
-    if (step == ROLE_GIVE && w->guests == NULL && !w->is_stopping)
+    if (step == ROLE_GRANT && w->guests == NULL && !w->is_stopping)
         w->guests = guests_open(w->fleet.sim, GUESTS, w->may_write);
-    if (step == ROLE_TAKE && response.size > 0)
+    if (step == ROLE_DELETE && response.size > 0)
         step = w->step++;
-    if (step == LOOK && w->guests != NULL)
+    if (step == READ_REVISION && w->guests != NULL)
         guests_forbid(w->guests, revision_of(response));
-    if (step == LOOK_AGAIN) {
+    if (step == READ_REVISION_AGAIN) {
         if (w->guests != NULL)
             guests_allow(w->guests, revision_of(response));
         w->step = ROLE_ADD;
         w->round++;
     }
-    return step == ROLE_GIVE ? WORK_MS : step == LOOK ? REST_MS : RETRY_MS;
+    return step == ROLE_GRANT ? WORK_MS : step == READ_REVISION ? IDLE_MS : RETRY_MS;
 }
 
 static void on_step_done(void *owner, struct sim_call *call)
 {
     struct auth_workload *w = owner;
     uint64_t pause_ms = RETRY_MS;
-    bool is_answer = call->outcome == SIM_ANSWERED;
+    bool has_response = call->outcome == SIM_RESPONDED;
     w->is_busy = false;
-    if (is_answer &&
+    if (has_response &&
         (call->status == GRPC_OK || (call->status == GRPC_FAILED_PRECONDITION && w->may_be_done)))
         pause_ms = step_end(w, call->response);
-    else if (is_answer &&
+    else if (has_response &&
              (call->status == GRPC_UNAUTHENTICATED || call->status == GRPC_INVALID_ARGUMENT))
         w->login_us = 0;
     else
@@ -190,7 +190,7 @@ static void on_login(void *owner, struct sim_call *call)
     struct auth_workload *w = owner;
     struct sim *sim = w->fleet.sim;
     w->is_busy = false;
-    if (call->outcome == SIM_ANSWERED && call->status == GRPC_OK) {
+    if (call->outcome == SIM_RESPONDED && call->status == GRPC_OK) {
         Etcdserverpb__AuthenticateResponse *r = etcdserverpb__authenticate_response__unpack(
             NULL, call->response.size, call->response.data);
         ASSERT(r && strlen(r->token) < sizeof sim->token);
@@ -231,7 +231,7 @@ static void begin(void *owner)
         fleet_pause(&w->root.base, RETRY_MS);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct auth_workload *auth_workload_open(struct sim *sim, bool may_write)
 {

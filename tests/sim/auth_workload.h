@@ -1,9 +1,10 @@
-/* auth_workload.h: an operator who turns users on in a random run, and then gives a guest's
- * permission and takes it away, again and again. guests.h finds whoever reads or writes without it.
+/* auth_workload.h: a simulated operator that enables authentication during a randomized run, then
+ * repeatedly grants and revokes the guest user's permission. guests.h detects any read or write
+ * that succeeds without it.
  *
- * All other clients then need a token, which the warden keeps in sim->token.
+ * All other clients then need a token, which this workload keeps in sim->token.
  *
- * Owner: the caller. Thread: the world's. */
+ * Owner: the caller. Thread: the simulator's. */
 #ifndef TESTS_SIM_AUTH_WORKLOAD_H
 #define TESTS_SIM_AUTH_WORKLOAD_H
 
@@ -11,10 +12,10 @@
 
 struct auth_workload;
 
-/* `may_write`: the guests may. Then some revisions are not explained by any client's history. */
+/* If `may_write`, the guests also write, creating revisions that no recorded history explains. */
 struct auth_workload *auth_workload_open(struct sim *sim, bool may_write);
 
-/* The guests end. The token stays good. */
+/* Stops the guests, but keeps the token valid. */
 void auth_workload_stop(struct auth_workload *w);
 bool auth_workload_is_drained(const struct auth_workload *w);
 

@@ -34,7 +34,7 @@ struct saved {
     size_t count;
 };
 
-/* Must be the first member, so that struct io can be turned into it. */
+/* An in-memory file. `io` must be the first field, so that a struct io can be cast to it. */
 struct file {
     struct io io;
     uint8_t *bytes;
@@ -47,11 +47,11 @@ struct backup {
     struct sim_client *client;
     struct sim_call call;
     struct timer timer;
-    struct prng chance;
+    struct prng rng;
     uint8_t request[REQUEST_BYTES];
     bool is_busy;
     bool is_stopping;
-    struct file file; /* the part that has arrived */
+    struct file file; /* the bytes received so far */
     uint64_t id;
     struct saved last;
     uint64_t count;
@@ -59,7 +59,7 @@ struct backup {
     void *closed_owner;
 };
 
-/* ---- a file in memory ---- */
+/* ---- in-memory file ---- */
 
 static int64_t file_size(struct io *io, int fd)
 {
@@ -80,11 +80,11 @@ static int64_t file_read(struct io *io, int fd, void *to, size_t size, uint64_t 
 
 static const struct io_ops file_ops = { .file_size = file_size, .file_read = file_read };
 
-/* ---- comparing ---- */
+/* ---- comparison ---- */
 
 static void row_add(struct saved *saved, const struct kv_record *record)
 {
-    if ((saved->count & (saved->count + 1)) == 0) { /* full at each power of two, less one */
+    if ((saved->count & (saved->count + 1)) == 0) { /* grow when count + 1 is a power of two */
         saved->rows = realloc(saved->rows, (2 * saved->count + 2) * sizeof *saved->rows);
         ASSERT(saved->rows != NULL);
     }
@@ -94,7 +94,7 @@ static void row_add(struct saved *saved, const struct kv_record *record)
                                                 .tombstone = record->tombstone };
 }
 
-/* Returns NULL, or what is wrong with the file. */
+/* Returns an error message, or NULL if the file is valid. */
 static const char *file_parse(struct file *file, struct saved *ret_saved)
 {
     static struct error error;
@@ -124,7 +124,7 @@ static const char *file_parse(struct file *file, struct saved *ret_saved)
     return NULL;
 }
 
-/* The sum of all changes in (from, to]. */
+/* Returns a checksum of all changes in (from, to]. */
 static uint64_t history_sum(const struct saved *saved, int64_t from, int64_t to)
 {
     uint64_t sum = 0;
@@ -136,7 +136,7 @@ static uint64_t history_sum(const struct saved *saved, int64_t from, int64_t to)
     return sum;
 }
 
-/* The sum of the keys that live at a revision that is not compacted, in any order. */
+/* Returns an order-independent checksum of the keys that are live at an uncompacted revision. */
 static uint64_t state_sum(const struct saved *saved, int64_t revision)
 {
     struct map newest;
@@ -158,7 +158,7 @@ static void saved_compare(struct sim *sim, const struct saved *a, const struct s
         a->compact_revision > b->compact_revision ? a->compact_revision : b->compact_revision;
     if (from <= to && (history_sum(a, from, to) != history_sum(b, from, to) ||
                        state_sum(a, to) != state_sum(b, to)))
-        sim_fail(sim, "snapshots: two of revisions %lld and %lld differ at %lld",
+        sim_fail(sim, "snapshots: those of revisions %lld and %lld differ at revision %lld",
                  (long long)a->revision, (long long)b->revision, (long long)to);
 }
 
@@ -167,7 +167,7 @@ static void file_take(struct backup *b)
     struct saved saved = { .rows = NULL };
     const char *why = file_parse(&b->file, &saved);
     if (why != NULL)
-        sim_fail(b->sim, "snapshots: one is no good: %s", why);
+        sim_fail(b->sim, "snapshots: invalid file: %s", why);
     else if (b->count > 0)
         saved_compare(b->sim, &b->last, &saved);
     free(b->last.rows);
@@ -177,36 +177,36 @@ static void file_take(struct backup *b)
 
 /* ---- transfers ---- */
 
-static void piece_take(struct backup *b, const Etcdserverpb__SnapshotResponse *piece)
+static void chunk_take(struct backup *b, const Etcdserverpb__SnapshotResponse *chunk)
 {
     struct file *file = &b->file;
-    if (piece->snapshot_id != b->id) {
-        b->id = piece->snapshot_id;
+    if (chunk->snapshot_id != b->id) {
+        b->id = chunk->snapshot_id;
         file->size = 0;
     }
-    if (piece->blob.len == 0)
+    if (chunk->blob.len == 0)
         return;
-    if (b->id != 0 && piece->offset != file->size)
-        sim_fail(b->sim, "snapshots: a piece begins at %llu, after %zu bytes",
-                 (unsigned long long)piece->offset, file->size);
-    file->bytes = realloc(file->bytes, file->size + piece->blob.len);
+    if (b->id != 0 && chunk->offset != file->size)
+        sim_fail(b->sim, "snapshots: chunk at offset %llu, but %zu bytes were received",
+                 (unsigned long long)chunk->offset, file->size);
+    file->bytes = realloc(file->bytes, file->size + chunk->blob.len);
     ASSERT(file->bytes != NULL);
-    memcpy(file->bytes + file->size, piece->blob.data, piece->blob.len);
-    file->size += piece->blob.len;
+    memcpy(file->bytes + file->size, chunk->blob.data, chunk->blob.len);
+    file->size += chunk->blob.len;
 }
 
-static void on_piece(void *owner, struct slice bytes)
+static void on_chunk(void *owner, struct slice bytes)
 {
-    Etcdserverpb__SnapshotResponse *piece =
+    Etcdserverpb__SnapshotResponse *chunk =
         etcdserverpb__snapshot_response__unpack(NULL, bytes.size, bytes.data);
-    ASSERT(piece != NULL);
-    piece_take(owner, piece);
-    etcdserverpb__snapshot_response__free_unpacked(piece, NULL);
+    ASSERT(chunk != NULL);
+    chunk_take(owner, chunk);
+    etcdserverpb__snapshot_response__free_unpacked(chunk, NULL);
 }
 
 static void wait_begin(struct backup *b)
 {
-    uint64_t pause_ms = 1 + prng_below(&b->chance, PAUSE_MAX_MS);
+    uint64_t pause_ms = 1 + prng_below(&b->rng, PAUSE_MAX_MS);
     ASSERT(io_timer_set(b->io, &b->timer, io_now_ms(b->io) + pause_ms));
 }
 
@@ -214,9 +214,9 @@ static void on_done(void *owner, struct sim_call *call)
 {
     struct backup *b = owner;
     b->is_busy = false;
-    if (call->outcome == SIM_ANSWERED && call->status == GRPC_OK)
+    if (call->outcome == SIM_RESPONDED && call->status == GRPC_OK)
         file_take(b);
-    if (call->outcome == SIM_ANSWERED)
+    if (call->outcome == SIM_RESPONDED)
         b->id = 0; /* the transfer is over, whether or not it succeeded */
     if (!b->is_stopping)
         wait_begin(b);
@@ -230,12 +230,12 @@ static void on_timer(void *owner)
     if (b->id == 0)
         b->file.size = 0;
     Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
-    request.is_resumable = prng_below(&b->chance, 2) == 0;
+    request.is_resumable = prng_below(&b->rng, 2) == 0;
     request.resume_id = b->id;
     request.resume_offset = b->file.size;
     ASSERT(protobuf_c_message_get_packed_size(&request.base) <= sizeof b->request);
     b->call.path = "/etcdserverpb.Maintenance/Snapshot";
-    b->call.message = on_piece;
+    b->call.message = on_chunk;
     b->call.request = slice_of(b->request, protobuf_c_message_pack(&request.base, b->request));
     b->call.timeout_ms = TIMEOUT_MS;
     b->call.done = on_done;
@@ -246,7 +246,7 @@ static void on_timer(void *owner)
         wait_begin(b);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct backup *backup_open(struct sim *sim, const struct io_addr *endpoints, size_t endpoint_count)
 {
@@ -254,12 +254,12 @@ struct backup *backup_open(struct sim *sim, const struct io_addr *endpoints, siz
     ASSERT(b != NULL);
     b->sim = sim;
     b->io = sim_host_io(&sim->hosts[sim->options.node_count]);
-    b->chance = sim_chance(sim, SIM_CHANCE_BACKUP, 0, 0);
+    b->rng = sim_rng(sim, SIM_RNG_BACKUP, 0, 0);
     b->client = sim_client_open(&(struct sim_client_options){
         .io = b->io,
         .endpoints = endpoints,
         .endpoint_count = endpoint_count,
-        .endpoint_first = (size_t)prng_below(&b->chance, endpoint_count),
+        .endpoint_first = (size_t)prng_below(&b->rng, endpoint_count),
         .connect_timeout_ms = 1000,
         .pause_min_ms = 50,
         .pause_max_ms = 1000,

@@ -13,8 +13,8 @@ enum {
     TERMS_MAX = 1 << 20,
     COMPLETENESS_ENTRIES = 256,
     MEMTABLES = 3,                  /* one active, two frozen */
-    MEMTABLE_SLACK_BYTES = 8 << 20, /* the writes of a turn and whole chunks are added to the cap */
-    TURNS_BETWEEN_WALKS = 1024,     /* raft_check_invariants walks over the whole window */
+    MEMTABLE_SLACK_BYTES = 8 << 20, /* one turn's writes and chunk rounding may exceed the cap */
+    TURNS_BETWEEN_WALKS = 1024,     /* raft_check_invariants scans the whole window */
 };
 
 struct sim_check *sim_check_new(struct sim *sim)
@@ -54,17 +54,16 @@ uint64_t sim_check_applied(const struct sim *sim)
     return check_timeline_newest(sim->check)->log_count;
 }
 
-/* ---- one leader a term, who has everything ---- */
+/* ---- election safety and leader completeness ---- */
 
-/* A leader that is elected late, after others were elected in a later term, need not have the
- * entries that the leader of the later term committed. A cluster that takes over is judged when it
- * has committed something (check_timeline_fork). */
+/* Checks that a new leader has the committed entries. A cluster created by a failover is checked
+ * only once it has committed something (check_timeline_fork). */
 static void check_completeness(struct sim_host *h, const struct node_window *node)
 {
     const struct check_timeline *timeline = check_timeline_of(h->sim->check, node->status.term);
     uint64_t index = era_of(node->status.term) > timeline->era ? 0 : timeline->log_count;
-    /* Votes may arrive so late that a later term already has had a leader, which has committed
-     * entries. The late leader need not have those, and it can commit nothing. */
+    /* Votes may arrive so late that the leader of a later term has already committed entries. The
+     * stale leader need not have those, and cannot commit anything itself. */
     while (index > 0 && timeline->log[index - 1].by >= node->status.term)
         index--;
     uint64_t stop = index > COMPLETENESS_ENTRIES ? index - COMPLETENESS_ENTRIES : 0;
@@ -81,7 +80,7 @@ static void check_completeness(struct sim_host *h, const struct node_window *nod
         if (term != 0 && term != timeline->log[index - 1].term)
             sim_fail(h->sim,
                      "leader completeness: %s leads term %" PRIu64 " with term %" PRIu64
-                     " at %" PRIu64 ", applied was term %" PRIu64,
+                     " at index %" PRIu64 ", but the applied entry has term %" PRIu64 PRIu64,
                      h->name, node->status.term, term, index, timeline->log[index - 1].term);
     }
 }
@@ -101,7 +100,7 @@ static void check_leader(struct sim_host *h, const struct node_window *node)
     }
 }
 
-/* ---- the same entries, the same state ---- */
+/* ---- state machine safety ---- */
 
 static void check_state(struct sim_host *h, struct raft_pos at, uint64_t hash)
 {
@@ -112,10 +111,10 @@ static void check_state(struct sim_host *h, struct raft_pos at, uint64_t hash)
     if (known->hash == 0)
         known->hash = hash;
     else if (known->hash != hash)
-        sim_fail(h->sim, "state machines differ: %s at %" PRIu64, h->name, at.index);
+        sim_fail(h->sim, "state machines diverged: %s at index %" PRIu64 PRIu64, h->name, at.index);
 }
 
-/* The first member that applies an entry decides what it is. */
+/* Records an entry that is applied for the first time, as the reference for all other members. */
 static void entry_take(struct sim_host *h, const struct node_window *node,
                        struct check_timeline *timeline, const struct raft_entry *entry)
 {
@@ -141,8 +140,8 @@ static void check_entry(struct sim_host *h, const struct node_window *node, uint
     if (!entry && index <= check_timeline_of(check, node->state->applied.term)->log_count)
         return; /* a snapshot covers this index */
     if (!entry) {
-        sim_fail(h->sim, "%s has applied %" PRIu64 ", which left its memory at once", h->name,
-                 index);
+        sim_fail(h->sim, "%s applied entry %" PRIu64 ", but has already dropped it from memory",
+                 h->name, index);
         return;
     }
     struct check_timeline *timeline = check_timeline_of(check, entry->pos.term);
@@ -152,14 +151,15 @@ static void check_entry(struct sim_host *h, const struct node_window *node, uint
         const struct applied *known = check_timeline_at(timeline, index);
         if (known->term != entry->pos.term || known->sum != checksum(entry->bytes, 0))
             sim_fail(h->sim,
-                     "%s applied another entry at %" PRIu64 ": term %" PRIu64
-                     ", it was term %" PRIu64,
+                     "%s applied a different entry at index %" PRIu64 ": term %" PRIu64
+                     ", expected term %" PRIu64 PRIu64,
                      h->name, index, entry->pos.term, known->term);
     } else if (index == timeline->log_count + 1) {
         entry_take(h, node, timeline, entry);
     } else {
-        sim_fail(h->sim, "%s applied %" PRIu64 " where nobody had applied %" PRIu64, h->name, index,
-                 timeline->log_count + 1);
+        sim_fail(h->sim,
+                 "%s applied entry %" PRIu64 " before any member applied entry %" PRIu64 PRIu64,
+                 h->name, index, timeline->log_count + 1);
         return;
     }
     struct raft_state_hash seen = node->hashes[index % node->hash_count];
@@ -175,30 +175,30 @@ static void check_progress(struct sim_host *h, const struct node_window *node, s
         struct machine_state published = machine_state_of(store_published(node->store));
         v->applied = published.applied.index;
         if (v->applied > check_timeline_of(h->sim->check, published.applied.term)->log_count)
-            sim_fail(h->sim, "%s starts with %" PRIu64 ", which nobody had applied", h->name,
-                     v->applied);
+            sim_fail(h->sim, "%s started at index %" PRIu64 ", which no member has applied",
+                     h->name, v->applied);
         check_state(h, published.applied, machine_state_hash(&published));
     } else if (commit < v->commit || state->applied.index < v->applied ||
                state->revision < v->revision || node->status.term < v->term) {
         sim_fail(h->sim,
-                 "%s falls back: term %" PRIu64 " commit %" PRIu64 " applied %" PRIu64
-                 " revision %" PRId64,
+                 "%s moved backwards: term %" PRIu64 " commit %" PRIu64 " applied %" PRIu64
+                 " revision %" PRId64 PRId64,
                  h->name, node->status.term, commit, state->applied.index, state->revision);
     }
     for (uint64_t i = v->applied + 1; i <= state->applied.index && !h->sim->has_failed; i++)
         check_entry(h, node, i);
-    /* A node that met damage stays in the middle of an entry. */
+    /* A node that has hit damaged data may have stopped in the middle of an entry. */
     if (!node->has_failed)
         check_state(h, state->applied, machine_state_hash(state));
     if (state->applied.index > commit)
-        sim_fail(h->sim, "%s has applied %" PRIu64 " of %" PRIu64 " committed", h->name,
+        sim_fail(h->sim, "%s applied index %" PRIu64 ", but its commit index is %" PRIu64, h->name,
                  state->applied.index, commit);
     v->commit = commit;
     v->applied = state->applied.index;
     v->revision = state->revision;
 }
 
-/* I8: everything that has a cap stays below it, whatever waits for whom. */
+/* Checks that every bounded resource stays within its cap, no matter what is blocked (I8). */
 static void check_bounds(struct sim_host *h, const struct node_window *node)
 {
     const struct node_options *o = node->options;
@@ -210,23 +210,24 @@ static void check_bounds(struct sim_host *h, const struct node_window *node)
     if (journal.segments_in_use > o->journal_segment_count_max)
         sim_fail(h->sim, "%s uses %u journal segments", h->name, journal.segments_in_use);
     if (waiting.writes > o->requests_max || waiting.reads > o->requests_max)
-        sim_fail(h->sim, "%s has more requests than its cap", h->name);
+        sim_fail(h->sim, "%s has exceeded its request limit", h->name);
 }
 
-/* Data that the next start finds damaged, or that a repair has covered, counts as whole again. A
- * standby that was ahead of the cluster that it joins repairs itself, too (server/cluster/force.c).
- */
-static void review_hurt(struct sim_host *h, const struct node_window *node)
+/* Marks a host as intact once a restart or a repair has dealt with its damage. The only legitimate
+ * repair without damage is that of a standby that was ahead of the cluster it joins
+ * (server/cluster/force.c). */
+static void review_damage(struct sim_host *h, const struct node_window *node)
 {
-    bool heals = h->hurt == HURT_JOURNAL || h->hurt == HURT_STORE || h->hurt == HURT_VOTE;
+    bool heals =
+        h->damage == DAMAGE_JOURNAL || h->damage == DAMAGE_STORE || h->damage == DAMAGE_VOTE;
     if (raft_awaits_repair(node->raft)) {
         if (!heals && !h->changes_role)
-            sim_fail(h->sim, "%s repairs what nothing has damaged", h->name);
+            sim_fail(h->sim, "%s is repairing data that was not damaged", h->name);
         h->was_repairing = heals;
-    } else if (heals && (h->was_repairing || h->hurt != HURT_STORE) && !node->is_marked) {
-        sim_trace_line(h->sim, "%s is whole again%s", h->name,
+    } else if (heals && (h->was_repairing || h->damage != DAMAGE_STORE) && !node->is_marked) {
+        sim_trace_line(h->sim, "%s is intact again%s", h->name,
                        h->was_repairing ? ", repaired" : "");
-        h->hurt = HURT_NOT;
+        h->damage = DAMAGE_NONE;
         h->was_repairing = false;
     }
 }
@@ -243,24 +244,24 @@ void sim_check_turn(struct sim_host *h)
         struct raft_config initial = membership_to_raft_config(node->membership);
         check_config_learn(h->sim->check, timeline, &initial);
     }
-    h->had_voice |= node->may_vote;
+    h->could_vote |= node->may_vote;
     check_promises(h, node, !v->is_known);
     check_auth_state(h, node, !v->is_known);
-    review_hurt(h, node);
+    review_damage(h, node);
     if (node->status.role == RAFT_LEADER)
         check_leader(h, node);
-    bool is_news = !v->is_known || v->role != node->status.role || v->term != node->status.term;
+    bool has_changed = !v->is_known || v->role != node->status.role || v->term != node->status.term;
     check_progress(h, node, v);
     check_changes(h, node);
     sim_promise_turn(&h->sim->check->promises[h->index], h, node);
     v->role = node->status.role;
     v->term = node->status.term;
     v->is_known = true;
-    if (is_news)
+    if (has_changed)
         sim_trace_line(h->sim, "%s: term %" PRIu64 " leader %" PRIx64, h->name, v->term,
                        node->status.leader);
     if (node->is_corrupt && !h->sim->may_differ)
-        sim_fail(h->sim, "%s finds its state different from another's", h->name);
+        sim_fail(h->sim, "%s reports a state hash mismatch", h->name);
     if (++v->turns % TURNS_BETWEEN_WALKS != 0)
         return;
     raft_check_invariants(node->raft);
@@ -295,7 +296,7 @@ bool sim_check_has_converged(const struct sim *sim)
     return leader != 0;
 }
 
-/* ---- what the store holds in the end ---- */
+/* ---- final store contents ---- */
 
 static bool hash_of(const struct node_window *node, uint64_t *ret_hash)
 {
@@ -327,8 +328,8 @@ static enum kv_err walk_count(struct kv_view *view, const struct kv_range *range
     return err;
 }
 
-/* Compares the counts that clients are told, on the loop and by a job, with what there is: now, and
- * as long ago as clients can ask for. */
+/* Compares the key counts reported to clients, both on the event loop and by a job, with a full
+ * scan, at the current revision and at the compaction revision. */
 static bool counts_agree(const struct node_window *node)
 {
     const struct machine_state *state = node->state;
@@ -360,10 +361,10 @@ void sim_check_find_damage(struct sim *sim)
         const struct node_window *node = sim_host_window(h);
         uint64_t hash;
         struct error error;
-        if (h->hurt != HURT_STORE || !node ||
+        if (h->damage != DAMAGE_STORE || !node ||
             (hash_of(node, &hash) && counts_agree(node) && counts_are_right(node->store, &error)))
             continue;
-        sim_trace_line(sim, "%s is found to be damaged", h->name);
+        sim_trace_line(sim, "%s detects damage in its store", h->name);
         h->was_repairing = true; /* treated as a repair */
         struct sim_proc *before = sim_proc_enter(h->proc);
         node_fail_store(sim_host_node(h), node->kv, KV_E_CORRUPT);
@@ -375,7 +376,7 @@ void sim_check_find_damage(struct sim *sim)
 void sim_check_stores(struct sim *sim)
 {
     uint64_t first = 0;
-    int64_t revision = 0; /* standbys are a little behind: only equal revisions are compared */
+    int64_t revision = 0; /* standbys lag slightly, so only equal revisions are compared */
     const struct sim_host *first_host = NULL;
     for (uint32_t i = 0; i < sim->host_count; i++) {
         struct sim_host *h = &sim->hosts[i];
@@ -385,9 +386,9 @@ void sim_check_stores(struct sim *sim)
             continue;
         struct error error;
         if (!counts_are_right(node->store, &error))
-            sim_fail(sim, "%s has miscounted its keys: %s", h->name, error.message);
+            sim_fail(sim, "%s has stored wrong key counts: %s", h->name, error.message);
         if (!counts_agree(node))
-            sim_fail(sim, "%s answers with a wrong count of its keys", h->name);
+            sim_fail(sim, "%s reports a wrong key count", h->name);
         if (!hash_of(node, &hash))
             sim_fail(sim, "%s cannot read its store", h->name);
         else if (first_host && hash != first &&

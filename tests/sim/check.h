@@ -1,12 +1,15 @@
-/* check.h: checks what must hold for all nodes together, whatever happened, after each turn.
+/* check.h: checks the cluster-wide invariants after every turn.
  *
- * The world keeps the log of everything that any node ever applied, and compares the nodes with it.
- * There is one leader per term (Raft figure 3, election safety). The entry applied at an index is
- * the same everywhere and leaves the same state (log matching, state machine safety, I5). A new
- * leader has all of the log (leader completeness), so no acknowledged write is lost. Commit and
- * applied indexes and the revision only grow within a life. What a member has promised others
- * survives its life (check_promise.h). Elections and commits have the majorities that they need
- * (check_quorum.c). No member authorises with outdated users after a start (check_auth.c). */
+ * The simulator records every entry that any node has applied, and compares each node with that
+ * log:
+ * - There is at most one leader per term (Raft figure 3, election safety).
+ * - The entry applied at an index, and the resulting state, are the same everywhere (log matching,
+ *   state machine safety, I5).
+ * - A new leader has the whole log (leader completeness), so no acknowledged write is lost.
+ * - The commit index, applied index and revision never decrease while a process runs.
+ * - A member's votes and acknowledgements survive a restart (check_promise.h).
+ * - Elections and commits have a quorum (check_quorum.c).
+ * - No member authorises requests with stale users after a restart (check_auth.c). */
 #ifndef TESTS_SIM_CHECK_H
 #define TESTS_SIM_CHECK_H
 
@@ -17,7 +20,7 @@
 struct sim_check *sim_check_new(struct sim *sim);
 void sim_check_free(struct sim_check *check);
 
-/* The members according to the newest applied entry; none: nothing was seen yet. */
+/* Returns the configuration as of the newest applied entry. It is empty until one is seen. */
 const struct raft_config *sim_check_config(const struct sim *sim);
 bool sim_check_is_member(const struct sim *sim, uint64_t id);
 bool sim_check_was_removed(const struct sim *sim, uint64_t id);
@@ -26,24 +29,24 @@ void sim_check_on_start(struct sim_host *h);
 void sim_check_turn(struct sim_host *h);
 void sim_check_on_end(struct sim_host *h);
 
-/* Since when the newest cluster has an entry that this node lacks; UINT64_MAX: the node has others.
- */
+/* Returns how long the node has been missing an entry of the newest cluster, or UINT64_MAX if its
+ * log has diverged. */
 struct node_window;
 uint64_t sim_check_lag_us(const struct sim *sim, const struct node_window *node);
 
-/* All running members are at the same index, with one leader. */
+/* Returns true if all running members are at the same index and follow the same leader. */
 bool sim_check_has_converged(const struct sim *sim);
 
-/* For damage of a store that nobody has noticed yet: reads all of each store now. */
+/* Scans the stores to expose damage that no member has noticed yet. */
 void sim_check_find_damage(struct sim *sim);
 
-/* Called after sim_check_find_damage: every record of each store and its memtables, old revisions
- * included, is the same. */
+/* Checks that all stores and their memtables hold the same records, including old revisions. Call
+ * sim_check_find_damage first. */
 void sim_check_stores(struct sim *sim);
 
-/* ---- what watches must show ---- */
+/* ---- changes that watchers must receive ---- */
 
-/* A change of a key, as the first member that applied it recorded it. */
+/* A change to a key, as recorded by the first member to apply it. */
 struct sim_change {
     struct slice key;
     struct kv_revision mod;
@@ -61,11 +64,10 @@ struct sim_changes {
 
 const struct sim_changes *sim_check_changes(const struct sim *sim);
 
-/* The next cluster that takes over from the present one need not have what is behind this entry.
- * Without this call it has to have everything. */
+/* Allows the next failover to lose the entries after `kept_index`. By default it may lose none. */
 void sim_check_may_lose(struct sim *sim, uint64_t kept_index);
 
-/* The number of entries that any member of the newest cluster has applied. */
+/* Returns the highest index that any member of the newest cluster has applied. */
 uint64_t sim_check_applied(const struct sim *sim);
 
 #endif

@@ -1,6 +1,6 @@
-/* A member never authorises requests with users and roles that are older than those that it has
- * enforced before, or, after it starts blank or damaged, than those that any member had enforced
- * by then (server/node/auth_state.h). */
+/* Checks that a member never authorises requests with users and roles older than those it has
+ * already enforced. A member that starts blank or damaged must reach the newest state that any
+ * member had enforced by then (server/node/auth_state.h). */
 #include <inttypes.h>
 
 #include "server/keyspace/users.h"

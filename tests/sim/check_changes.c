@@ -1,4 +1,4 @@
-/* Records every change of every key when the first member has applied it. */
+/* Records every change to every key as soon as the first member applies it. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -34,7 +34,7 @@ void check_changes(struct sim_host *h, const struct node_window *node)
     if (state->compact_revision > c->compact_revision)
         c->compact_revision = state->compact_revision;
     if (state->revision <= c->revision || kv_view_open(node->kv, &view) != KV_OK)
-        return; /* all views are taken: the next turn does it */
+        return; /* no view is free; retry in the next turn */
     struct arena arena;
     struct kv_changes changes;
     struct kv_record record;

@@ -10,27 +10,27 @@
 
 enum {
     CHECK_MEMBERS_MAX = 128, /* per run, removed members included */
-    CHECK_VOTES = 16,        /* the newest votes of a member */
-    CHECK_TIMELINES_MAX = 8, /* of histories */
+    CHECK_VOTES = 16,        /* most recent votes kept per member */
+    CHECK_TIMELINES_MAX = 8, /* per run */
 };
 
-/* One index of a log that its members share. */
+/* The reference record for one log index. */
 struct applied {
     uint64_t term;
-    uint64_t sum;   /* of the entry's bytes */
-    uint64_t hash;  /* the state after the entry; 0: no member's was seen */
-    uint64_t by;    /* the term in which it was first applied: committed in that term or before */
-    uint64_t at_us; /* when that was */
+    uint64_t sum;   /* checksum of the entry's bytes */
+    uint64_t hash;  /* state hash after the entry; 0: not seen yet */
+    uint64_t by;    /* term in which it was first applied; it was committed no later */
+    uint64_t at_us; /* when it was first applied */
 };
 
-/* One history. The next one forks off it where another cluster takes over: up to there it is a
- * copy. Terms tell whose an entry is (server/members/era.h). */
+/* One history of the log. A failover forks a new timeline, which starts as a copy of its parent up
+ * to the fork point. An entry's term identifies its timeline (server/members/era.h). */
 struct check_timeline {
     uint64_t era;
     struct applied *log;
     uint64_t log_count;
     uint64_t log_capacity;
-    struct raft_config config; /* as of log_count; without members: not seen yet */
+    struct raft_config config; /* as of log_count; empty: not seen yet */
 };
 
 struct node_view {
@@ -43,13 +43,13 @@ struct node_view {
     uint32_t turns;
 };
 
-/* What a member has promised, over all its lives. */
+/* A member's votes and durable entries, across restarts. */
 struct check_member {
     uint64_t id;
-    uint64_t *terms; /* of the entries that it held durably while it was whole; 0: none seen */
+    uint64_t *terms; /* terms of the entries that it held durably while intact; 0: none seen */
     uint64_t terms_capacity;
-    uint64_t base;  /* everything up to it is held, by a snapshot */
-    uint64_t up_to; /* in this life */
+    uint64_t base;  /* entries up to here are covered by a snapshot */
+    uint64_t up_to; /* last index recorded since the process started */
     struct {
         uint64_t term;
         uint64_t vote;
@@ -57,9 +57,9 @@ struct check_member {
     uint32_t vote_count;
 };
 
-/* The oldest users and roles that a host may authorise with. */
+/* The oldest auth state with which a host may authorise requests. */
 struct check_auth_floor {
-    uint64_t member_id; /* as which it last did; 0: never */
+    uint64_t member_id; /* the ID under which it last did so; 0: never */
     uint64_t epoch;
     bool was_standby;
 };
@@ -69,7 +69,7 @@ struct sim_check {
     struct map leaders;                                   /* term -> host index + 1 */
     struct check_timeline timelines[CHECK_TIMELINES_MAX]; /* oldest first */
     uint32_t timeline_count;                              /* > 0 */
-    uint64_t kept_index; /* a cluster that takes over has to have the log up to here */
+    uint64_t kept_index; /* a failover must preserve the log up to here */
     struct node_view nodes[SIM_DAEMONS_MAX];
     struct sim_promise promises[SIM_DAEMONS_MAX];
     struct sim_changes changes;
@@ -79,14 +79,14 @@ struct sim_check {
     struct check_auth_floor auth_floors[SIM_DAEMONS_MAX];
 };
 
-/* check_auth.c; is_first: the first turn of a process */
+/* check_auth.c. `is_first` is true in the first turn of a process. */
 void check_auth_state(struct sim_host *h, const struct node_window *node, bool is_first);
 
 /* check_timeline.c */
 struct check_timeline *check_timeline_newest(struct sim_check *check);
 struct check_timeline *check_timeline_of(struct sim_check *check, uint64_t term);
 struct applied *check_timeline_at(struct check_timeline *timeline, uint64_t index);
-/* An entry of this term is the first one in its era. */
+/* Forks a new timeline. `first` is the first entry of its era. */
 struct check_timeline *check_timeline_fork(struct sim_host *h, struct raft_pos first);
 void check_timelines_done(struct sim_check *check);
 

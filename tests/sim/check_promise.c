@@ -7,17 +7,17 @@
 #include "server/node/inspect.h"
 #include "tests/sim/host.h"
 
-/* ---- what it tells ---- */
+/* ---- when a promise is made ---- */
 
-static bool has_told_vote(const struct raft *r)
+static bool has_sent_vote(const struct raft *r)
 {
     if (r->vote == r->options.id)
         return r->has_requested_votes;
     return r->vote != 0 && r->pending_vote == 0;
 }
 
-/* Returns the acknowledged index; 0: nothing was acknowledged in this term. */
-static uint64_t told_match(const struct raft *r)
+/* Returns the acknowledged index, or 0 if nothing was acknowledged in this term. */
+static uint64_t acked_match(const struct raft *r)
 {
     if (r->role != RAFT_LEADER)
         return r->acked;
@@ -27,10 +27,10 @@ static uint64_t told_match(const struct raft *r)
 
 static void note_vote(struct sim_promise *promise, struct sim_host *h, const struct raft *r)
 {
-    if (!has_told_vote(r))
+    if (!has_sent_vote(r))
         return;
     if (r->hard_seq > r->seq_durable)
-        sim_fail(h->sim, "promises: %s tells its vote in term %" PRIu64 " before it is durable",
+        sim_fail(h->sim, "promises: %s sent its vote in term %" PRIu64 " before it was durable",
                  h->name, r->term);
     promise->term = r->term;
     promise->vote = r->vote;
@@ -41,10 +41,10 @@ static void note_match(struct sim_promise *promise, struct sim_host *h, const st
     uint64_t term;
     if (promise->acked.index > 0 && promise->acked.index >= r->log.start.index &&
         (!raft_log_term(&r->log, promise->acked.index, &term) || term != promise->acked.term))
-        promise->acked = (struct raft_pos){ 0 }; /* a later leader had another entry there */
-    uint64_t match = told_match(r);
+        promise->acked = (struct raft_pos){ 0 }; /* overwritten by a later leader */
+    uint64_t match = acked_match(r);
     if (match > r->log.durable)
-        sim_fail(h->sim, "promises: %s acknowledges %" PRIu64 ", and %" PRIu64 " is durable",
+        sim_fail(h->sim, "promises: %s acknowledged %" PRIu64 ", but only %" PRIu64 " is durable",
                  h->name, match, r->log.durable);
     if (match > promise->acked.index && raft_log_term(&r->log, match, &term))
         promise->acked = (struct raft_pos){ .term = term, .index = match };
@@ -62,7 +62,7 @@ void sim_promise_turn(struct sim_promise *promise, struct sim_host *h,
         note_match(promise, h, r);
 }
 
-/* ---- what it still knows ---- */
+/* ---- after a restart ---- */
 
 void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
                           const struct node_window *node)
@@ -73,11 +73,11 @@ void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
         return;
     }
     if (!node_forming_is_over(node->node))
-        return; /* a blank disk: it may not vote, whatever it has lost */
+        return; /* a member with a blank disk cannot vote, so any loss is harmless */
     if (r->term < promise->term || (r->term == promise->term && r->vote != promise->vote))
         sim_fail(h->sim,
-                 "promises: %s voted for %" PRIx64 " in term %" PRIu64 ", and starts with %" PRIx64
-                 " in term %" PRIu64,
+                 "promises: %s voted for %" PRIx64 " in term %" PRIu64
+                 ", but restarted with vote %" PRIx64 " in term %" PRIu64 PRIu64,
                  h->name, promise->vote, promise->term, r->vote, r->term);
     uint64_t index = promise->acked.index;
     uint64_t term;
@@ -85,7 +85,7 @@ void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
         promise->acked = (struct raft_pos){ 0 };
     else if (index > 0 && (!raft_log_term(&r->log, index, &term) || term != promise->acked.term))
         sim_fail(h->sim,
-                 "promises: %s had acknowledged %" PRIu64 " of term %" PRIu64
-                 ", and starts with a log up to %" PRIu64,
+                 "promises: %s acknowledged %" PRIu64 " of term %" PRIu64
+                 ", but restarted with a log up to %" PRIu64 PRIu64,
                  h->name, index, promise->acked.term, r->log.last.index);
 }

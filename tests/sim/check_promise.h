@@ -1,11 +1,10 @@
-/* check_promise.h: checks that what a member has told others is on its disk (I1, I7).
+/* check_promise.h: checks that everything a member has promised to others is on its disk (I1, I7).
  *
- * This covers its votes, and how much of the log it has acknowledged or, as a leader, counted of
- * its own. It is checked twice: when the member tells it, against what the core knows to be
- * durable; and at the member's next start, whatever ended its last life, against what it found on
- * its disk. Entries that a later leader has overwritten in the meantime are no promise any more.
- * Neither are those that the member says it has lost, while it waits for its repair; a vote remains
- * a promise. */
+ * A promise is a vote, or the part of the log that the member has acknowledged or, as leader, has
+ * counted towards a quorum itself. It is checked twice: against the Raft core's durable state when
+ * it is made, and against the recovered state at the next start, however the process ended. Entries
+ * that a later leader has overwritten are exempt. So are entries that the member reports as lost
+ * while it awaits repair, but its vote is not. */
 #ifndef TESTS_SIM_CHECK_PROMISE_H
 #define TESTS_SIM_CHECK_PROMISE_H
 
@@ -14,9 +13,9 @@
 
 struct node_window;
 
-/* The promises of one host, across its lives. */
+/* The promises of one host, across restarts. */
 struct sim_promise {
-    uint64_t member; /* the member's id: with another disk the record starts anew */
+    uint64_t member; /* member ID; the record is reset when it changes */
     uint64_t term;   /* of the last vote that it sent */
     uint64_t vote;
     struct raft_pos acked;
@@ -26,7 +25,7 @@ struct sim_promise {
 void sim_promise_turn(struct sim_promise *promise, struct sim_host *h,
                       const struct node_window *node);
 
-/* Called when the member has finished its recovery, and before it does anything else. */
+/* Called after the member has finished recovery, before it does anything else. */
 void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
                           const struct node_window *node);
 

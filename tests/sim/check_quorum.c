@@ -1,9 +1,9 @@
-/* Checks from outside which members were counted. An entry that is applied anywhere was durable
- * at a majority of the voters while they were whole, and a leader got the votes of a majority. A
- * member that awaits its repair (I7) promises nothing.
+/* Verifies quorums independently of the Raft core. Every applied entry must have been durable on a
+ * majority of voters while they were intact, and every leader must have won a majority of the
+ * votes. A member that awaits repair (I7) does not count.
  *
- * A promise remains one: what a member held and then lost by damage may have been counted
- * before. */
+ * Past promises remain valid: an entry that a member later lost to damage may already have been
+ * counted. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -64,7 +64,7 @@ bool sim_check_is_member(const struct sim *sim, uint64_t id)
     return is_in(sim_check_config(sim), id);
 }
 
-/* True also for a process that the world knows only by its id. */
+/* Returns true if the ID has ever been seen, in a configuration or as a running process. */
 static bool was_member(const struct sim_check *check, uint64_t id)
 {
     for (uint32_t i = 0; i < check->member_count; i++) {
@@ -83,8 +83,8 @@ bool sim_check_was_removed(const struct sim *sim, uint64_t id)
 
 typedef bool promised_fn(const struct check_member *m, uint64_t a, uint64_t b);
 
-static bool half_has(struct sim_check *check, const struct raft_config *config, unsigned role,
-                     promised_fn *promised, uint64_t a, uint64_t b)
+static bool voter_set_has(struct sim_check *check, const struct raft_config *config, unsigned role,
+                          promised_fn *promised, uint64_t a, uint64_t b)
 {
     uint32_t voters = 0;
     uint32_t count = 0;
@@ -101,8 +101,8 @@ static bool half_has(struct sim_check *check, const struct raft_config *config, 
 static bool majority_has(struct sim_check *check, const struct raft_config *config,
                          promised_fn *promised, uint64_t a, uint64_t b)
 {
-    return half_has(check, config, RAFT_VOTER, promised, a, b) &&
-           half_has(check, config, RAFT_VOTER_OUTGOING, promised, a, b);
+    return voter_set_has(check, config, RAFT_VOTER, promised, a, b) &&
+           voter_set_has(check, config, RAFT_VOTER_OUTGOING, promised, a, b);
 }
 
 static bool has_held(const struct check_member *m, uint64_t index, uint64_t term)
@@ -119,7 +119,7 @@ static bool has_voted(const struct check_member *m, uint64_t term, uint64_t vote
     return false;
 }
 
-/* Checks by the committed members, or by those that some leader may already have used. */
+/* Accepts a quorum of the committed configuration, or of one that a leader may already be using. */
 void check_commit(struct sim_host *h, const struct check_timeline *timeline, struct raft_pos pos)
 {
     struct sim *sim = h->sim;
@@ -137,8 +137,8 @@ void check_commit(struct sim_host *h, const struct check_timeline *timeline, str
             return;
     }
     sim_fail(sim,
-             "%s applies %" PRIu64 " of term %" PRIu64
-             ", which no majority of whole voters has held durably",
+             "%s applied entry %" PRIu64 " of term %" PRIu64
+             ", which was never durable on a majority of intact voters",
              h->name, pos.index, pos.term);
 }
 
@@ -147,12 +147,13 @@ void check_election(struct sim_host *h, const struct node_window *node)
     uint64_t term = node->status.term;
     struct raft_config config = raft_config_in_force(node->raft).config;
     if (raft_awaits_repair(node->raft))
-        sim_fail(h->sim, "%s leads term %" PRIu64 " and awaits its repair", h->name, term);
+        sim_fail(h->sim, "%s leads term %" PRIu64 " while it awaits repair", h->name, term);
     else if (!majority_has(h->sim->check, &config, has_voted, term, node->member_id))
-        sim_fail(h->sim, "%s leads term %" PRIu64 " without a majority's votes", h->name, term);
+        sim_fail(h->sim, "%s leads term %" PRIu64 " without a majority of the votes", h->name,
+                 term);
 }
 
-/* ---- what a member promises ---- */
+/* ---- recording votes and durable entries ---- */
 
 static void note_vote(struct sim_host *h, struct check_member *m, const struct raft *r,
                       bool is_first)
@@ -160,12 +161,12 @@ static void note_vote(struct sim_host *h, struct check_member *m, const struct r
     if (r->vote == 0 || has_voted(m, r->term, r->vote))
         return;
     if (r->awaits_repair && !is_first)
-        sim_fail(h->sim, "%s votes in term %" PRIu64 " and awaits its repair", h->name, r->term);
+        sim_fail(h->sim, "%s voted in term %" PRIu64 " while it awaits repair", h->name, r->term);
     m->votes[m->vote_count % CHECK_VOTES].term = r->term;
     m->votes[m->vote_count++ % CHECK_VOTES].vote = r->vote;
 }
 
-static void room_for(struct check_member *m, uint64_t index)
+static void terms_reserve(struct check_member *m, uint64_t index)
 {
     if (index <= m->terms_capacity)
         return;
@@ -192,7 +193,7 @@ void check_promises(struct sim_host *h, const struct node_window *node, bool is_
     uint64_t durable = r->log.durable;
     if (m->up_to > durable)
         m->up_to = durable;
-    room_for(m, durable);
+    terms_reserve(m, durable);
     for (uint64_t i = m->up_to + 1; i <= durable; i++)
         m->terms[i - 1] = raft_term_at(r, i);
     m->up_to = durable;

@@ -1,4 +1,4 @@
-/* Histories of the log, and where one forks off another. */
+/* The checker's timelines: the histories of the log, and their fork points. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -41,12 +41,12 @@ struct check_timeline *check_timeline_fork(struct sim_host *h, struct raft_pos f
     struct check_timeline *parent = check_timeline_newest(check);
     uint64_t fork = first.index - 1;
     uint64_t kept = check->kept_index < parent->log_count ? check->kept_index : parent->log_count;
-    sim_trace_line(h->sim, "another cluster goes on behind %" PRIu64 " of %" PRIu64, fork,
-                   parent->log_count);
+    sim_trace_line(h->sim, "a new cluster continues after entry %" PRIu64 " of %" PRIu64 PRIu64,
+                   fork, parent->log_count);
     if (fork < kept || fork > parent->log_count)
         sim_fail(h->sim,
-                 "take-over: %s is of a cluster that begins behind %" PRIu64 ", but %" PRIu64
-                 " was to be kept, of %" PRIu64,
+                 "failover: the cluster of %s forked after entry %" PRIu64
+                 ", but had to keep %" PRIu64 " of %" PRIu64 " entries" PRIu64,
                  h->name, fork, kept, parent->log_count);
     if (h->sim->lessees)
         sim_lessees_on_fork(h->sim->lessees, fork);

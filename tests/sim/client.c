@@ -8,14 +8,14 @@
 #include "rpc/http/grpc_codec.h"
 #include "tests/sim/client_internal.h"
 
-/* ---- the ends of calls ---- */
+/* ---- call completion ---- */
 
 void sim_call_finish(struct sim_call *call, enum sim_outcome outcome)
 {
     struct sim_client *c = call->client;
     io_timer_cancel(c->options.io, &call->timer);
     call->outcome = outcome;
-    if (outcome != SIM_ANSWERED)
+    if (outcome != SIM_RESPONDED)
         call->status = GRPC_UNAVAILABLE;
     if (call->status != GRPC_OK)
         call->response = slice_of(NULL, 0);
@@ -31,7 +31,7 @@ static void finish_all(struct list *calls)
     }
 }
 
-/* The callbacks may begin calls and close the client. */
+/* Runs the callbacks of finished calls. They may start new calls and close the client. */
 static void tell_finished(struct sim_client *c)
 {
     struct list *node;
@@ -77,7 +77,7 @@ static void on_sent(void *owner, int32_t result)
     flush(c);
 }
 
-/* While a send is in flight, nghttp2 gathers the next batch. */
+/* Sends pending output. While a send is in flight, nghttp2 accumulates the next batch. */
 static void flush(struct sim_client *c)
 {
     if (c->state != SIM_UP || c->sending || c->in_bytes || c->broken)
@@ -111,7 +111,7 @@ static void client_free(struct sim_client *c)
         fn(owner);
 }
 
-/* The socket is closed, or there was none. */
+/* Backs off before the next connection attempt. No socket is open. */
 static void pause_begin(struct sim_client *c)
 {
     c->state = SIM_PAUSING;
@@ -148,7 +148,7 @@ static void ending_check(struct sim_client *c)
     pause_begin(c);
 }
 
-/* The receive has ended, and the connection's calls end with it. */
+/* Fails the connection's calls once its receive operation has ended. */
 static void conn_end(struct sim_client *c)
 {
     io_timer_cancel(c->options.io, &c->timer);
@@ -268,7 +268,7 @@ static void on_timer(void *owner)
     client_free(c);
 }
 
-/* ---- what the caller sees ---- */
+/* ---- public interface ---- */
 
 struct sim_client *sim_client_open(const struct sim_client_options *o)
 {
@@ -296,11 +296,11 @@ static void on_deadline(void *owner)
 {
     struct sim_call *call = owner;
     struct sim_client *c = call->client;
-    bool is_deaf = call->stream_id != 0 && c->received_ms <= call->began_ms;
+    bool is_silent = call->stream_id != 0 && c->received_ms <= call->began_ms;
     if (call->stream_id != 0)
         sim_h2_cancel(c, call);
     sim_call_finish(call, sim_call_is_sent(call) ? SIM_UNKNOWN : SIM_NOT_SENT);
-    if (is_deaf)
+    if (is_silent)
         conn_break(c);
     tell_finished(c);
     flush(c);

@@ -1,16 +1,15 @@
-/* client.h: a gRPC client over struct io: one connection, many calls in flight, virtual time.
+/* client.h: a gRPC client over struct io, with one connection and many concurrent calls.
  *
- * It connects at once, and again after a failure: to the next endpoint, with a pause that doubles
- * after each failed attempt. A call that begins in the meantime waits for the current attempt or
- * the next one, and fails if that fails. A connection is given up when no byte comes during the
- * whole time of a call.
+ * It connects immediately. After a failure it reconnects to the next endpoint, with exponential
+ * backoff. A call started in the meantime waits for the current or next attempt, and fails if that
+ * attempt fails. A connection is dropped if it receives nothing for the entire duration of a call.
  *
- * Owner:    the caller keeps a sim_call and its request until `done` has run. The response stays in
- *           the call until the call is begun again, or until sim_call_done. Endpoints are copied.
- * Lifetime: open .. the `fn` of close. `done` runs exactly once per call, from the loop and never
- *           inside the function that began the call. It may begin calls, on the same sim_call too,
- *           and close the client.
- * Thread:   the loop's.
+ * Owner:    the caller keeps a sim_call and its request until `done` has run. The response is valid
+ *           until the call is reused or passed to sim_call_done. Endpoints are copied.
+ * Lifetime: open .. the `fn` of close. `done` runs exactly once per call, from the event loop and
+ *           never inside sim_client_call. It may start calls, even with the same sim_call, and may
+ *           close the client.
+ * Thread:   the event loop.
  * Bounds:   calls_max in flight and response_bytes_max each; endpoint_count up to
  *           SIM_ENDPOINTS_MAX. One timer per client and one per call. */
 #ifndef TESTS_SIM_CLIENT_H
@@ -25,44 +24,45 @@ enum { SIM_ENDPOINTS_MAX = 16, SIM_CALL_TEXT_BYTES = 160, SIM_CALL_TIMEOUT_BYTES
 struct sim_client;
 struct sim_call;
 
-/* What is known about the result of an ended call. */
+/* What is known about the result of a finished call. */
 enum sim_outcome {
-    SIM_ANSWERED, /* status and text are the server's */
-    SIM_NOT_SENT, /* no server can have acted on it, so it may be sent again */
-    SIM_UNKNOWN,  /* connection lost or deadline passed: it may happen yet */
+    SIM_RESPONDED, /* status and text come from the server */
+    SIM_NOT_SENT,  /* no server can have executed it, so it is safe to retry */
+    SIM_UNKNOWN,   /* connection lost or deadline exceeded; it may still take effect */
 };
 
 typedef void sim_call_fn(void *owner, struct sim_call *call);
 
-/* The caller embeds this struct, zeroed at first, and fills in the first part before each call. */
+/* The caller embeds and zeroes this struct, and fills in the first group of fields before each
+ * call. */
 struct sim_call {
     const char *path;     /* "/etcdserverpb.KV/Put"; static */
     struct slice request; /* the packed message */
-    bool is_framed;       /* request is any number of messages, each behind its gRPC prefix */
-    const char *token;    /* of a user who has logged in; NULL: none */
+    bool is_framed;       /* request holds any number of messages, each with its gRPC prefix */
+    const char *token;    /* auth token; NULL: none */
     uint32_t timeout_ms;  /* > 0 */
     sim_call_fn *done;
     void *owner;
-    /* For a stream: gets each response as it comes; `response` stays empty. NULL: the call has one
-     *               response. It may not begin calls. */
+    /* For streaming calls: receives each message as it arrives, and `response` stays empty. It must
+     * not start calls. NULL for a unary call. */
     void (*message)(void *owner, struct slice message);
 
     /* The result of the call. */
     enum sim_outcome outcome;
-    enum grpc_status status;        /* GRPC_UNAVAILABLE if no server gave one */
-    char text[SIM_CALL_TEXT_BYTES]; /* from the server, as on the wire; cut if too long */
+    enum grpc_status status;        /* GRPC_UNAVAILABLE if no server sent one */
+    char text[SIM_CALL_TEXT_BYTES]; /* grpc-message, undecoded; truncated if too long */
     struct slice response;          /* only with GRPC_OK */
 
-    /* Used by the client. */
+    /* Private to the client. */
     struct sim_client *client;
     struct list link;
     struct timer timer;
     uint64_t began_ms;
-    int32_t stream_id; /* 0: the call waits for a connection */
+    int32_t stream_id; /* 0: waiting for a connection */
     size_t sent_bytes; /* of prefix and request */
     uint8_t prefix[5];
     char timeout_text[SIM_CALL_TIMEOUT_BYTES];
-    int grpc_status; /* -1: none has come */
+    int grpc_status; /* -1: not received yet */
     bool too_large;
     uint8_t *reply;
     size_t reply_size;
@@ -79,26 +79,27 @@ struct sim_client_options {
     uint32_t pause_max_ms;
     uint32_t calls_max;
     uint32_t response_bytes_max;
-    uint32_t window_bytes; /* per stream: how much the server may send ahead; 0: plenty */
+    uint32_t window_bytes; /* per-stream flow control window; 0: a large default */
 };
 
-/* NULL: out of memory, or options out of bounds. */
+/* Returns NULL if memory runs out or the options are out of bounds. */
 struct sim_client *sim_client_open(const struct sim_client_options *options);
 
-/* False: calls_max are in flight, no timer is left, or the client closes. `done` will not run. */
+/* Starts a call. Returns false, and never runs `done`, if calls_max are in flight, no timer is
+ * available or the client is closing. */
 bool sim_client_call(struct sim_client *c, struct sim_call *call) MUST_USE;
 
-/* Ends the calls in flight first, as unknown or not sent. Then `fn` runs and the client is
- * freed. */
+/* Finishes the calls in flight as unknown or not sent, then frees the client and runs `fn`. */
 void sim_client_close(struct sim_client *c, void (*fn)(void *owner), void *owner);
 
-/* Changes to the next endpoint, as if the connection had broken. */
+/* Switches to the next endpoint, as if the connection had failed. */
 void sim_client_move(struct sim_client *c);
 
 bool sim_client_is_up(const struct sim_client *c);
-size_t sim_client_endpoint(const struct sim_client *c);  /* the one in use, or the next to try */
-uint64_t sim_client_session(const struct sim_client *c); /* connections so far, with this one */
-size_t sim_client_calls(const struct sim_client *c);     /* in flight */
+size_t sim_client_endpoint(const struct sim_client *c); /* the one in use, or the next to try */
+/* connections so far, including this one */
+uint64_t sim_client_session(const struct sim_client *c);
+size_t sim_client_calls(const struct sim_client *c); /* in flight */
 
 /* Frees the memory of a call that is not in flight. */
 void sim_call_done(struct sim_call *call);

@@ -6,7 +6,7 @@
 #include "tests/sim/client_internal.h"
 
 enum {
-    STREAM_WINDOW_BYTES = 4 << 20, /* so large that updates are rare */
+    STREAM_WINDOW_BYTES = 4 << 20, /* large enough that window updates are rare */
     CONNECTION_WINDOW_BYTES = 64 << 20,
     REPLY_BYTES_MIN = 256,
     STATUS_DIGITS_MAX = 3,
@@ -24,7 +24,7 @@ static struct sim_call *call_of(nghttp2_session *session, int32_t stream_id)
     return nghttp2_session_get_stream_user_data(session, stream_id);
 }
 
-static ssize_t on_read(nghttp2_session *session, int32_t stream_id, uint8_t *to, size_t room,
+static ssize_t on_read(nghttp2_session *session, int32_t stream_id, uint8_t *to, size_t capacity,
                        uint32_t *flags, nghttp2_data_source *source, void *owner)
 {
     (void)source;
@@ -33,14 +33,14 @@ static ssize_t on_read(nghttp2_session *session, int32_t stream_id, uint8_t *to,
     if (!call)
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* cancelled: its request may be gone */
     size_t filled = 0;
-    while (filled < room && !sim_call_is_sent(call)) {
+    while (filled < capacity && !sim_call_is_sent(call)) {
         bool in_prefix = call->sent_bytes < GRPC_PREFIX_BYTES;
         const uint8_t *from = in_prefix
                                   ? call->prefix + call->sent_bytes
                                   : call->request.data + (call->sent_bytes - GRPC_PREFIX_BYTES);
         size_t end = in_prefix ? GRPC_PREFIX_BYTES : GRPC_PREFIX_BYTES + call->request.size;
         size_t part =
-            end - call->sent_bytes < room - filled ? end - call->sent_bytes : room - filled;
+            end - call->sent_bytes < capacity - filled ? end - call->sent_bytes : capacity - filled;
         memcpy(to + filled, from, part);
         call->sent_bytes += part;
         filled += part;
@@ -50,7 +50,7 @@ static ssize_t on_read(nghttp2_session *session, int32_t stream_id, uint8_t *to,
     return (ssize_t)filled;
 }
 
-/* -1: not a small number. */
+/* Parses a short decimal number. Returns -1 if the text is anything else. */
 static int digits_value(const uint8_t *text, size_t size)
 {
     int value = 0;
@@ -104,8 +104,8 @@ static bool reply_reserve(struct sim_call *call, size_t size)
     return true;
 }
 
-/* Passes on the complete messages at the front of the received bytes. */
-static void reply_hand_over(struct sim_call *call)
+/* Delivers the complete messages at the front of the receive buffer. */
+static void reply_deliver(struct sim_call *call)
 {
     for (;;) {
         struct grpc_prefix prefix = { .count = 0 };
@@ -136,7 +136,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream_id, c
     memcpy(call->reply + call->reply_size, data, size);
     call->reply_size = needed;
     if (call->message)
-        reply_hand_over(call);
+        reply_deliver(call);
     return 0;
 }
 
@@ -149,7 +149,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     return 0;
 }
 
-/* Whether the reply is exactly one complete message. */
+/* Returns true if the reply is exactly one complete message. */
 static bool reply_is_whole(struct sim_call *call)
 {
     if (call->message)
@@ -172,7 +172,7 @@ static int on_stream_close(nghttp2_session *session, int32_t stream_id, uint32_t
     bool has_status = call->grpc_status >= 0 && call->grpc_status <= GRPC_UNAUTHENTICATED;
     if (has_status && !call->too_large && (call->grpc_status != GRPC_OK || reply_is_whole(call))) {
         call->status = (enum grpc_status)call->grpc_status;
-        sim_call_finish(call, SIM_ANSWERED);
+        sim_call_finish(call, SIM_RESPONDED);
     } else if (error == NGHTTP2_REFUSED_STREAM || !sim_call_is_sent(call)) {
         sim_call_finish(call, SIM_NOT_SENT);
     } else {
@@ -280,8 +280,8 @@ bool sim_h2_is_over(const struct sim_client *c)
 void sim_h2_cancel(struct sim_client *c, struct sim_call *call)
 {
     IGNORE(nghttp2_session_set_stream_user_data(c->session, call->stream_id, NULL) != 0,
-           "a stream that is gone knows nothing");
+           "the stream is already gone");
     IGNORE(nghttp2_submit_rst_stream(c->session, NGHTTP2_FLAG_NONE, call->stream_id,
                                      NGHTTP2_CANCEL) != 0,
-           "the server finishes it for nobody then");
+           "the server's response will be discarded");
 }

@@ -7,15 +7,15 @@
 #include "tests/sim/client.h"
 
 enum {
-    SIM_OUT_BYTES = 32 * 1024,                     /* the buffer is filled up to here */
-    SIM_OUT_BYTES_MAX = SIM_OUT_BYTES + 17 * 1024, /* and may exceed it by one frame */
+    SIM_OUT_BYTES = 32 * 1024,                     /* fill target for the output buffer */
+    SIM_OUT_BYTES_MAX = SIM_OUT_BYTES + 17 * 1024, /* one frame may overshoot it */
 };
 
 enum sim_client_state {
-    SIM_PAUSING,    /* until the timer runs */
-    SIM_CONNECTING, /* until the timer runs, at the latest */
+    SIM_PAUSING,    /* until the timer fires */
+    SIM_CONNECTING, /* the timer is the connect timeout */
     SIM_UP,         /* the timer, if set, means that calls have finished */
-    SIM_ENDING,     /* waits for the socket's last operations to complete */
+    SIM_ENDING,     /* waiting for the socket's last operations */
 };
 
 struct sim_client {
@@ -23,13 +23,13 @@ struct sim_client {
     struct io_addr endpoints[SIM_ENDPOINTS_MAX];
     size_t endpoint;
     enum sim_client_state state;
-    uint32_t failures; /* consecutive ones */
+    uint32_t failures; /* consecutive */
     struct timer timer;
     struct io_ref connect_ref;
 
     struct list waiting;  /* calls for the next connection */
     struct list calls;    /* calls on the connection */
-    struct list finished; /* ended calls whose `done` has not run yet */
+    struct list finished; /* finished calls whose `done` has not run yet */
     size_t call_count;    /* on all three lists */
 
     int fd;
@@ -38,9 +38,9 @@ struct sim_client {
     struct io_ref send_ref;
     bool reading;
     bool sending;
-    bool in_bytes; /* nghttp2 handles received bytes: output waits until it is done */
-    bool broken;   /* shut down; the end of the receive will follow */
-    bool goaway;   /* finishes its open calls and takes no new ones */
+    bool in_bytes; /* nghttp2 is processing input; output waits until it returns */
+    bool broken;   /* shut down; the receive operation is about to end */
+    bool goaway;   /* open calls may finish, but no new ones are accepted */
     uint64_t received_ms;
     uint64_t session_count;
     size_t out_size;
@@ -51,25 +51,25 @@ struct sim_client {
     void *closed_owner;
 };
 
-/* False: out of memory. */
+/* Returns false if memory runs out. */
 bool sim_h2_open(struct sim_client *c);
 
-/* Sends the call on a new stream. False: nghttp2 accepts no more. */
+/* Submits the call on a new stream. Returns false if nghttp2 rejects it. */
 bool sim_h2_submit(struct sim_client *c, struct sim_call *call);
 
-/* False: the bytes are not HTTP/2. Ended calls are on c->finished. */
+/* Returns false if the bytes are not valid HTTP/2. Moves finished calls to c->finished. */
 bool sim_h2_receive(struct sim_client *c, struct slice bytes);
 
-/* Fills c->out. False: the session cannot go on. */
+/* Fills c->out. Returns false on a fatal session error. */
 bool sim_h2_fill(struct sim_client *c);
 
-/* The session neither sends nor receives anything any more. */
+/* Returns true if the session has nothing more to send or receive. */
 bool sim_h2_is_over(const struct sim_client *c);
 
-/* Ends the call's stream, which forgets the call. */
+/* Resets the call's stream and detaches the call from it. */
 void sim_h2_cancel(struct sim_client *c, struct sim_call *call);
 
-/* Whether every byte that a server needs to act on the call may have been sent. */
+/* Returns true if the whole request may have reached a server. */
 bool sim_call_is_sent(const struct sim_call *call);
 
 /* Moves the call to c->finished. */

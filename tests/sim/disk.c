@@ -1,5 +1,5 @@
-/* The files of a simulated process, on its host's disk (tests/support/fake_disk.h), and LMDB's
- * commits, which are real but happen either before or after a crash. */
+/* File operations of a simulated process on its host's disk (tests/support/fake_disk.h). LMDB
+ * commits are real, but atomic with respect to a crash. */
 #include <errno.h>
 #include <lmdb.h>
 
@@ -22,11 +22,11 @@ static struct sim_proc *proc_of(struct io *io)
 
 static uint64_t disk_us(struct sim_host *h, enum sim_op_kind kind)
 {
-    uint64_t us = WRITE_MIN_US + prng_below(&h->disk_chance, WRITE_JITTER_US);
-    if (prng_below(&h->disk_chance, WRITE_TAIL_ODDS) == 0)
-        us += prng_below(&h->disk_chance, WRITE_TAIL_US);
+    uint64_t us = WRITE_MIN_US + prng_below(&h->disk_rng, WRITE_JITTER_US);
+    if (prng_below(&h->disk_rng, WRITE_TAIL_ODDS) == 0)
+        us += prng_below(&h->disk_rng, WRITE_TAIL_US);
     if (kind == OP_SYNC)
-        us += prng_below(&h->disk_chance, SYNC_MORE_US);
+        us += prng_below(&h->disk_rng, SYNC_MORE_US);
     us += h->disk_faults.slow_us;
     uint64_t now_us = h->sim->now_us;
     if (h->disk_faults.stalled_until_us > now_us)
@@ -34,7 +34,7 @@ static uint64_t disk_us(struct sim_host *h, enum sim_op_kind kind)
     return us;
 }
 
-/* ---- in turns ---- */
+/* ---- asynchronous operations ---- */
 
 static int op_begin(struct io *io, enum sim_op_kind kind, const struct sim_op *made,
                     struct io_ref *ret_ref)
@@ -78,18 +78,18 @@ void sim_disk_tear(struct sim_op *op)
 {
     struct sim_host *h = op->proc->host;
     if (op->kind == OP_WRITE)
-        fake_disk_write_part(h->disk, op->fd, op->bytes, op->offset, &h->crash_chance);
+        fake_disk_write_part(h->disk, op->fd, op->bytes, op->offset, &h->crash_rng);
 }
 
 static void late_set(struct sim_host *h)
 {
     if (!event_is_set(&h->late_write))
         event_set(&h->sim->events, &h->late_write,
-                  h->sim->now_us + prng_below(&h->crash_chance, LATE_WRITE_MAX_US));
+                  h->sim->now_us + prng_below(&h->crash_rng, LATE_WRITE_MAX_US));
 }
 
-/* The write lands at any later time, in any order with others, or when the next process opens the
- * file (IO_OPEN_OWN). */
+/* Lets a dead process's write land later, in any order relative to others, but no later than when
+ * the next process opens the file (IO_OPEN_OWN). */
 void sim_disk_leave(struct sim_op *op)
 {
     struct sim_host *h = op->proc->host;
@@ -102,11 +102,11 @@ void sim_disk_leave(struct sim_op *op)
 void sim_disk_on_late_write(void *owner)
 {
     struct sim_host *h = owner;
-    if (fake_disk_late_land(h->disk, &h->crash_chance))
+    if (fake_disk_late_land(h->disk, &h->crash_rng))
         late_set(h);
 }
 
-/* ---- blocking ---- */
+/* ---- blocking operations ---- */
 
 bool sim_disk_is_full(struct sim_host *h)
 {
@@ -116,7 +116,7 @@ bool sim_disk_is_full(struct sim_host *h)
 
 bool sim_disk_has_error(struct sim_host *h, uint32_t ppm)
 {
-    bool has = ppm > 0 && prng_below(&h->disk_chance, 1000000) < ppm;
+    bool has = ppm > 0 && prng_below(&h->disk_rng, 1000000) < ppm;
     h->disk_faults.has_failed |= has;
     return has;
 }
@@ -124,7 +124,7 @@ bool sim_disk_has_error(struct sim_host *h, uint32_t ppm)
 int sim_disk_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags)
 {
     struct sim_proc *p = proc_of(io);
-    if (!sim_proc_may_go_on(p))
+    if (!sim_proc_may_continue(p))
         return -EIO;
     struct fake_disk *disk = p->host->disk;
     int fd = fake_disk_open(disk, dir_fd, name, flags & IO_OPEN_CREATE, flags & IO_OPEN_DIRECT);
@@ -146,7 +146,8 @@ int64_t sim_disk_size(struct io *io, int fd)
 int64_t sim_disk_read(struct io *io, int fd, void *to, size_t size, uint64_t offset)
 {
     struct sim_proc *p = proc_of(io);
-    if (!sim_proc_may_go_on(p) || sim_disk_has_error(p->host, p->host->disk_faults.read_errors_ppm))
+    if (!sim_proc_may_continue(p) ||
+        sim_disk_has_error(p->host, p->host->disk_faults.read_errors_ppm))
         return -EIO;
     return fake_disk_read(p->host->disk, fd, to, size, offset);
 }
@@ -159,11 +160,11 @@ int sim_disk_write_now(struct io *io, int fd, struct slice bytes, uint64_t offse
     bool is_growing = fake_disk_size(h->disk, fd) < (int64_t)(offset + bytes.size);
     if (!was_dead && sim_disk_is_full(h) && is_growing)
         return -ENOSPC;
-    bool goes_on = sim_proc_may_go_on(p);
+    bool goes_on = sim_proc_may_continue(p);
     if (goes_on && !sim_disk_has_error(h, h->disk_faults.write_errors_ppm))
         return fake_disk_write(h->disk, fd, bytes, offset, false);
-    if (!was_dead) /* the call is interrupted halfway */
-        fake_disk_write_part(h->disk, fd, bytes, offset, &h->crash_chance);
+    if (!was_dead) /* the call is interrupted partway */
+        fake_disk_write_part(h->disk, fd, bytes, offset, &h->crash_rng);
     return -EIO;
 }
 
@@ -171,7 +172,7 @@ int sim_disk_sync_now(struct io *io, int fd)
 {
     struct sim_proc *p = proc_of(io);
     struct sim_host *h = p->host;
-    if (!sim_proc_may_go_on(p))
+    if (!sim_proc_may_continue(p))
         return -EIO;
     if (!sim_disk_has_error(h, h->disk_faults.write_errors_ppm))
         return fake_disk_sync(h->disk, fd);
@@ -182,25 +183,25 @@ int sim_disk_sync_now(struct io *io, int fd)
 int sim_disk_rename(struct io *io, int dir_fd, const char *from, const char *to)
 {
     struct sim_proc *p = proc_of(io);
-    return sim_proc_may_go_on(p) ? fake_disk_rename(p->host->disk, dir_fd, from, to) : -EIO;
+    return sim_proc_may_continue(p) ? fake_disk_rename(p->host->disk, dir_fd, from, to) : -EIO;
 }
 
 int sim_disk_remove(struct io *io, int dir_fd, const char *name)
 {
     struct sim_proc *p = proc_of(io);
-    return sim_proc_may_go_on(p) ? fake_disk_remove(p->host->disk, dir_fd, name) : -EIO;
+    return sim_proc_may_continue(p) ? fake_disk_remove(p->host->disk, dir_fd, name) : -EIO;
 }
 
 int sim_disk_lock(struct io *io, int dir_fd, const char *name)
 {
     struct sim_proc *p = proc_of(io);
-    return sim_proc_may_go_on(p) ? fake_disk_lock(p->host->disk, dir_fd, name) : -EIO;
+    return sim_proc_may_continue(p) ? fake_disk_lock(p->host->disk, dir_fd, name) : -EIO;
 }
 
 int sim_disk_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags)
 {
     struct sim_proc *p = proc_of(io);
-    return sim_proc_may_go_on(p)
+    return sim_proc_may_continue(p)
                ? fake_disk_open_dir(p->host->disk, dir_fd, name, flags & IO_OPEN_CREATE)
                : -EIO;
 }
@@ -208,7 +209,7 @@ int sim_disk_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_
 int sim_disk_dir_sync(struct io *io, int dir_fd)
 {
     struct sim_proc *p = proc_of(io);
-    return sim_proc_may_go_on(p) ? fake_disk_sync(p->host->disk, dir_fd) : -EIO;
+    return sim_proc_may_continue(p) ? fake_disk_sync(p->host->disk, dir_fd) : -EIO;
 }
 
 /* ---- LMDB ---- */
@@ -216,8 +217,8 @@ int sim_disk_dir_sync(struct io *io, int dir_fd)
 int __real_mdb_txn_commit(MDB_txn *txn);
 int __wrap_mdb_txn_commit(MDB_txn *txn);
 
-/* The linker replaces LMDB's own function with this one (-Wl,--wrap). A process that dies at a
- * commit dies before or after it; a dead process commits nothing. */
+/* Replaces LMDB's function at link time (-Wl,--wrap). A process that is killed at a commit dies
+ * either just before or just after it. A dead process commits nothing. */
 int __wrap_mdb_txn_commit(MDB_txn *txn)
 {
     struct sim_proc *p = sim_proc_current();
@@ -233,17 +234,17 @@ int __wrap_mdb_txn_commit(MDB_txn *txn)
         mdb_txn_abort(txn);
         return error;
     }
-    if (sim_proc_may_go_on(p))
+    if (sim_proc_may_continue(p))
         return __real_mdb_txn_commit(txn);
-    bool is_after = !was_dead && prng_below(&p->host->crash_chance, 2) == 0;
+    bool is_after = !was_dead && prng_below(&p->host->crash_rng, 2) == 0;
     if (is_after)
-        IGNORE(__real_mdb_txn_commit(txn), "it has happened or not: nobody is left to know");
+        IGNORE(__real_mdb_txn_commit(txn), "the process is dead, so either outcome is valid");
     else
         mdb_txn_abort(txn);
     return EIO;
 }
 
-/* ---- names of LMDB's directories ---- */
+/* ---- renaming and removing LMDB directories ---- */
 
 int __real_rename(const char *from, const char *to);
 int __wrap_rename(const char *from, const char *to);
@@ -253,7 +254,7 @@ int __wrap_rmdir(const char *path);
 static bool name_may_change(void)
 {
     struct sim_proc *p = sim_proc_current();
-    if (!p || sim_proc_may_go_on(p))
+    if (!p || sim_proc_may_continue(p))
         return true;
     errno = EIO;
     return false;

@@ -1,7 +1,7 @@
-/* drill.h: the archive under one chosen fault each, and a restore from it (docs/testing.md).
+/* drill.h: injects one specific fault into the archive, then restores from it (docs/testing.md).
  *
- * A drill fails unless its fault was met. It ends in a restore whose state is the members', or in a
- * message that names the file and what can still be restored. */
+ * A drill fails if its fault was never triggered. The restore must either reproduce the members'
+ * state, or fail with a message that names the file and reports what can still be restored. */
 #ifndef TESTS_SIM_DRILL_H
 #define TESTS_SIM_DRILL_H
 
@@ -9,8 +9,8 @@
 
 enum { DRILL_SEEDS = 2 };
 
-const char *drill_name(size_t number); /* NULL: there are fewer */
-/* The scene has three nodes and an archive. */
-void drill_play(struct scenario_run *s, const char *name);
+const char *drill_name(size_t number); /* NULL: past the last drill */
+/* Runs the drill. The cluster must have three nodes and an archive. */
+void drill_run(struct scenario_run *s, const char *name);
 
 #endif

@@ -1,8 +1,8 @@
-/* event.h: future events, in virtual microseconds: a binary heap.
+/* event.h: a binary heap of future events, in virtual microseconds.
  *
- * Owner:  events are embedded in their owners' objects, which cancel them before they are freed.
- * Order:  events of the same moment run in the order in which they were set, so every run of a seed
- *         has the same order. */
+ * Owner:    events are embedded in their owners, which must cancel them before they are freed.
+ * Order:    events with the same time run in the order in which they were scheduled, so every run
+ *           of a seed has the same order. */
 #ifndef TESTS_SIM_EVENT_H
 #define TESTS_SIM_EVENT_H
 
@@ -13,9 +13,9 @@
 struct event {
     uint64_t at_us;
     uint64_t order;
-    void (*fn)(void *owner); /* may set the same event again, or free it */
+    void (*fn)(void *owner); /* may reschedule or free the event */
     void *owner;
-    size_t heap_i; /* 1-based; 0: not set */
+    size_t heap_i; /* 1-based; 0: not scheduled */
 };
 
 struct events {
@@ -29,7 +29,7 @@ void events_done(struct events *e);
 
 void event_init(struct event *event, void (*fn)(void *owner), void *owner);
 void event_set(struct events *e, struct event *event,
-               uint64_t at_us); /* sets the event, or moves it */
+               uint64_t at_us); /* schedules or reschedules the event */
 void event_cancel(struct events *e, struct event *event);
 
 static inline bool event_is_set(const struct event *event)
@@ -37,7 +37,7 @@ static inline bool event_is_set(const struct event *event)
     return event->heap_i != 0;
 }
 
-/* Takes the next event off the heap; NULL when there is none at or before until_us. */
+/* Removes and returns the next event, or NULL if none is due at or before until_us. */
 struct event *events_pop(struct events *e, uint64_t until_us);
 
 #endif

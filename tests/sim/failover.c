@@ -10,28 +10,28 @@
 
 enum {
     STEP_MS = 100,
-    AGAIN_MS = 2000,     /* between two calls of the operator */
-    FAULTS_MS = 10000,   /* that long they go on */
-    PATIENCE_MS = 90000, /* after the last fault */
+    RETRY_MS = 2000,    /* between the operator's attempts */
+    FAULTS_MS = 10000,  /* how long faults continue */
+    TIMEOUT_MS = 90000, /* after the last fault */
     WRITES = 5,
     LEASE_S = 3600,
-    RAISE_LEAST = 999000000, /* revisions: a billion, less all that a run can write */
+    RAISE_MIN = 999000000, /* revisions: a billion, less the most that a run can write */
 };
 
-struct takeover_play {
+struct failover {
     struct scenario_run scenario_run;
     struct sim *sim;
     struct region *region;
     uint64_t heals_us;
     bool is_healed;
-    uint64_t kept_index;   /* the new cluster has to have the log up to here */
-    struct raft_pos fence; /* of a planned switch */
-    int64_t revision;      /* that the first cluster or the promotion has named */
+    uint64_t kept_index;   /* the new cluster must have the log up to here */
+    struct raft_pos fence; /* for a switchover */
+    int64_t revision;      /* as reported by the first cluster or the promotion */
 };
 
 /* ---- time ---- */
 
-static void step(struct takeover_play *t)
+static void step(struct failover *t)
 {
     if (!t->is_healed && t->sim->now_us >= t->heals_us) {
         t->is_healed = true;
@@ -39,41 +39,41 @@ static void step(struct takeover_play *t)
         region_heal(t->region);
     }
     region_turn(t->region);
-    scenario_run_run(&t->scenario_run, STEP_MS);
+    scenario_advance(&t->scenario_run, STEP_MS);
 }
 
-static bool is_too_late(const struct takeover_play *t)
+static bool is_too_late(const struct failover *t)
 {
-    return t->sim->now_us >= t->heals_us + PATIENCE_MS * 1000;
+    return t->sim->now_us >= t->heals_us + TIMEOUT_MS * 1000;
 }
 
-static void faults_begin(struct takeover_play *t)
+static void faults_begin(struct failover *t)
 {
     t->heals_us = t->sim->now_us + FAULTS_MS * 1000;
     t->is_healed = false;
-    fake_repository_strike(t->sim->fake_repository);
-    region_strike(t->region);
+    fake_repository_enable_faults(t->sim->fake_repository);
+    region_enable_faults(t->region);
 }
 
 /* ---- calls ---- */
 
-static uint32_t any_standby(struct takeover_play *t)
+static uint32_t any_standby(struct failover *t)
 {
     const struct sim_options *o = &t->sim->options;
-    return o->node_count + (uint32_t)prng_below(&t->scenario_run.chance, o->standby_count);
+    return o->node_count + (uint32_t)prng_below(&t->scenario_run.rng, o->standby_count);
 }
 
-static bool call(struct takeover_play *t, uint32_t node, const char *path,
+static bool call(struct failover *t, uint32_t node, const char *path,
                  const ProtobufCMessage *message, int64_t *ret_revision)
 {
-    const struct scenario_run_answer *a = scenario_run_end(
-        &t->scenario_run, scenario_run_begin(&t->scenario_run, node, path, message));
+    const struct scenario_response *a =
+        scenario_await(&t->scenario_run, scenario_begin(&t->scenario_run, node, path, message));
     if (a->is_ok)
         *ret_revision = a->revision;
     return a->is_ok;
 }
 
-static void standby_call(struct takeover_play *t, uint32_t node, bool promotes, bool keeps,
+static void standby_call(struct failover *t, uint32_t node, bool promotes, bool keeps,
                          int64_t *revision)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
@@ -84,41 +84,41 @@ static void standby_call(struct takeover_play *t, uint32_t node, bool promotes, 
     call(t, node, "/holdfastpb.Operations/Standby", &request.base, revision);
 }
 
-/* ---- the steps ---- */
+/* ---- steps ---- */
 
-/* SIM_DAEMONS_MAX: the second region has no leader. */
-static uint32_t leader_there(struct takeover_play *t)
+/* Returns the second region's leader, or SIM_DAEMONS_MAX if it has none. */
+static uint32_t promoted_leader(struct failover *t)
 {
     const struct sim_options *o = &t->sim->options;
     for (uint32_t i = o->node_count; i < o->node_count + o->standby_count; i++) {
-        const struct node_window *w = sim_host_window(scenario_run_host(&t->scenario_run, i));
+        const struct node_window *w = sim_host_window(scenario_host(&t->scenario_run, i));
         if (w && w->status.role == RAFT_LEADER && membership_by_id(w->membership, w->member_id))
             return i;
     }
     return SIM_DAEMONS_MAX;
 }
 
-/* The operator repeats the command until there is a cluster. */
-static void promote(struct takeover_play *t, bool keeps)
+/* Repeats the promotion request, as an operator would, until the new cluster has a leader. */
+static void promote(struct failover *t, bool keeps)
 {
-    uint64_t again_us = 0;
-    while (!scenario_run_has_failed(&t->scenario_run) && leader_there(t) == SIM_DAEMONS_MAX) {
-        scenario_run_expect(&t->scenario_run, !is_too_late(t), "take-over: no cluster is founded");
-        if (t->sim->now_us >= again_us) {
+    uint64_t retry_us = 0;
+    while (!scenario_has_failed(&t->scenario_run) && promoted_leader(t) == SIM_DAEMONS_MAX) {
+        scenario_expect(&t->scenario_run, !is_too_late(t), "failover: no cluster was formed");
+        if (t->sim->now_us >= retry_us) {
             int64_t revision = t->revision;
             standby_call(t, any_standby(t), true, keeps, &revision);
             /* A repeated request may reach the new cluster, which has raised its revision. */
-            if (t->fence.index == 0 && (leader_there(t) == SIM_DAEMONS_MAX || t->revision == 0))
+            if (t->fence.index == 0 && (promoted_leader(t) == SIM_DAEMONS_MAX || t->revision == 0))
                 t->revision = revision;
-            again_us = t->sim->now_us + AGAIN_MS * 1000;
+            retry_us = t->sim->now_us + RETRY_MS * 1000;
         }
         step(t);
     }
 }
 
-/* As `holdfastctl standby switch` does it. What was acknowledged just before has to come along,
- * too, and a lease makes no revision. */
-static void writes_stop(struct takeover_play *t)
+/* Fences the first cluster as `holdfastctl standby switch` does. The lease granted just before must
+ * survive too, although it creates no revision. */
+static void writes_stop(struct failover *t)
 {
     int64_t revision;
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
@@ -126,93 +126,92 @@ static void writes_stop(struct takeover_play *t)
     Etcdserverpb__AlarmRequest alarm = ETCDSERVERPB__ALARM_REQUEST__INIT;
     alarm.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
     alarm.alarm = ETCDSERVERPB__ALARM_TYPE__MOVED;
-    uint32_t node = scenario_run_leader(&t->scenario_run);
+    uint32_t node = scenario_leader(&t->scenario_run);
     call(t, node, "/etcdserverpb.Lease/LeaseGrant", &grant.base, &revision);
-    while (!scenario_run_has_failed(&t->scenario_run) &&
+    while (!scenario_has_failed(&t->scenario_run) &&
            !call(t, node, "/etcdserverpb.Maintenance/Alarm", &alarm.base, &t->revision)) {
-        scenario_run_expect(&t->scenario_run, !is_too_late(t),
-                            "take-over: writes cannot be stopped");
+        scenario_expect(&t->scenario_run, !is_too_late(t), "failover: could not stop writes");
         step(t);
     }
-    if (scenario_run_has_failed(&t->scenario_run))
+    if (scenario_has_failed(&t->scenario_run))
         return;
-    const struct node *leader = sim_host_node(scenario_run_host(&t->scenario_run, node));
+    const struct node *leader = sim_host_node(scenario_host(&t->scenario_run, node));
     t->kept_index = node_log_progress(leader).index;
     t->fence = (struct raft_pos){ .term = node_machine_state(leader)->applied.term,
                                   .index = t->kept_index };
 }
 
-static void write_there(struct takeover_play *t, int64_t least)
+static void write_to_new_cluster(struct failover *t, int64_t min_revision)
 {
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     put.key = (ProtobufCBinaryData){ 4, (uint8_t *)(uintptr_t) "key/" };
-    for (uint32_t written = 0; written < WRITES && !scenario_run_has_failed(&t->scenario_run);
+    for (uint32_t written = 0; written < WRITES && !scenario_has_failed(&t->scenario_run);
          step(t)) {
         int64_t revision = 0;
-        uint32_t node = leader_there(t);
-        scenario_run_expect(&t->scenario_run, !is_too_late(t),
-                            "take-over: the new cluster takes no writes");
+        uint32_t node = promoted_leader(t);
+        scenario_expect(&t->scenario_run, !is_too_late(t),
+                        "failover: the new cluster accepts no writes");
         if (node == SIM_DAEMONS_MAX || !call(t, node, "/etcdserverpb.KV/Put", &put.base, &revision))
             continue;
         written++;
-        scenario_run_expect(&t->scenario_run, revision > least,
-                            "take-over: revision %ld comes again: the last one was %ld",
-                            (long)revision, (long)least);
+        scenario_expect(&t->scenario_run, revision > min_revision,
+                        "failover: revision %ld was reused; the last one was %ld", (long)revision,
+                        (long)min_revision);
     }
 }
 
-/* Members whose data is gone for good begin again as standbys. */
-static void others_return(struct takeover_play *t)
+/* Brings the first region back. Members that have lost their data bootstrap again as standbys. */
+static void others_return(struct failover *t)
 {
     for (uint32_t i = 0; i < t->sim->options.node_count; i++) {
-        struct sim_host *h = scenario_run_host(&t->scenario_run, i);
+        struct sim_host *h = scenario_host(&t->scenario_run, i);
         h->is_cut_off = false;
-        h->lacks_copy |= h->is_used && sim_host_is_excused(h);
-        sim_host_give_power(h);
+        h->lacks_copy |= h->is_used && sim_host_may_stay_down(h);
+        sim_host_power_on(h);
     }
-    while (!scenario_run_has_failed(&t->scenario_run) &&
-           !(t->is_healed && region_is_level(t->sim) && fake_repository_has_state(t->sim))) {
-        scenario_run_expect(&t->scenario_run, !is_too_late(t),
-                            "take-over: not all follow the new cluster");
+    while (!scenario_has_failed(&t->scenario_run) &&
+           !(t->is_healed && region_is_caught_up(t->sim) && fake_repository_has_base(t->sim))) {
+        scenario_expect(&t->scenario_run, !is_too_late(t),
+                        "failover: not all hosts follow the new cluster");
         step(t);
     }
 }
 
-/* ---- the whole ---- */
+/* ---- public interface ---- */
 
-enum takeover takeover_of(const struct sim *sim)
+enum failover_kind failover_kind_of(const struct sim *sim)
 {
-    struct prng chance = sim_chance(sim, SIM_CHANCE_REGION, 0, 2);
-    bool may_take_over = sim->options.standby_count > 0 && sim->options.spare_count == 0;
-    return may_take_over ? (enum takeover)prng_below(&chance, TAKEOVER_SPLIT + 1) : TAKEOVER_NONE;
+    struct prng rng = sim_rng(sim, SIM_RNG_REGION, 0, 2);
+    bool may_fail_over = sim->options.standby_count > 0 && sim->options.spare_count == 0;
+    return may_fail_over ? (enum failover_kind)prng_below(&rng, FAILOVER_SPLIT + 1) : FAILOVER_NONE;
 }
 
-void takeover_begin(struct sim *sim, enum takeover how)
+void failover_begin(struct sim *sim, enum failover_kind how)
 {
     for (uint32_t i = 0; i < sim->options.node_count; i++) {
-        if (how == TAKEOVER_LOSS)
+        if (how == FAILOVER_LOSS)
             sim_host_cut_power(&sim->hosts[i]);
         else
             sim->hosts[i].is_cut_off = true;
     }
 }
 
-void takeover_play(struct sim *sim, struct region *region, enum takeover how)
+void failover_run(struct sim *sim, struct region *region, enum failover_kind how)
 {
-    static struct takeover_play t;
-    t = (struct takeover_play){ .sim = sim, .region = region };
+    static struct failover t;
+    t = (struct failover){ .sim = sim, .region = region };
     scenario_run_enter(&t.scenario_run, sim);
     t.scenario_run.token = sim_token(sim);
     faults_begin(&t);
     for (uint32_t i = 0; i < sim->options.node_count; i++)
         sim->hosts[i].changes_role = true;
     t.kept_index = fake_repository_end(sim);
-    if (how == TAKEOVER_SWITCH) /* the standbys themselves have to wait for the fence */
+    if (how == FAILOVER_SWITCH) /* the standbys themselves must wait for the fence */
         writes_stop(&t);
     sim_check_may_lose(sim, t.kept_index);
-    promote(&t, how == TAKEOVER_SWITCH);
-    /* The standby that was asked may have had more than those who found the cluster. */
-    write_there(&t, how == TAKEOVER_SWITCH ? t.revision : t.revision + RAISE_LEAST);
+    promote(&t, how == FAILOVER_SWITCH);
+    /* The standby that received the request may have been ahead of the initial members. */
+    write_to_new_cluster(&t, how == FAILOVER_SWITCH ? t.revision : t.revision + RAISE_MIN);
     faults_begin(&t);
     others_return(&t);
     scenario_run_leave(&t.scenario_run);

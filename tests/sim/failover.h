@@ -1,25 +1,26 @@
-/* failover.h: the second region takes over from the first, which then follows it.
+/* failover.h: promotes the second region, after which the first region becomes its standby.
  *
- *   TAKEOVER_SWITCH  on purpose: nothing that was written is lost
- *   TAKEOVER_LOSS    all members of the first region have lost their power
- *   TAKEOVER_SPLIT   they go on, but cannot reach the archive, and nobody knows that they live
- * After a loss, only what the archive did not have may be missing. Faults go on meanwhile.
+ *   FAILOVER_SWITCH  planned switchover: no write is lost
+ *   FAILOVER_LOSS    all members of the first region have lost power
+ *   FAILOVER_SPLIT   they keep running, presumed dead, but cannot reach the archive
  *
- * Thread: the world's, outside of its events. */
+ * An unplanned failover may lose only entries that were not archived. Faults continue throughout.
+ *
+ * Thread: the simulator's, but not from within an event. */
 #ifndef TESTS_SIM_FAILOVER_H
 #define TESTS_SIM_FAILOVER_H
 
 #include "tests/sim/region.h"
 
-enum takeover { TAKEOVER_NONE, TAKEOVER_SWITCH, TAKEOVER_LOSS, TAKEOVER_SPLIT };
+enum failover_kind { FAILOVER_NONE, FAILOVER_SWITCH, FAILOVER_LOSS, FAILOVER_SPLIT };
 
-/* What this seed has. */
-enum takeover takeover_of(const struct sim *sim);
+/* Returns the kind of failover for this seed. */
+enum failover_kind failover_kind_of(const struct sim *sim);
 
-/* The first region is lost to the second one. Its clients may go on, as far as they can. */
-void takeover_begin(struct sim *sim, enum takeover how);
+/* Takes the first region down or cuts it off. Its clients keep running as far as they can. */
+void failover_begin(struct sim *sim, enum failover_kind how);
 
-/* The rest, until all hosts follow the new cluster. No clients are left. */
-void takeover_play(struct sim *sim, struct region *region, enum takeover how);
+/* Completes the failover, until all hosts follow the new cluster. The clients must be closed. */
+void failover_run(struct sim *sim, struct region *region, enum failover_kind how);
 
 #endif

@@ -16,20 +16,20 @@
 #include "tests/sim/host.h"
 
 enum {
-    SPELL_US = 3000000, /* it is away for whole spells */
-    AWAY_IN = 5,        /* one spell in so many */
-    FAIL_IN = 20,       /* one call in so many fails before it has an effect */
-    LOSE_IN = 30,       /* and as many after it */
-    SET_BACK_IN = 3,    /* one vault in so many loses its newest objects */
-    REPAIR_MS = 15000,  /* for the archive to put them there again */
-    MERGE_US = 5000000, /* between two tries to put segments together */
+    PERIOD_US = 3000000, /* outages last for whole periods of this length */
+    OUTAGE_IN = 5,       /* one period in this many is an outage */
+    FAIL_IN = 20,        /* one call in this many fails before it takes effect */
+    LOSE_IN = 30,        /* and one in this many afterwards */
+    ROLL_BACK_IN = 3,    /* one repository in this many is rolled back */
+    REPAIR_MS = 15000,   /* time for the archiver to replace the lost objects */
+    MERGE_US = 5000000,  /* between attempts to bundle segments */
     MERGED_SEGMENTS = 4,
     SLOW_US = 12000000, /* for a put, with FAKE_REPOSITORY_SLOW */
 };
 
 struct object {
-    uint64_t number;  /* in the order in which they were put */
-    uint64_t gone_at; /* so many had been put when it was removed */
+    uint64_t number;  /* sequence number of the put */
+    uint64_t gone_at; /* put_count when it was removed */
     const struct sim_host *writer;
     char name[REPOSITORY_NAME_BYTES_MAX];
     uint8_t *bytes;
@@ -37,27 +37,27 @@ struct object {
 };
 
 struct trap {
-    enum fake_repository_harm harm;
+    enum fake_repository_fault fault;
     const char *part;
-    uint64_t met; /* by so many puts */
+    uint64_t hits; /* number of puts that hit it */
     const struct sim_host *victim;
 };
 
 struct fake_repository {
     struct trap trap;
-    uint64_t delay_us; /* of the job that runs */
+    uint64_t delay_us; /* for the running job */
     uint64_t races;
     struct sim *sim;
-    struct prng chance;
-    uint64_t spells; /* seed of the spells */
+    struct prng rng;
+    uint64_t outage_seed; /* seed for the outage periods */
     bool is_healthy;
     uint64_t put_count;
-    uint64_t level_us;      /* not before this, the archive has made good what was lost */
-    uint64_t merge_us;      /* when segments are put together next */
-    struct object *objects; /* by name */
+    uint64_t repaired_us;   /* earliest time at which a rollback counts as repaired */
+    uint64_t merge_us;      /* when segments are next bundled */
+    struct object *objects; /* sorted by name */
     size_t count;
     size_t capacity;
-    struct object *gone; /* removed since the vault was last set back */
+    struct object *gone; /* removed since the last rollback */
     size_t gone_count;
     size_t gone_capacity;
 };
@@ -65,8 +65,8 @@ struct fake_repository {
 struct handle {
     struct repository repository;
     struct fake_repository *fake_repository;
-    const struct sim_host *host; /* that uses it; NULL: none */
-    bool may_remove;             /* members must not */
+    const struct sim_host *host; /* the user of this handle; NULL: a tool */
+    bool may_remove;             /* false for members */
 };
 
 struct handle_put {
@@ -82,19 +82,20 @@ static struct fake_repository *fake_repository_of(struct repository *r)
 
 /* ---- faults ---- */
 
-static bool is_away(const struct fake_repository *v)
+static bool is_down(const struct fake_repository *v)
 {
-    struct prng spell = prng_seeded(v->spells + v->sim->now_us / SPELL_US);
-    return prng_below(&spell, AWAY_IN) == 0;
+    struct prng period = prng_seeded(v->outage_seed + v->sim->now_us / PERIOD_US);
+    return prng_below(&period, OUTAGE_IN) == 0;
 }
 
 static bool fails(struct fake_repository *v, const struct sim_host *host, uint64_t in)
 {
-    if (host && v->trap.met > 0 &&
-        (v->trap.harm == FAKE_REPOSITORY_AWAY || (host == v->trap.victim && !sim_host_is_up(host))))
+    if (host && v->trap.hits > 0 &&
+        (v->trap.fault == FAKE_REPOSITORY_DOWN ||
+         (host == v->trap.victim && !sim_host_is_up(host))))
         return true;
     return (host && host->is_cut_off) ||
-           (!v->is_healthy && (is_away(v) || prng_below(&v->chance, in) == 0));
+           (!v->is_healthy && (is_down(v) || prng_below(&v->rng, in) == 0));
 }
 
 static bool call_fails(struct repository *r, uint64_t in)
@@ -102,33 +103,33 @@ static bool call_fails(struct repository *r, uint64_t in)
     return fails(fake_repository_of(r), ((const struct handle *)r)->host, in);
 }
 
-static enum repository_err away(struct repository *r)
+static enum repository_err unavailable(struct repository *r)
 {
-    return repository_fail(r, REPOSITORY_E_UNAVAILABLE, "the vault does not answer");
+    return repository_fail(r, REPOSITORY_E_UNAVAILABLE, "repository is unreachable");
 }
 
-/* What happens to this put. */
-static enum fake_repository_harm trap_meet(struct fake_repository *v, const struct sim_host *host,
-                                           const char *name)
+/* Returns the fault that applies to this put. */
+static enum fake_repository_fault trap_check(struct fake_repository *v, const struct sim_host *host,
+                                             const char *name)
 {
     struct trap *t = &v->trap;
-    if (!host || t->harm == FAKE_REPOSITORY_WELL || t->victim ||
-        (t->met == 0 && !strstr(name, t->part)))
-        return FAKE_REPOSITORY_WELL;
-    t->met++;
-    if (t->harm == FAKE_REPOSITORY_SLOW)
+    if (!host || t->fault == FAKE_REPOSITORY_HEALTHY || t->victim ||
+        (t->hits == 0 && !strstr(name, t->part)))
+        return FAKE_REPOSITORY_HEALTHY;
+    t->hits++;
+    if (t->fault == FAKE_REPOSITORY_SLOW)
         v->delay_us += SLOW_US;
-    if (t->harm == FAKE_REPOSITORY_KILL_BEFORE || t->harm == FAKE_REPOSITORY_KILL_AFTER) {
+    if (t->fault == FAKE_REPOSITORY_KILL_BEFORE || t->fault == FAKE_REPOSITORY_KILL_AFTER) {
         t->victim = host;
         sim_proc_kill(host->proc);
         sim_host_on_death(host->proc->host);
     }
-    return t->harm;
+    return t->fault;
 }
 
 /* ---- objects ---- */
 
-/* The first object whose name is not before this one. */
+/* Returns the index of the first object whose name is >= `name`. */
 static size_t object_seek(const struct fake_repository *v, const char *name)
 {
     size_t i = 0;
@@ -169,7 +170,7 @@ static struct object object_take(struct fake_repository *v, size_t i)
     return object;
 }
 
-/* ---- the kind of repository ---- */
+/* ---- repository_kind ---- */
 
 static void kind_close(struct repository *r)
 {
@@ -182,7 +183,7 @@ static enum repository_err kind_put_begin(struct repository *r, const char *name
 {
     ASSERT(name != NULL && mode == REPOSITORY_IF_ABSENT);
     if (call_fails(r, FAIL_IN))
-        return away(r);
+        return unavailable(r);
     struct handle_put *p = calloc(1, sizeof *p);
     ASSERT(p != NULL);
     *ret_put = &p->put;
@@ -204,14 +205,14 @@ static enum repository_err kind_put_commit(struct repository_put *put)
     struct handle_put *p = (struct handle_put *)put;
     struct fake_repository *v = fake_repository_of(put->repository);
     const struct sim_host *host = ((const struct handle *)put->repository)->host;
-    enum fake_repository_harm harm = trap_meet(v, host, put->name);
-    if (harm == FAKE_REPOSITORY_KILL_BEFORE || harm == FAKE_REPOSITORY_AWAY)
-        return away(put->repository);
-    if (harm == FAKE_REPOSITORY_FULL)
-        return repository_fail(put->repository, REPOSITORY_E_FULL, "the vault is full");
-    const struct object *there = object_find(v, put->name);
-    v->races += there && there->writer != host;
-    if (there || harm == FAKE_REPOSITORY_TAKEN)
+    enum fake_repository_fault fault = trap_check(v, host, put->name);
+    if (fault == FAKE_REPOSITORY_KILL_BEFORE || fault == FAKE_REPOSITORY_DOWN)
+        return unavailable(put->repository);
+    if (fault == FAKE_REPOSITORY_FULL)
+        return repository_fail(put->repository, REPOSITORY_E_FULL, "storage exhausted");
+    const struct object *existing = object_find(v, put->name);
+    v->races += existing && existing->writer != host;
+    if (existing || fault == FAKE_REPOSITORY_TAKEN)
         return repository_fail(put->repository, REPOSITORY_E_EXISTS, "%s exists", put->name);
     struct object object = {
         .number = v->put_count++, .writer = host, .bytes = p->bytes, .size = p->size
@@ -219,7 +220,7 @@ static enum repository_err kind_put_commit(struct repository_put *put)
     memcpy(object.name, put->name, strlen(put->name) + 1);
     object_insert(v, &object);
     p->bytes = NULL;
-    return call_fails(put->repository, LOSE_IN) ? away(put->repository) : REPOSITORY_OK;
+    return call_fails(put->repository, LOSE_IN) ? unavailable(put->repository) : REPOSITORY_OK;
 }
 
 static void kind_put_free(struct repository_put *put)
@@ -234,7 +235,7 @@ static enum repository_err kind_get(struct repository *r, const char *name, uint
     struct fake_repository *v = fake_repository_of(r);
     const struct object *object = object_find(v, name);
     if (call_fails(r, FAIL_IN))
-        return away(r);
+        return unavailable(r);
     if (!object)
         return repository_fail(r, REPOSITORY_E_ABSENT, "%s is not there", name);
     size_t left = offset < object->size ? object->size - (size_t)offset : 0;
@@ -249,7 +250,7 @@ static enum repository_err kind_list(struct repository *r, const char *prefix, c
 {
     struct fake_repository *v = fake_repository_of(r);
     if (call_fails(r, FAIL_IN))
-        return away(r);
+        return unavailable(r);
     for (size_t i = object_seek(v, prefix); i < v->count; i++) {
         const struct object *object = &v->objects[i];
         if (strncmp(object->name, prefix, strlen(prefix)) != 0)
@@ -265,15 +266,15 @@ static enum repository_err kind_remove(struct repository *r, const char *name)
 {
     struct fake_repository *v = fake_repository_of(r);
     if (!((const struct handle *)r)->may_remove)
-        return repository_fail(r, REPOSITORY_E_DENIED, "%s: members remove nothing here", name);
+        return repository_fail(r, REPOSITORY_E_DENIED, "%s: members may not remove files", name);
     if (call_fails(r, FAIL_IN))
-        return away(r);
+        return unavailable(r);
     if (object_find(v, name)) {
         objects_grow(&v->gone, v->gone_count, &v->gone_capacity);
         v->gone[v->gone_count] = object_take(v, object_seek(v, name));
         v->gone[v->gone_count++].gone_at = v->put_count;
     }
-    return call_fails(r, LOSE_IN) ? away(r) : REPOSITORY_OK;
+    return call_fails(r, LOSE_IN) ? unavailable(r) : REPOSITORY_OK;
 }
 
 static const struct repository_kind fake_repository_kind = {
@@ -306,7 +307,7 @@ enum repository_err fake_repository_open(struct repository **ret_repository, con
     struct fake_repository *v = host->sim->fake_repository;
     ASSERT(strcmp(url, "vault:") == 0);
     if (fails(v, host, FAIL_IN))
-        return FAIL(error, REPOSITORY_E_UNAVAILABLE, "the vault does not answer");
+        return FAIL(error, REPOSITORY_E_UNAVAILABLE, "repository is unreachable");
     *ret_repository = handle_new(v, host);
     return REPOSITORY_OK;
 }
@@ -316,19 +317,18 @@ struct repository *fake_repository_reader_open(struct fake_repository *v)
     return handle_new(v, NULL);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct fake_repository *fake_repository_new(struct sim *sim)
 {
-    struct prng chance = sim_chance(sim, SIM_CHANCE_FAKE_REPOSITORY, 0, 0);
-    if (prng_below(&chance, 2) == 0 && !sim->options.must_archive &&
-        sim->options.standby_count == 0)
+    struct prng rng = sim_rng(sim, SIM_RNG_FAKE_REPOSITORY, 0, 0);
+    if (prng_below(&rng, 2) == 0 && !sim->options.must_archive && sim->options.standby_count == 0)
         return NULL;
     struct fake_repository *v = calloc(1, sizeof *v);
     ASSERT(v != NULL);
     v->sim = sim;
-    v->chance = chance;
-    v->spells = prng_next(&v->chance);
+    v->rng = rng;
+    v->outage_seed = prng_next(&v->rng);
     return v;
 }
 
@@ -350,7 +350,7 @@ void fake_repository_heal(struct fake_repository *v)
     v->is_healthy = true;
 }
 
-void fake_repository_strike(struct fake_repository *v)
+void fake_repository_enable_faults(struct fake_repository *v)
 {
     v->is_healthy = false;
 }
@@ -373,13 +373,13 @@ void fake_repository_lose(struct fake_repository *v, uint64_t kept)
             free(v->gone[i].bytes);
     }
     v->gone_count = 0;
-    v->level_us = v->sim->now_us + 1000 * (ARCHIVE_LOOK_MS + REPAIR_MS);
+    v->repaired_us = v->sim->now_us + 1000 * (ARCHIVE_LOOK_MS + REPAIR_MS);
 }
 
-void fake_repository_set_back(struct fake_repository *v)
+void fake_repository_roll_back(struct fake_repository *v)
 {
-    if (v && prng_below(&v->chance, SET_BACK_IN) == 0)
-        fake_repository_lose(v, prng_below(&v->chance, v->put_count + 1));
+    if (v && prng_below(&v->rng, ROLL_BACK_IN) == 0)
+        fake_repository_lose(v, prng_below(&v->rng, v->put_count + 1));
 }
 
 void fake_repository_forge_forks(struct fake_repository *v)
@@ -397,17 +397,17 @@ void fake_repository_forge_forks(struct fake_repository *v)
     }
 }
 
-/* ---- faults that a story chooses ---- */
+/* ---- scripted faults ---- */
 
-void fake_repository_trap(struct fake_repository *v, enum fake_repository_harm harm,
+void fake_repository_trap(struct fake_repository *v, enum fake_repository_fault fault,
                           const char *part)
 {
-    v->trap = (struct trap){ .harm = harm, .part = part };
+    v->trap = (struct trap){ .fault = fault, .part = part };
 }
 
 uint64_t fake_repository_trapped(const struct fake_repository *v)
 {
-    return v->trap.met;
+    return v->trap.hits;
 }
 
 uint64_t fake_repository_races(const struct fake_repository *v)
@@ -452,7 +452,7 @@ void fake_repository_flip(struct fake_repository *v, const char *name, uint64_t 
     object->bytes[offset % object->size] ^= 1;
 }
 
-/* ---- what it has ---- */
+/* ---- inspection ---- */
 
 static const struct node *leader_find(const struct sim *sim)
 {
@@ -481,7 +481,7 @@ size_t fake_repository_timelines(const struct fake_repository *v)
     return count_of(v, "/timeline");
 }
 
-size_t fake_repository_states(const struct fake_repository *v)
+size_t fake_repository_bases(const struct fake_repository *v)
 {
     return count_of(v, "/manifest");
 }
@@ -497,18 +497,18 @@ uint64_t fake_repository_index(const struct sim *sim)
     return slot ? slot->index : 0;
 }
 
-bool fake_repository_has_state(const struct sim *sim)
+bool fake_repository_has_base(const struct sim *sim)
 {
     const struct machine_log_slot *slot = slot_find(leader_find(sim));
     return slot && slot->base_index > 0;
 }
 
-bool fake_repository_is_level(const struct sim *sim)
+bool fake_repository_is_caught_up(const struct sim *sim)
 {
     const struct node *leader = leader_find(sim);
     if (!sim->fake_repository)
         return true;
-    if (!leader || sim->now_us < sim->fake_repository->level_us)
+    if (!leader || sim->now_us < sim->fake_repository->repaired_us)
         return false;
     const struct machine_log_slot *slot = slot_find(leader);
     return slot && slot->base_index > 0 && slot->index >= node_log_progress(leader).index;
@@ -524,7 +524,7 @@ struct loop *fake_repository_loop_open(void)
     return loop;
 }
 
-/* What `backup prune` does, until a fault interrupts it. */
+/* Bundles segments as `backup prune` does, until a fault interrupts it. */
 void fake_repository_merge(struct fake_repository *v)
 {
     struct error error;
@@ -542,7 +542,7 @@ void fake_repository_merge(struct fake_repository *v)
     bool ok =
         catalog_open(&catalog, repository, "", "", &error) && merge_run(&options, &result, &error);
     if (!ok && v->is_healthy)
-        sim_fail(v->sim, "archive: its log cannot be merged: %s", error.message);
+        sim_fail(v->sim, "archive: could not bundle segments: %s", error.message);
     catalog_done(&catalog);
     loop_close(loop);
     repository_close(repository);

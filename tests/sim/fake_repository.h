@@ -1,11 +1,11 @@
-/* fake_repository.h: the repository of a simulated cluster's archive, in memory, and the check of
- * what it is good for.
+/* fake_repository.h: an in-memory repository for a simulated cluster's archive, and checks that the
+ * archive can be restored.
  *
- * While there are faults, it is sometimes away, refuses a call, or loses the answer to a call that
- * it has carried out. A put is atomic, as a repository promises.
+ * While faults are enabled, it is sometimes unreachable, rejects a call, or loses the response to a
+ * call that it has executed. A put is atomic, as the repository interface guarantees.
  *
  * Owner:  the caller.
- * Thread: the world's. */
+ * Thread: the simulator's. */
 #ifndef TESTS_SIM_FAKE_REPOSITORY_H
 #define TESTS_SIM_FAKE_REPOSITORY_H
 
@@ -16,109 +16,112 @@
 
 struct fake_repository;
 
-/* NULL: the members of this seed have no archive. */
+/* Returns NULL if this seed has no archive. */
 struct fake_repository *fake_repository_new(struct sim *sim);
 void fake_repository_free(struct fake_repository *fake_repository);
 
-/* For daemon_options: opens the vault of the present process' world. */
+/* For daemon_options: opens the repository on behalf of the current process. */
 enum repository_err fake_repository_open(struct repository **ret_repository, const char *url,
                                          struct error *error);
 
-/* From now on every call succeeds, or may fail again. */
+/* Disable and enable random faults. */
 void fake_repository_heal(struct fake_repository *fake_repository);
-void fake_repository_strike(struct fake_repository *fake_repository);
+void fake_repository_enable_faults(struct fake_repository *fake_repository);
 
-/* In some runs the vault is restored from a backup of its own: it loses its newest objects, and has
- * again what was removed since then. */
-void fake_repository_set_back(struct fake_repository *fake_repository);
-/* It has the first objects only, as many as it had when fake_repository_puts said so. */
+/* In some runs, rolls the repository back as if it were itself restored from a backup: the newest
+ * objects disappear, and objects removed since then return. */
+void fake_repository_roll_back(struct fake_repository *fake_repository);
+/* Rolls the repository back to the point at which fake_repository_puts returned `puts`. */
 void fake_repository_lose(struct fake_repository *fake_repository, uint64_t puts);
 uint64_t fake_repository_puts(const struct fake_repository *fake_repository);
 
-enum fake_repository_harm {
-    FAKE_REPOSITORY_WELL,
-    FAKE_REPOSITORY_KILL_BEFORE, /* the process dies, and its object is not stored */
-    FAKE_REPOSITORY_KILL_AFTER,  /* it is stored, and the process dies */
-    FAKE_REPOSITORY_AWAY,        /* this call of a member fails, and so do all later ones */
-    FAKE_REPOSITORY_SLOW,        /* this put and all later ones are answered after seconds */
-    FAKE_REPOSITORY_FULL,        /* this put and all later ones are refused */
-    FAKE_REPOSITORY_TAKEN,       /* this put and all later ones find their names occupied */
+enum fake_repository_fault {
+    FAKE_REPOSITORY_HEALTHY,
+    FAKE_REPOSITORY_KILL_BEFORE, /* the process dies before its object is stored */
+    FAKE_REPOSITORY_KILL_AFTER,  /* the process dies after its object is stored */
+    FAKE_REPOSITORY_DOWN,        /* this and all later calls by members fail */
+    FAKE_REPOSITORY_SLOW,        /* this and all later puts take seconds */
+    FAKE_REPOSITORY_FULL,        /* this and all later puts are rejected */
+    FAKE_REPOSITORY_TAKEN,       /* this and all later puts find that the name exists */
 };
 
-/* The harm begins when a member puts an object whose name contains `part`, which is borrowed. It
+/* Arms a fault that triggers when a member puts an object whose name contains `part` (borrowed). It
  * lasts until the next trap is set. */
-void fake_repository_trap(struct fake_repository *fake_repository, enum fake_repository_harm harm,
+void fake_repository_trap(struct fake_repository *fake_repository, enum fake_repository_fault fault,
                           const char *part);
 uint64_t fake_repository_trapped(
-    const struct fake_repository *fake_repository); /* puts that have met the trap */
+    const struct fake_repository *fake_repository); /* puts that hit the trap */
 uint64_t fake_repository_races(
-    const struct fake_repository *fake_repository); /* puts of a name that another host had put */
-/* For proc.c: how long the job that has just run waits for the vault, which may be NULL. */
+    /* puts of a name that another host had already put */
+    const struct fake_repository *fake_repository);
+/* For proc.c: returns and resets the delay of the job that just ran. The repository may be NULL. */
 uint64_t fake_repository_delay_take(struct fake_repository *fake_repository);
 
-/* The last name that contains `part`, after so many of them are skipped; "": there is none. */
+/* Returns the last name that contains `part`, after skipping `skipped` matches, or "" if there is
+ * none. */
 struct object_path fake_repository_name(const struct fake_repository *fake_repository,
                                         const char *part, size_t skipped);
 size_t fake_repository_objects(const struct fake_repository *fake_repository);
-/* The object has to exist. The offset of the bit's byte wraps around. */
+/* Remove an existing object, or flip one of its bits. The offset wraps around. */
 void fake_repository_remove(struct fake_repository *fake_repository, const char *name);
 void fake_repository_flip(struct fake_repository *fake_repository, const char *name,
                           uint64_t offset);
 
-/* What a tool outside the cluster has. No trap is in its way. The caller closes both. */
+/* Open a repository and an event loop for a tool outside the cluster, which traps do not affect.
+ * The caller closes both. */
 struct repository *fake_repository_reader_open(struct fake_repository *fake_repository);
 struct loop *fake_repository_loop_open(void);
 
-/* Where a line forks off another one, it names another state than there was. */
+/* Corrupts the parent's state hash in every timeline record that has one. */
 void fake_repository_forge_forks(struct fake_repository *fake_repository);
 
 /* Plants junk at the next segment names of the timeline that the first cluster writes. */
 void fake_repository_plant_segments(const struct sim *sim);
 
-/* Now and then, puts segments of the log together. Faults interrupt that. */
+/* Periodically packs log segments into bundles. Faults may interrupt it. */
 void fake_repository_merge(struct fake_repository *fake_repository);
 
-/* How many lines there are, and how many complete states. */
+/* Count the timelines and the base backups. */
 size_t fake_repository_timelines(const struct fake_repository *fake_repository);
-size_t fake_repository_states(const struct fake_repository *fake_repository);
+size_t fake_repository_bases(const struct fake_repository *fake_repository);
 
-/* Makes a store in the directory from the newest complete state. False: there is none yet, or the
- * vault does not answer. */
+/* Creates a store in `dir` from the newest base backup. Returns false if there is none yet or the
+ * repository is unreachable. */
 struct cipher_keys;
 bool fake_repository_store_make(struct fake_repository *fake_repository, const char *dir,
                                 const struct cipher_keys *keys, struct base *ret_base) MUST_USE;
 
-/* Everything that the members have applied is in the vault, behind a complete state. */
-bool fake_repository_is_level(const struct sim *sim);
+/* Returns true if the archive has a base backup and every entry that the members have applied. */
+bool fake_repository_is_caught_up(const struct sim *sim);
 
-/* The newest cluster can be restored. */
-bool fake_repository_has_state(const struct sim *sim);
+/* Returns true if the newest cluster has a base backup. */
+bool fake_repository_has_base(const struct sim *sim);
 
-/* How far the leader knows the vault to be; 0: nobody leads. */
+/* Returns the archived index according to the leader, or 0 if there is no leader. */
 uint64_t fake_repository_index(const struct sim *sim);
 
-/* The last entry that whoever follows the log can read; 0: none. Nothing is in the way of this
- * look. */
+/* Returns the index of the last entry that a reader of the archive can get, or 0. Bypasses
+ * faults. */
 uint64_t fake_repository_end(const struct sim *sim);
-/* The same of the line that the first cluster writes, including the tails of demoted members. */
+/* Does the same for the first cluster's timeline, including the tails of demoted members. */
 uint64_t fake_repository_first_end(const struct sim *sim);
 
 /* ---- fake_repository_restore.c ---- */
 
 struct fake_repository_restored {
     bool is_ok;
-    bool has_promise; /* it failed, and named a revision that can be restored */
+    bool has_hint; /* it failed, but named a revision that can be restored */
     uint64_t index;
     int64_t revision;
-    char said[3 * sizeof(struct error)]; /* warnings, and why it failed */
+    char messages[3 * sizeof(struct error)]; /* warnings and the error */
 };
 
-/* Restores the newest moment. The run fails if the state differs from the members' at that index,
- * if a failure does not say what can still be restored, or if that is not true. */
+/* Restores the latest state. Fails the run if it differs from the members' state at that index, or
+ * if an error does not correctly report what can still be restored. */
 struct fake_repository_restored fake_repository_restore(struct sim *sim);
 
-/* Restores the newest moment, and compares the state with the members' at that index. Then damages
- * the vault, and restores again. */
+/* Restores the latest state and compares it with the members' state at that index. Then damages the
+ * repository and restores again. */
 void fake_repository_check(struct sim *sim);
 
 #endif

@@ -1,4 +1,4 @@
-/* Restores from the vault, and judges the state or the message. */
+/* Restores from the fake repository, and checks the resulting state or error message. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -14,12 +14,11 @@ static void state_compare(struct sim *sim, const struct machine_state *state)
 {
     struct check_timeline *timeline = check_timeline_of(sim->check, state->applied.term);
     uint64_t index = state->applied.index;
-    /* Members of a superseded cluster add entries of which nobody knows whether they are committed.
-     */
+    /* Members of a superseded cluster upload entries that may or may not have been committed. */
     if (index > timeline->log_count && timeline != check_timeline_newest(sim->check))
         return;
     if (index > timeline->log_count)
-        sim_fail(sim, "archive: it holds entry %llu, which no member has applied",
+        sim_fail(sim, "archive: contains entry %llu, which no member has applied",
                  (unsigned long long)index);
     else if (timeline->log[index - 1].hash != 0 &&
              timeline->log[index - 1].hash != machine_state_hash(state))
@@ -27,11 +26,11 @@ static void state_compare(struct sim *sim, const struct machine_state *state)
                  (unsigned long long)index);
 }
 
-static void say(void *owner, const char *text)
+static void message_add(void *owner, const char *text)
 {
     struct fake_repository_restored *r = owner;
-    size_t size = strlen(r->said);
-    snprintf(r->said + size, sizeof r->said - size, "%s%s", size > 0 ? " " : "", text);
+    size_t size = strlen(r->messages);
+    snprintf(r->messages + size, sizeof r->messages - size, "%s%s", size > 0 ? " " : "", text);
 }
 
 static struct fake_repository_restored restore(struct sim *sim,
@@ -48,7 +47,7 @@ static struct fake_repository_restored restore(struct sim *sim,
     ASSERT(mkdir("restored", 0700) == 0);
     if (catalog_open(&catalog, repository, "", "", &error) &&
         plan_make(&catalog, &recovery_target, &plan, &error))
-        plan_warn(&catalog, &plan, say, &r);
+        plan_warn(&catalog, &plan, message_add, &r);
     const struct replay_options options = {
         .loop = loop, .repository = repository, .dir = "restored", .base = plan.base
     };
@@ -56,7 +55,7 @@ static struct fake_repository_restored restore(struct sim *sim,
                                        .loop = loop,
                                        .recovery_target = recovery_target };
     if (plan.base && fallback_open(&replay, &options, &play, &error)) {
-        say(&r, catalog.fallback.message);
+        message_add(&r, catalog.fallback.message);
         r.is_ok = play_log(replay, &play, &result, &error);
         if (r.is_ok)
             state_compare(sim, replay_state(replay));
@@ -65,7 +64,7 @@ static struct fake_repository_restored restore(struct sim *sim,
         replay_close(replay);
     }
     if (!r.is_ok)
-        say(&r, error.message);
+        message_add(&r, error.message);
     catalog_done(&catalog);
     directory_remove("restored");
     loop_close(loop);
@@ -75,52 +74,53 @@ static struct fake_repository_restored restore(struct sim *sim,
 
 struct fake_repository_restored fake_repository_restore(struct sim *sim)
 {
-    static const char promise[] = "can be restored: --revision ";
+    static const char hint[] = "can be restored: --revision ";
     struct fake_repository_restored r =
         restore(sim, (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST });
-    const char *promised = strstr(r.said, promise);
-    r.has_promise = promised != NULL;
-    if (promised) {
-        int64_t revision = strtoll(promised + sizeof promise - 1, NULL, 10);
+    const char *hinted = strstr(r.messages, hint);
+    r.has_hint = hinted != NULL;
+    if (hinted) {
+        int64_t revision = strtoll(hinted + sizeof hint - 1, NULL, 10);
         struct fake_repository_restored rest =
             restore(sim, (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION,
                                                    .revision = revision });
         if (!rest.is_ok || rest.revision != revision)
-            sim_fail(sim, "archive: a promise is not kept: %s; but: %s", r.said, rest.said);
-    } else if (!r.is_ok && !strstr(r.said, "nothing can be restored") &&
-               !strstr(r.said, "the repository has no archive")) {
-        sim_fail(sim, "archive: a failure does not say what can be restored: %s", r.said);
+            sim_fail(sim, "archive: the suggested revision cannot be restored: %s; but: %s",
+                     r.messages, rest.messages);
+    } else if (!r.is_ok && !strstr(r.messages, "nothing can be restored") &&
+               !strstr(r.messages, "the repository has no archive")) {
+        sim_fail(sim, "archive: the error does not report what can be restored: %s", r.messages);
     }
     return r;
 }
 
-/* Only the files of rows are listed anywhere. Other files that are gone show as a gap in the log,
- * or as a line without a manifest. */
-static bool names(const char *said, const char *name, bool is_removed)
+/* Returns true if the message identifies the file. Only row files are listed in a manifest; any
+ * other missing file shows up as a gap in the log or as a timeline without a manifest. */
+static bool names(const char *messages, const char *name, bool is_removed)
 {
     if (!is_removed || strstr(name, "/rows-"))
-        return strstr(said, name);
-    return strstr(said, ".seg: it is missing") ||
-           (strstr(name, "/manifest") && strstr(said, "has no manifest"));
+        return strstr(messages, name);
+    return strstr(messages, ".seg: it is missing") ||
+           (strstr(name, "/manifest") && strstr(messages, "has no manifest"));
 }
 
-/* Any one object is damaged, or missing. Then a restore succeeds without it, or names it. */
+/* Damages or removes a random object. A restore must then succeed without it, or name it. */
 static void damage_any(struct sim *sim)
 {
     struct fake_repository *v = sim->fake_repository;
-    struct prng chance = sim_chance(sim, SIM_CHANCE_FAKE_REPOSITORY, 1, 0);
+    struct prng rng = sim_rng(sim, SIM_RNG_FAKE_REPOSITORY, 1, 0);
     struct object_path name =
-        fake_repository_name(v, "", (size_t)prng_below(&chance, fake_repository_objects(v)));
-    bool is_removed = prng_below(&chance, 2) == 0;
+        fake_repository_name(v, "", (size_t)prng_below(&rng, fake_repository_objects(v)));
+    bool is_removed = prng_below(&rng, 2) == 0;
     if (is_removed)
         fake_repository_remove(v, name.text);
     else
-        fake_repository_flip(v, name.text, prng_next(&chance));
+        fake_repository_flip(v, name.text, prng_next(&rng));
     struct fake_repository_restored r = fake_repository_restore(sim);
-    if (!r.is_ok && !names(r.said, name.text, is_removed))
-        sim_fail(sim, "archive: a failure does not name %s: %s", name.text, r.said);
-    else if (!r.is_ok && !r.has_promise && !strstr(name.text, "/base/"))
-        sim_fail(sim, "archive: nothing is restored without %s: %s", name.text, r.said);
+    if (!r.is_ok && !names(r.messages, name.text, is_removed))
+        sim_fail(sim, "archive: the error does not name %s: %s", name.text, r.messages);
+    else if (!r.is_ok && !r.has_hint && !strstr(name.text, "/base/"))
+        sim_fail(sim, "archive: nothing can be restored without %s: %s", name.text, r.messages);
 }
 
 void fake_repository_check(struct sim *sim)
@@ -129,11 +129,11 @@ void fake_repository_check(struct sim *sim)
         return;
     struct fake_repository_restored r =
         restore(sim, (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST });
-    if (!r.is_ok || r.said[0] != '\0')
-        sim_fail(sim, "archive: it cannot be restored: %s", r.said);
+    if (!r.is_ok || r.messages[0] != '\0')
+        sim_fail(sim, "archive: restore failed: %s", r.messages);
     else if (r.index < fake_repository_index(sim))
-        sim_fail(sim, "archive: it ends at entry %llu, but should have %llu",
-                 (unsigned long long)r.index, (unsigned long long)fake_repository_index(sim));
+        sim_fail(sim, "archive: ends at entry %llu, expected %llu", (unsigned long long)r.index,
+                 (unsigned long long)fake_repository_index(sim));
     else
         damage_any(sim);
 }

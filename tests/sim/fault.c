@@ -18,7 +18,7 @@ uint32_t fault_node_count(const struct planned *p)
     return p->nemesis->sim->options.node_count;
 }
 
-bool fault_strikes(const struct planned *p, uint32_t i)
+bool fault_targets(const struct planned *p, uint32_t i)
 {
     return i < fault_node_count(p) && (p->nodes & 1u << i);
 }
@@ -51,25 +51,25 @@ void fault_unblock_all(struct planned *p)
     }
 }
 
-/* The struck nodes are on one side, the other nodes on the other; clients reach both. */
+/* Partitions the target nodes from the others. Clients still reach both sides. */
 static void begin_halves(struct planned *p)
 {
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
         for (uint32_t b = 0; b < fault_node_count(p); b++) {
-            if (fault_strikes(p, a) && !fault_strikes(p, b))
+            if (fault_targets(p, a) && !fault_targets(p, b))
                 fault_block_both(p, a, b);
         }
     }
 }
 
-/* Like begin_halves, but the struck nodes are also cut off from clients. */
+/* Like begin_halves, but may also cut the target nodes off from clients. */
 static void begin_isolate(struct planned *p)
 {
     begin_halves(p);
     struct sim *sim = p->nemesis->sim;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
         for (uint32_t c = sim->options.node_count; c < sim->host_count; c++) {
-            if (fault_strikes(p, a) && prng_below(&p->chance, 2) == 0)
+            if (fault_targets(p, a) && prng_below(&p->rng, 2) == 0)
                 fault_block_both(p, a, c);
         }
     }
@@ -77,16 +77,16 @@ static void begin_isolate(struct planned *p)
 
 static void begin_one_way(struct planned *p)
 {
-    bool is_deaf = prng_below(&p->chance, 2) == 0;
+    bool is_deaf = prng_below(&p->rng, 2) == 0;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
         for (uint32_t b = 0; b < fault_node_count(p); b++) {
-            if (fault_strikes(p, a) && !fault_strikes(p, b))
+            if (fault_targets(p, a) && !fault_targets(p, b))
                 fault_block(p, is_deaf ? b : a, is_deaf ? a : b);
         }
     }
 }
 
-/* Each node sees only its neighbours: each sees a majority, and no two see the same one. */
+/* Lets each node reach only its neighbours, so that no two nodes see the same set of peers. */
 static void begin_ring(struct planned *p)
 {
     uint32_t n = fault_node_count(p);
@@ -98,15 +98,14 @@ static void begin_ring(struct planned *p)
         }
     }
     if (n == 3)
-        fault_block_both(p, (uint32_t)prng_below(&p->chance, n),
-                         (uint32_t)prng_below(&p->chance, n));
+        fault_block_both(p, (uint32_t)prng_below(&p->rng, n), (uint32_t)prng_below(&p->rng, n));
 }
 
-/* Two halves, and one node that sees both. */
+/* Partitions the nodes into two halves, with one node that reaches both. */
 static void begin_bridge(struct planned *p)
 {
     uint32_t n = fault_node_count(p);
-    uint32_t bridge = (uint32_t)prng_below(&p->chance, n);
+    uint32_t bridge = (uint32_t)prng_below(&p->rng, n);
     for (uint32_t a = 0; a < n; a++) {
         for (uint32_t b = a + 1; b < n; b++) {
             bool is_across = (a + n - bridge) % n <= n / 2 && (b + n - bridge) % n > n / 2;
@@ -122,9 +121,8 @@ static void begin_clients_cut(struct planned *p)
     struct sim *sim = p->nemesis->sim;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
         for (uint32_t c = sim->options.node_count; c < sim->host_count; c++) {
-            if (fault_strikes(p, a))
-                fault_block(p, prng_below(&p->chance, 2) ? a : c,
-                            prng_below(&p->chance, 2) ? c : a);
+            if (fault_targets(p, a))
+                fault_block(p, prng_below(&p->rng, 2) ? a : c, prng_below(&p->rng, 2) ? c : a);
         }
     }
 }
@@ -134,7 +132,7 @@ static void links_change(struct planned *p, uint32_t slow_us, uint32_t loss_ppm,
     struct sim *sim = p->nemesis->sim;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
         for (uint32_t b = 0; b < sim->host_count; b++) {
-            if (!fault_strikes(p, a))
+            if (!fault_targets(p, a))
                 continue;
             struct sim_link *both[] = { sim_net_link(&sim->net, a, b),
                                         sim_net_link(&sim->net, b, a) };
@@ -147,9 +145,9 @@ static void links_change(struct planned *p, uint32_t slow_us, uint32_t loss_ppm,
     }
 }
 
-/* Answers to a leader's old heartbeats still arrive when no other node hears the leader any more.
- * By its own clock it still leads when others have elected a new one. The answers are delayed
- * little by little, since a leader that hears nothing for a while steps down. */
+/* Keeps responses to a leader's old heartbeats arriving after its own messages have stopped getting
+ * through. It then believes that it still leads when the others have elected a successor. The delay
+ * grows gradually, because a leader that receives nothing for a while steps down. */
 static void begin_old_echoes(struct planned *p)
 {
     p->late_us = 0;
@@ -163,7 +161,7 @@ static void echoes_on_step(struct planned *p)
     p->late_us += LATER_US;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
         for (uint32_t b = 0; b < fault_node_count(p); b++) {
-            if (!fault_strikes(p, a) || fault_strikes(p, b))
+            if (!fault_targets(p, a) || fault_targets(p, b))
                 continue;
             if (is_late)
                 fault_block(p, a, b);
@@ -172,7 +170,7 @@ static void echoes_on_step(struct planned *p)
         }
     }
     if (is_late)
-        sim_trace_line(sim, "fault %td: is heard no more", p - p->nemesis->planned);
+        sim_trace_line(sim, "fault %td: outgoing links are cut", p - p->nemesis->planned);
     else
         event_set(&sim->events, &p->step, sim->now_us + STEP_US);
 }
@@ -182,7 +180,7 @@ static void begin_reset(struct planned *p)
     struct sim *sim = p->nemesis->sim;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
         for (uint32_t b = 0; b < sim->host_count; b++) {
-            if (fault_strikes(p, a) && prng_below(&p->chance, 2) == 0)
+            if (fault_targets(p, a) && prng_below(&p->rng, 2) == 0)
                 sim_net_reset(&sim->net, a, b);
         }
     }
@@ -204,23 +202,23 @@ struct sim_host *fault_leader(const struct planned *p)
     return leader;
 }
 
-static void strike_leader(struct planned *p)
+static void target_leader(struct planned *p)
 {
     const struct sim_host *leader = fault_leader(p);
     if (leader)
         p->nodes = 1u << leader->index;
 }
 
-/* Returns the nodes to strike. If a spare host would be struck, another host is struck instead. */
+/* Returns the target nodes, with each unused spare host replaced by a host that is in use. */
 static uint32_t nodes_in_use(const struct planned *p)
 {
     uint32_t n = fault_node_count(p);
     uint32_t nodes = 0;
     for (uint32_t i = 0; i < n; i++) {
         uint32_t at = i;
-        while (fault_strikes(p, i) && !fault_host(p, at)->is_used && (at + 1) % n != i)
+        while (fault_targets(p, i) && !fault_host(p, at)->is_used && (at + 1) % n != i)
             at = (at + 1) % n;
-        if (fault_strikes(p, i))
+        if (fault_targets(p, i))
             nodes |= 1u << at;
     }
     return nodes;
@@ -230,7 +228,7 @@ static void begin_kill(struct planned *p, struct sim_host *h)
 {
     sim_host_kill(h);
     if (p->fault->kind == FAULT_POWER_LATE && h->has_power)
-        sim_host_start_later(h, prng_below(&p->chance, 200000));
+        sim_host_start_later(h, prng_below(&p->rng, 200000));
 }
 
 static void begin_death_within(struct planned *p, struct sim_host *h)
@@ -240,19 +238,19 @@ static void begin_death_within(struct planned *p, struct sim_host *h)
 
 static void begin_terminate(struct planned *p, struct sim_host *h)
 {
-    IGNORE(!p, "it is of the host alone");
+    IGNORE(!p, "only the host is needed");
     sim_host_terminate(h);
 }
 
 static void begin_power(struct planned *p, struct sim_host *h)
 {
-    IGNORE(!p, "it is of the host alone");
+    IGNORE(!p, "only the host is needed");
     sim_host_cut_power(h);
 }
 
 static void begin_pause(struct planned *p, struct sim_host *h)
 {
-    IGNORE(!p, "it is of the host alone");
+    IGNORE(!p, "only the host is needed");
     sim_host_pause(h);
 }
 
@@ -272,7 +270,7 @@ static void begin_disk(struct planned *p, struct sim_host *h)
 static void begin_clock_jump(struct planned *p, struct sim_host *h)
 {
     int64_t ms = (int64_t)p->fault->size;
-    h->clock_offset_ms += prng_below(&p->chance, 2) ? ms : -ms;
+    h->clock_offset_ms += prng_below(&p->rng, 2) ? ms : -ms;
 }
 
 static void begin_link_change(struct planned *p)
@@ -283,7 +281,7 @@ static void begin_link_change(struct planned *p)
                  f->kind == FAULT_CLOG ? f->for_us : 0);
 }
 
-/* Runs for each struck node, or once for all. */
+/* The start handler of each kind of fault, called either per target node or once. */
 static const struct {
     void (*node)(struct planned *p, struct sim_host *h);
     void (*all)(struct planned *p);
@@ -354,29 +352,29 @@ static void on_begin(void *owner)
     p->nodes = f->nodes;
     if (f->kind == FAULT_KILL_LEADER || f->kind == FAULT_PAUSE_LEADER ||
         f->kind == FAULT_ISOLATE_LEADER || f->kind == FAULT_OLD_ECHOES)
-        strike_leader(p);
+        target_leader(p);
     p->nodes = nodes_in_use(p);
-    sim_trace_line(sim, "fault %td: %s of %x", p - p->nemesis->planned, sim_fault_name(f->kind),
-                   p->nodes);
+    sim_trace_line(sim, "fault %td: %s on nodes %x", p - p->nemesis->planned,
+                   sim_fault_name(f->kind), p->nodes);
     if (begins[f->kind].all)
         begins[f->kind].all(p);
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
-        if (begins[f->kind].node && fault_strikes(p, i))
+        if (begins[f->kind].node && fault_targets(p, i))
             begins[f->kind].node(p, fault_host(p, i));
     }
     event_set(&sim->events, &p->end, sim->now_us + f->for_us);
 }
 
-/* ---- the end of one ---- */
+/* ---- ending a fault ---- */
 
 static void node_back(struct sim_host *h)
 {
-    sim_host_give_power(h);
+    sim_host_power_on(h);
     sim_host_resume(h);
-    sim_host_spare(h);
+    sim_host_cancel_kill(h);
     h->starts_again = h->proc && h->is_stopping;
     if (!h->proc && h->is_used)
-        IGNORE(sim_host_start(h), "sim_nemesis_on_end starts it again, or speaks");
+        IGNORE(sim_host_start(h), "a failed start is retried or fails the run");
 }
 
 static void disk_back(struct sim_host *h)
@@ -393,7 +391,7 @@ static void end_node(struct planned *p, struct sim_host *h)
     switch (p->fault->kind) {
     case FAULT_POWER_LATE:
         sim_host_cut_power(h);
-        sim_host_give_power(h);
+        sim_host_power_on(h);
         sim_host_start_later(h, RESTART_US);
         break;
     case FAULT_DISK_STALL:
@@ -452,19 +450,19 @@ static void on_end(void *owner)
 {
     struct planned *p = owner;
     sim_trace_line(p->nemesis->sim, "fault %td ends", p - p->nemesis->planned);
-    if (!fault_change_goes_on(p))
+    if (!fault_change_continues(p))
         event_cancel(&p->nemesis->sim->events, &p->step);
     fault_unblock_all(p);
     if (p->fault->kind == FAULT_SLOW_LINKS || p->fault->kind == FAULT_LOSS ||
         p->fault->kind == FAULT_OLD_ECHOES)
         links_change(p, 0, 0, 0);
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
-        if (fault_strikes(p, i))
+        if (fault_targets(p, i))
             end_node(p, fault_host(p, i));
     }
 }
 
-/* ---- all of them ---- */
+/* ---- nemesis ---- */
 
 struct sim_nemesis *sim_nemesis_new(struct sim *sim, const struct sim_plan *plan)
 {
@@ -476,7 +474,7 @@ struct sim_nemesis *sim_nemesis_new(struct sim *sim, const struct sim_plan *plan
         struct planned *p = &n->planned[i];
         p->nemesis = n;
         p->fault = &n->plan.faults[i];
-        p->chance = sim_chance(sim, SIM_CHANCE_FAULT, i, 0);
+        p->rng = sim_rng(sim, SIM_RNG_FAULT, i, 0);
         fault_change_init(p);
         p->links = calloc(sim->host_count, sizeof *p->links);
         ASSERT(p->links);
@@ -508,7 +506,7 @@ void sim_nemesis_heal(struct sim_nemesis *n)
     for (uint32_t i = 0; i < n->plan.count; i++) {
         struct planned *p = &n->planned[i];
         event_cancel(&sim->events, &p->begin);
-        if (!fault_change_goes_on(p))
+        if (!fault_change_continues(p))
             event_cancel(&sim->events, &p->step);
         event_cancel(&sim->events, &p->end);
         fault_unblock_all(p);

@@ -1,12 +1,12 @@
-/* fault.h: a plan of faults, made from the seed and the profile. It can be printed, and each fault
- * can be left out.
+/* fault.h: a fault plan, derived from the seed and the profile. It can be printed, and individual
+ * faults can be left out.
  *
- * Faults stay within what the design promises to survive. A member whose durable data is damaged or
- * gone, or that may not vote yet, counts as hurt. Never more than a minority of the voters is hurt
- * at a time, for each set of members that some leader may use. Changes of the members obey that,
- * too. All other faults heal: processes are started again, partitions end, disks get room; all
- * nodes may lose power at once. The random choices that a fault makes when it begins come from its
- * own stream, so a plan without that fault leaves the others unchanged. */
+ * Faults stay within what the design promises to tolerate. A member counts as damaged if its
+ * durable data is corrupt or lost, or if it may not vote yet. At most a minority of the voters is
+ * damaged at a time, in every configuration that a leader may be using, and membership changes
+ * respect this too. All other faults are temporary: processes restart, partitions heal and disks
+ * regain free space. All nodes may lose power simultaneously. Each fault has its own random stream,
+ * so leaving one out does not change the others. */
 #ifndef TESTS_SIM_FAULT_H
 #define TESTS_SIM_FAULT_H
 
@@ -21,7 +21,7 @@ enum sim_fault_kind {
     FAULT_TERMINATE,
     FAULT_POWER,
     FAULT_POWER_WITHIN,
-    FAULT_POWER_LATE, /* kill -9, a start, acknowledgements, then a power loss */
+    FAULT_POWER_LATE, /* kill -9, restart, acknowledgements, then a power loss */
     FAULT_POWER_ALL,
     FAULT_PAUSE,
     FAULT_PAUSE_LEADER,
@@ -34,7 +34,7 @@ enum sim_fault_kind {
     FAULT_BRIDGE,
     FAULT_CLIENTS_CUT,
     FAULT_SLOW_LINKS,
-    FAULT_OLD_ECHOES, /* a leader that is no longer heard still gets late answers */
+    FAULT_OLD_ECHOES, /* a leader that can no longer send still receives late responses */
     FAULT_LOSS,
     FAULT_CLOG,
     FAULT_RESET,
@@ -43,21 +43,21 @@ enum sim_fault_kind {
     FAULT_DISK_ERRORS,
     FAULT_DISK_FULL,
     FAULT_CLOCK_JUMP,
-    FAULT_ROT,        /* flips bits of the journal, below what is known durable */
-    FAULT_LOST_WRITE, /* there, a block that was not written, or went elsewhere */
-    FAULT_ROW,        /* flips a bit of a row of the store */
+    FAULT_ROT,        /* flips bits in the durable part of the journal */
+    FAULT_LOST_WRITE, /* a lost or misdirected write in the same part */
+    FAULT_ROW,        /* flips a bit in a row of the store */
     FAULT_LOSE_VOTE,  /* damages both slots of term and vote */
     FAULT_WIPE,       /* a blank disk under the old name */
-    FAULT_ZONE_POWER, /* a minority loses power at once */
+    FAULT_ZONE_POWER, /* a minority loses power simultaneously */
     FAULT_ZONE_CUT,
-    FAULT_MID_SNAPSHOT, /* a member lags, and while it gets a snapshot a node is struck */
-    /* Operations, tried until they succeed or the time is over; `size` chooses. */
+    FAULT_MID_SNAPSHOT, /* a fault while a lagging member receives a snapshot */
+    /* Operations, retried until they succeed or the fault expires. `size` selects the variant. */
     FAULT_MEMBER_ADD,
     FAULT_MEMBER_PROMOTE,
     FAULT_MEMBER_DEMOTE,
     FAULT_MEMBER_REMOVE,
     FAULT_MEMBER_JOINT,   /* several changes at once */
-    FAULT_MEMBER_REPLACE, /* replaces a member whose disk is gone; goes on until it succeeds */
+    FAULT_MEMBER_REPLACE, /* replaces a member that lost its disk; retried until it succeeds */
     FAULT_MEMBER_URLS,
     FAULT_TRANSFER,
     FAULT_KINDS
@@ -75,7 +75,7 @@ struct sim_fault {
 };
 
 struct sim_plan {
-    struct sim_fault faults[SIM_FAULTS_MAX]; /* in order of time */
+    struct sim_fault faults[SIM_FAULTS_MAX]; /* in chronological order */
     uint32_t count;
 };
 
@@ -88,12 +88,12 @@ struct sim_profile {
     uint32_t faults_per_minute;
     uint32_t drift_ppm;
     uint32_t spare_count; /* hosts for members that are added later */
-    uint32_t log_entries; /* kept for members that are away; 0: the default */
+    uint32_t log_entries; /* retained for absent members; 0: the default */
     bool is_snapshot_slow;
     uint8_t weights[FAULT_KINDS];
 };
 
-/* NULL: there is no profile of this name. */
+/* Returns NULL if no profile has this name. */
 const struct sim_profile *sim_profile_find(const char *name);
 void sim_profiles_print(FILE *to);
 
@@ -103,11 +103,11 @@ void sim_plan_print(const struct sim_plan *plan, FILE *to);
 
 struct sim_nemesis;
 
-/* Schedules the plan's faults in the world. `plan` is copied. */
+/* Schedules the plan's faults. `plan` is copied. */
 struct sim_nemesis *sim_nemesis_new(struct sim *sim, const struct sim_plan *plan);
 void sim_nemesis_free(struct sim_nemesis *n);
 
-/* Ends all faults: partitions are healed, and stopped nodes start. No new fault begins. */
+/* Clears all faults: heals partitions, restarts stopped nodes and cancels the rest of the plan. */
 void sim_nemesis_heal(struct sim_nemesis *n);
 
 #endif

@@ -1,9 +1,8 @@
-/* Damages or removes durable data without the node's knowledge.
+/* Silently corrupts or removes a node's durable data.
  *
- * The journal: bits or whole blocks change, as if a write had been lost or had gone elsewhere,
- *              below the position that later writes say is durable. The store: a bit of a row
- *              changes; LMDB's own structure stays intact, and no process has it open at the time.
- *              All of this shows when the data is read next. */
+ * In the journal, bits flip or whole blocks change, as after a lost or misdirected write, below the
+ * position that later writes record as durable. In the store, one bit of a row flips while no
+ * process has it open; LMDB's own structure stays intact. The damage surfaces on the next read. */
 #include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +15,7 @@
 
 enum { TREES = 5, ROW_BYTES_MAX = 1 << 20 };
 
-/* ---- who may be hurt ---- */
+/* ---- which members may be damaged ---- */
 
 static struct sim_host *host_of(const struct planned *p, uint64_t id)
 {
@@ -28,38 +27,38 @@ static struct sim_host *host_of(const struct planned *p, uint64_t id)
     return NULL;
 }
 
-/* Whether the member holds nothing that counts: damaged, gone, or blank and not allowed to vote
- * yet. */
-static bool is_hurt(const struct planned *p, uint64_t id)
+/* Returns true if the member cannot count towards a quorum: it is damaged, gone, or blank and not
+ * yet allowed to vote. */
+static bool is_damaged(const struct planned *p, uint64_t id)
 {
     const struct sim_host *h = host_of(p, id);
-    return !h || h->hurt != HURT_NOT || !h->had_voice;
+    return !h || h->damage != DAMAGE_NONE || !h->could_vote;
 }
 
-static bool half_survives(const struct planned *p, const struct sim_host *more,
-                          const struct raft_config *config, unsigned role)
+static bool voter_set_survives(const struct planned *p, const struct sim_host *more,
+                               const struct raft_config *config, unsigned role)
 {
     uint32_t voters = 0;
-    uint32_t hurt = 0;
+    uint32_t damaged = 0;
     for (uint32_t i = 0; i < config->member_count; i++) {
         uint64_t id = config->members[i].id;
         if (!(config->members[i].roles & role))
             continue;
         voters++;
-        hurt += is_hurt(p, id) || (more && more->member_id == id);
+        damaged += is_damaged(p, id) || (more && more->member_id == id);
     }
-    return voters == 0 || hurt <= (voters - 1) / 2;
+    return voters == 0 || damaged <= (voters - 1) / 2;
 }
 
 static bool survives(const struct planned *p, const struct sim_host *more,
                      const struct raft_config *config)
 {
-    return half_survives(p, more, config, RAFT_VOTER) &&
-           half_survives(p, more, config, RAFT_VOTER_OUTGOING);
+    return voter_set_survives(p, more, config, RAFT_VOTER) &&
+           voter_set_survives(p, more, config, RAFT_VOTER_OUTGOING);
 }
 
-bool fault_may_hurt(const struct planned *p, const struct sim_host *h,
-                    const struct raft_config *next)
+bool fault_may_damage(const struct planned *p, const struct sim_host *h,
+                      const struct raft_config *next)
 {
     if (next && !survives(p, h, next))
         return false;
@@ -79,7 +78,7 @@ bool fault_may_hurt(const struct planned *p, const struct sim_host *h,
 
 /* ---- the journal ---- */
 
-/* Whether a later segment holds a complete write: a segment that was just taken holds none yet. */
+/* Returns true if the next segment holds a complete write. A newly opened segment has none. */
 static bool is_followed(const struct journal *j, const struct journal_segment *s)
 {
     const struct list *next = s->link.next;
@@ -87,7 +86,7 @@ static bool is_followed(const struct journal *j, const struct journal_segment *s
            LIST_ENTRY(next, struct journal_segment, link)->end > JOURNAL_ALIGN_BYTES;
 }
 
-/* Where the segment's last write begins: it may take up most of the segment. */
+/* Returns the offset of the segment's last write, which may take up most of the segment. */
 static uint64_t last_write_at(const struct sim_host *h, const struct journal *j, const char *path,
                               uint64_t end)
 {
@@ -105,8 +104,8 @@ static uint64_t last_write_at(const struct sim_host *h, const struct journal *j,
     return at;
 }
 
-/* Finds a place in a segment that later ones follow, or before the last write of the only segment.
- * The last write cannot be told from a torn end, so nothing is promised for it. */
+/* Finds a range of the oldest segment that later writes follow. Damage to the last write is
+ * indistinguishable from a torn tail, so nothing is guaranteed for it. */
 static bool journal_find(const struct sim_host *h, char path[64], uint64_t *ret_end)
 {
     const struct node_window *node = sim_host_window(h);
@@ -123,23 +122,23 @@ static bool journal_find(const struct sim_host *h, char path[64], uint64_t *ret_
 
 static void rot(struct planned *p, struct sim_host *h, const char *path, uint64_t end)
 {
-    h->hurt = HURT_JOURNAL;
+    h->damage = DAMAGE_JOURNAL;
     for (uint64_t i = 0; i < p->fault->size; i++)
-        fake_disk_flip(h->disk, path, prng_below(&p->chance, end),
-                       (uint8_t)(1u << prng_below(&p->chance, 8)));
+        fake_disk_flip(h->disk, path, prng_below(&p->rng, end),
+                       (uint8_t)(1u << prng_below(&p->rng, 8)));
 }
 
-/* Makes writes look lost: a block gets its earlier content (nothing, in a new segment), or that of
- * another block. */
+/* Simulates lost and misdirected writes: a block gets its earlier content (zeroes, in a new
+ * segment) or that of another block. */
 static void lose_write(struct planned *p, struct sim_host *h, const char *path, uint64_t end)
 {
     uint8_t block[JOURNAL_ALIGN_BYTES] = { 0 };
     uint64_t blocks = end / JOURNAL_ALIGN_BYTES;
-    h->hurt = HURT_JOURNAL;
+    h->damage = DAMAGE_JOURNAL;
     for (uint64_t i = 0; i < p->fault->size; i++) {
-        uint64_t to = prng_below(&p->chance, blocks) * JOURNAL_ALIGN_BYTES;
-        uint64_t from = prng_below(&p->chance, blocks) * JOURNAL_ALIGN_BYTES;
-        if (prng_below(&p->chance, 2) == 0)
+        uint64_t to = prng_below(&p->rng, blocks) * JOURNAL_ALIGN_BYTES;
+        uint64_t from = prng_below(&p->rng, blocks) * JOURNAL_ALIGN_BYTES;
+        if (prng_below(&p->rng, 2) == 0)
             fake_disk_peek(h->disk, path, from, block, sizeof block);
         fake_disk_poke(h->disk, path, to, slice_of(block, sizeof block));
     }
@@ -150,14 +149,14 @@ static void lose_vote(struct planned *p, struct sim_host *h)
     static const char path[] = "data/journal/hard";
     int64_t size = fake_disk_path_size(h->disk, path);
     for (int64_t slot = 0; slot + 64 <= size; slot += JOURNAL_ALIGN_BYTES)
-        fake_disk_flip(h->disk, path, (uint64_t)slot + prng_below(&p->chance, 64), 0xff);
-    h->hurt = HURT_VOTE;
+        fake_disk_flip(h->disk, path, (uint64_t)slot + prng_below(&p->rng, 64), 0xff);
+    h->damage = DAMAGE_VOTE;
 }
 
 /* ---- the store ---- */
 
-/* Changes one bit of the value in the nth row. */
-static int row_flip(MDB_txn *txn, MDB_dbi dbi, uint64_t nth, struct prng *chance)
+/* Flips one bit of the value in the nth row. */
+static int row_flip(MDB_txn *txn, MDB_dbi dbi, uint64_t nth, struct prng *rng)
 {
     static uint8_t bytes[ROW_BYTES_MAX];
     MDB_cursor *cursor;
@@ -172,7 +171,7 @@ static int row_flip(MDB_txn *txn, MDB_dbi dbi, uint64_t nth, struct prng *chance
         rc = MDB_NOTFOUND;
     if (rc == MDB_SUCCESS) {
         memcpy(bytes, value.mv_data, value.mv_size);
-        bytes[prng_below(chance, value.mv_size)] ^= (uint8_t)(1u << prng_below(chance, 8));
+        bytes[prng_below(rng, value.mv_size)] ^= (uint8_t)(1u << prng_below(rng, 8));
         value.mv_data = bytes;
         rc = mdb_cursor_put(cursor, &key, &value, MDB_CURRENT);
     }
@@ -180,7 +179,7 @@ static int row_flip(MDB_txn *txn, MDB_dbi dbi, uint64_t nth, struct prng *chance
     return rc;
 }
 
-static int row_flip_in(MDB_env *env, const char *tree, struct prng *chance)
+static int row_flip_in(MDB_env *env, const char *tree, struct prng *rng)
 {
     MDB_txn *txn;
     MDB_dbi dbi;
@@ -193,7 +192,7 @@ static int row_flip_in(MDB_env *env, const char *tree, struct prng *chance)
         rc = mdb_stat(txn, dbi, &stat);
     if (rc == MDB_SUCCESS)
         rc = stat.ms_entries == 0 ? MDB_NOTFOUND
-                                  : row_flip(txn, dbi, prng_below(chance, stat.ms_entries), chance);
+                                  : row_flip(txn, dbi, prng_below(rng, stat.ms_entries), rng);
     if (rc == MDB_SUCCESS)
         return mdb_txn_commit(txn);
     mdb_txn_abort(txn);
@@ -210,26 +209,26 @@ static void damage_row(struct planned *p, struct sim_host *h)
     if (mdb_env_set_mapsize(env, (size_t)1 << 30) == MDB_SUCCESS &&
         mdb_env_set_maxdbs(env, TREES) == MDB_SUCCESS &&
         mdb_env_open(env, h->store_path, MDB_NOTLS | MDB_NOSYNC, 0600) == MDB_SUCCESS &&
-        row_flip_in(env, tree, &p->chance) == MDB_SUCCESS) {
-        h->hurt = HURT_STORE;
-        sim_trace_line(h->sim, "%s has a damaged row in its tree \"%s\"", h->name, tree);
+        row_flip_in(env, tree, &p->rng) == MDB_SUCCESS) {
+        h->damage = DAMAGE_STORE;
+        sim_trace_line(h->sim, "%s has a damaged row in tree \"%s\"", h->name, tree);
     }
     mdb_env_close(env);
 }
 
-/* ---- all ---- */
+/* ---- entry point ---- */
 
 void fault_damage(struct planned *p, struct sim_host *h)
 {
     char path[64];
     uint64_t end = 0;
-    if (h->hurt != HURT_NOT || !fault_may_hurt(p, h, NULL))
+    if (h->damage != DAMAGE_NONE || !fault_may_damage(p, h, NULL))
         return;
     bool is_there = journal_find(h, path, &end);
     bool is_killed = h->proc != NULL;
     sim_host_kill(h);
     if (h->proc)
-        return; /* the process is just ending by itself */
+        return; /* the process is already exiting */
     if (p->fault->kind == FAULT_ROT && is_there && is_killed)
         rot(p, h, path, end);
     if (p->fault->kind == FAULT_LOST_WRITE && is_there && is_killed)
@@ -239,7 +238,7 @@ void fault_damage(struct planned *p, struct sim_host *h)
     if (p->fault->kind == FAULT_LOSE_VOTE)
         lose_vote(p, h);
     if (p->fault->kind == FAULT_WIPE) {
-        h->hurt = HURT_BLANK;
+        h->damage = DAMAGE_BLANK;
         sim_host_wipe(h);
     }
 }

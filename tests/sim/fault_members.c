@@ -1,8 +1,8 @@
-/* Changes of the members and transfers of leadership, through the node's own interface. The current
- * leader is asked, again and again until a change succeeds or the time is over.
+/* Membership changes and leadership transfers, through the node's internal interface. Each request
+ * is retried on the current leader until it succeeds or the fault expires.
  *
- * A spare host joins as soon as its member is asked for, before or after the member is added. If
- * the member was never added, the next change tries the same host again. */
+ * A spare host starts to join as soon as the request is made, which may be before or after its
+ * member is added. If the member is never added, the next change tries the same host again. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -13,7 +13,7 @@
 #include "tests/sim/check.h"
 #include "tests/sim/fault_internal.h"
 
-enum { AGAIN_US = 250000, JOIN_LATER_US = 1500000, VOTERS_MIN = 2 };
+enum { RETRY_US = 250000, JOIN_LATER_US = 1500000, VOTERS_MIN = 2 };
 
 static uint32_t voter_count(const struct raft_config *config)
 {
@@ -42,7 +42,7 @@ static bool is_chosen(const struct planned *p, size_t count, uint64_t id)
     return false;
 }
 
-/* Returns a member with this role that no other part of the change uses; 0: none. */
+/* Returns a member with one of these roles that the change does not use yet, or 0. */
 static uint64_t member_pick(struct planned *p, size_t count, unsigned roles)
 {
     const struct raft_config *config = sim_check_config(p->nemesis->sim);
@@ -52,7 +52,7 @@ static uint64_t member_pick(struct planned *p, size_t count, unsigned roles)
         if ((config->members[i].roles & roles) && !is_chosen(p, count, config->members[i].id))
             ids[id_count++] = config->members[i].id;
     }
-    return id_count > 0 ? ids[prng_below(&p->chance, id_count)] : 0;
+    return id_count > 0 ? ids[prng_below(&p->rng, id_count)] : 0;
 }
 
 static struct membership_urls urls_of(const struct sim_host *h, bool both, uint32_t first)
@@ -63,7 +63,7 @@ static struct membership_urls urls_of(const struct sim_host *h, bool both, uint3
     return urls;
 }
 
-/* ---- who joins ---- */
+/* ---- joining hosts ---- */
 
 static uint64_t cluster_id(const struct planned *p)
 {
@@ -80,12 +80,12 @@ static void join_begin(struct planned *p, struct sim_host *h)
     uint64_t cluster = cluster_id(p);
     if (cluster == 0)
         return;
-    sim_host_adopt(h, cluster, prng_next(&p->chance) | 1);
-    sim_host_start_later(h, prng_below(&p->chance, JOIN_LATER_US));
+    sim_host_adopt(h, cluster, prng_next(&p->rng) | 1);
+    sim_host_start_later(h, prng_below(&p->rng, JOIN_LATER_US));
 }
 
-/* Ends the process of a member that was added and removed before it was met, since nothing else
- * does. */
+/* Kills a member that was added and removed before any peer reached it, since it would never learn
+ * of its removal. */
 static void retire_unmet(struct sim_host *h)
 {
     const struct node_window *node = sim_host_window(h);
@@ -96,7 +96,7 @@ static void retire_unmet(struct sim_host *h)
         sim_host_retire(h);
 }
 
-/* Returns a host that waits to be added, or a spare one. NULL: all hosts are used. */
+/* Returns a host that is waiting to be added, or else a spare. Returns NULL if all are in use. */
 static struct sim_host *host_to_add(struct planned *p, size_t count)
 {
     struct sim *sim = p->nemesis->sim;
@@ -117,7 +117,7 @@ static struct sim_host *host_to_add(struct planned *p, size_t count)
     return spare && spare->is_used ? spare : NULL;
 }
 
-/* ---- what to ask for ---- */
+/* ---- building requests ---- */
 
 static bool part_make(struct planned *p, size_t at, enum member_change_type type)
 {
@@ -169,12 +169,12 @@ static void joint_make(struct planned *p)
                                                          MEMBER_PROMOTE,     MEMBER_DEMOTE,
                                                          MEMBER_REMOVE,      MEMBER_ADD_VOTER,
                                                          MEMBER_PROMOTE,     MEMBER_REMOVE };
-        count += part_make(p, count, types[prng_below(&p->chance, 8)]);
+        count += part_make(p, count, types[prng_below(&p->rng, 8)]);
     }
     c->request.change_count = count;
 }
 
-/* A member loses its disk, and one change replaces it with another one. */
+/* Discards a member's disk, and builds a single change that replaces the member. */
 static void replace_make(struct planned *p)
 {
     struct fault_change *c = &p->change;
@@ -182,18 +182,18 @@ static void replace_make(struct planned *p)
     if (!c->must_succeed) {
         for (uint32_t i = 0; i < fault_node_count(p) && c->gone_id == 0; i++) {
             h = fault_host(p, i);
-            if (!h->proc && h->is_used && (h->hurt == HURT_VOTE || h->hurt == HURT_BLANK))
+            if (!h->proc && h->is_used && (h->damage == DAMAGE_VOTE || h->damage == DAMAGE_BLANK))
                 c->gone_id = h->member_id;
         }
         if (c->gone_id == 0)
             c->gone_id = member_pick(p, 0, RAFT_VOTER);
         h = host_of(p, c->gone_id);
-        if (!h || !h->has_power || (h->hurt == HURT_NOT && !fault_may_hurt(p, h, NULL)))
+        if (!h || !h->has_power || (h->damage == DAMAGE_NONE && !fault_may_damage(p, h, NULL)))
             return;
         sim_host_kill(h);
         if (h->proc)
             return;
-        sim_trace_line(h->sim, "%s is lost, and is to be replaced", h->name);
+        sim_trace_line(h->sim, "%s is lost and will be replaced", h->name);
         sim_host_retire(h);
         join_begin(p, h);
         c->must_succeed = true;
@@ -202,7 +202,7 @@ static void replace_make(struct planned *p)
     h = c->replacement;
     if (!h->is_used)
         return;
-    if (p->fault->size % 3 == 0) { /* the leader does it when the new member has caught up */
+    if (p->fault->size % 3 == 0) { /* the leader swaps them once the new member has caught up */
         c->changes[0] = (struct member_change){
             .type = MEMBER_ADD_LEARNER,
             .id = h->member_id,
@@ -251,12 +251,12 @@ static void change_make(struct planned *p)
         c->changes[0].id = leader->member_id;
 }
 
-/* Acts as an operator who follows the rules of the design. */
+/* Returns true if an operator who follows the documented rules would make this request. */
 static bool is_allowed(const struct planned *p, const struct node_window *node)
 {
     const struct fault_change *c = &p->change;
     if (membership_is_joint(node->membership))
-        return true; /* the leader is busy, and has to say so */
+        return true; /* the leader must reject it as busy */
     struct membership next;
     membership_init(&next);
     enum etcd_error error = membership_change(node->membership, c->changes, c->request.change_count,
@@ -264,22 +264,22 @@ static bool is_allowed(const struct planned *p, const struct node_window *node)
     struct raft_config config = membership_to_raft_config(&next);
     membership_done(&next);
     if (error != ETCD_OK)
-        return true; /* the leader has to refuse it itself */
-    return voter_count(&config) >= VOTERS_MIN && fault_may_hurt(p, NULL, &config);
+        return true; /* the leader must reject it as invalid */
+    return voter_count(&config) >= VOTERS_MIN && fault_may_damage(p, NULL, &config);
 }
 
-/* ---- asking ---- */
+/* ---- sending requests ---- */
 
-static void again(struct planned *p)
+static void retry_later(struct planned *p)
 {
     struct sim *sim = p->nemesis->sim;
-    event_set(&sim->events, &p->step, sim->now_us + AGAIN_US);
+    event_set(&sim->events, &p->step, sim->now_us + RETRY_US);
 }
 
-static void on_answer(struct planned *p, enum etcd_error error)
+static void on_response(struct planned *p, enum etcd_error error)
 {
     struct fault_change *c = &p->change;
-    c->is_under_way = false;
+    c->is_in_flight = false;
     c->node = NULL;
     c->is_done = error == ETCD_OK;
     sim_trace_line(p->nemesis->sim, "fault %td: %s: %s", p - p->nemesis->planned,
@@ -289,15 +289,15 @@ static void on_answer(struct planned *p, enum etcd_error error)
 
 static void on_changed(struct member_change_request *request, enum etcd_error error)
 {
-    on_answer(LIST_ENTRY(request, struct planned, change.request), error);
+    on_response(LIST_ENTRY(request, struct planned, change.request), error);
 }
 
 static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
 {
-    on_answer(LIST_ENTRY(transfer, struct planned, change.transfer), error);
+    on_response(LIST_ENTRY(transfer, struct planned, change.transfer), error);
 }
 
-static void ask(struct planned *p, struct sim_host *leader)
+static void submit(struct planned *p, struct sim_host *leader)
 {
     struct fault_change *c = &p->change;
     bool is_transfer = p->fault->kind == FAULT_TRANSFER;
@@ -309,14 +309,15 @@ static void ask(struct planned *p, struct sim_host *leader)
     else
         change_make(p);
     struct node *node = sim_host_node(leader);
-    if (!node || !sim_host_window(leader)) /* the leader was the one that lost its disk */
+    if (!node || !sim_host_window(leader)) /* the leader itself was chosen to lose its disk */
         return;
     if (is_transfer ? c->transfer.to == 0
                     : c->request.change_count == 0 || !is_allowed(p, sim_host_window(leader)))
         return;
-    sim_trace_line(p->nemesis->sim, "fault %td: %s asks %s: %zu changes", p - p->nemesis->planned,
-                   sim_fault_name(p->fault->kind), leader->name, c->request.change_count);
-    c->is_under_way = true;
+    sim_trace_line(p->nemesis->sim, "fault %td: %s request to %s: %zu changes",
+                   p - p->nemesis->planned, sim_fault_name(p->fault->kind), leader->name,
+                   c->request.change_count);
+    c->is_in_flight = true;
     c->node = node;
     c->tries++;
     struct sim_proc *before = sim_proc_enter(leader->proc);
@@ -337,7 +338,7 @@ void fault_change_init(struct planned *p)
 
 void fault_change_begin(struct planned *p)
 {
-    again(p);
+    retry_later(p);
 }
 
 void fault_change_on_step(struct planned *p)
@@ -345,31 +346,31 @@ void fault_change_on_step(struct planned *p)
     struct fault_change *c = &p->change;
     if (c->is_done)
         return;
-    again(p);
-    if (c->is_under_way)
+    retry_later(p);
+    if (c->is_in_flight)
         return;
     if (c->must_succeed && !sim_check_is_member(p->nemesis->sim, c->gone_id)) {
-        c->is_done = true; /* an earlier attempt succeeded, but its answer was lost */
+        c->is_done = true; /* an earlier attempt succeeded, but its response was lost */
         return;
     }
     struct sim_host *leader = fault_leader(p);
     if (leader && !leader->proc->is_paused && !leader->proc->is_dead)
-        ask(p, leader);
+        submit(p, leader);
 }
 
 void fault_change_cancel(struct planned *p)
 {
     struct fault_change *c = &p->change;
-    if (!c->is_under_way)
+    if (!c->is_in_flight)
         return;
     if (p->fault->kind == FAULT_TRANSFER)
         node_cancel_transfer(c->node, &c->transfer);
     else
         node_cancel_change(c->node, &c->request);
-    c->is_under_way = false;
+    c->is_in_flight = false;
 }
 
-bool fault_change_goes_on(const struct planned *p)
+bool fault_change_continues(const struct planned *p)
 {
     return p->change.must_succeed && !p->change.is_done;
 }

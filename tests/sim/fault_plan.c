@@ -9,7 +9,7 @@ enum { MS = 1000 };
 
 enum rule_nodes { RULE_FEW, RULE_ALL, RULE_MINORITY };
 
-/* How long a fault lasts, how large it is, and which nodes it strikes. */
+/* The duration, size and target nodes of one kind of fault. */
 struct kind_rule {
     const char *name;
     uint32_t for_ms_min, for_ms_max;
@@ -115,7 +115,7 @@ static const struct sim_profile profiles[] = {
                    [FAULT_MEMBER_REPLACE] = 1,
                    [FAULT_MEMBER_URLS] = 1 } },
     { .name = "crash",
-      .about = "processes and hosts die, often and together",
+      .about = "frequent and simultaneous process and host crashes",
       .faults_per_minute = 60,
       .weights = { [FAULT_KILL] = 4,
                    [FAULT_KILL_WITHIN] = 6,
@@ -127,7 +127,7 @@ static const struct sim_profile profiles[] = {
                    [FAULT_POWER_LATE] = 4,
                    [FAULT_POWER_ALL] = 2 } },
     { .name = "net",
-      .about = "the network alone",
+      .about = "network faults only",
       .faults_per_minute = 40,
       .drift_ppm = 200,
       .weights = { [FAULT_ISOLATE] = 3,
@@ -143,7 +143,7 @@ static const struct sim_profile profiles[] = {
                    [FAULT_CLOG] = 3,
                    [FAULT_RESET] = 4 } },
     { .name = "disk",
-      .about = "disks that stall, fail and fill up, and crashes",
+      .about = "disk stalls, I/O errors and full disks, with crashes",
       .faults_per_minute = 30,
       .weights = { [FAULT_KILL] = 2,
                    [FAULT_KILL_WITHIN] = 3,
@@ -154,7 +154,7 @@ static const struct sim_profile profiles[] = {
                    [FAULT_DISK_ERRORS] = 3,
                    [FAULT_DISK_FULL] = 3 } },
     { .name = "damage",
-      .about = "a minority's durable data is damaged or lost, and crashes",
+      .about = "corruption or data loss on a minority, with crashes",
       .faults_per_minute = 20,
       .weights = { [FAULT_ROT] = 3,
                    [FAULT_LOST_WRITE] = 1,
@@ -167,7 +167,7 @@ static const struct sim_profile profiles[] = {
                    [FAULT_ISOLATE] = 2,
                    [FAULT_PAUSE] = 2 } },
     { .name = "repair",
-      .about = "damage that heals by itself, and crashes meanwhile",
+      .about = "damage that is repaired automatically, with crashes",
       .faults_per_minute = 40,
       .log_entries = 100,
       .is_snapshot_slow = true,
@@ -186,7 +186,7 @@ static const struct sim_profile profiles[] = {
                    [FAULT_RESET] = 1,
                    [FAULT_PAUSE] = 2 } },
     { .name = "snapshot",
-      .about = "members lag so that they need snapshots, and faults meanwhile",
+      .about = "lagging members that need snapshots, with other faults",
       .faults_per_minute = 30,
       .drift_ppm = 200,
       .log_entries = 20,
@@ -208,7 +208,7 @@ static const struct sim_profile profiles[] = {
                    [FAULT_DISK_FULL] = 1,
                    [FAULT_TRANSFER] = 2 } },
     { .name = "members",
-      .about = "members come and go, and crashes and partitions meanwhile",
+      .about = "membership changes, with crashes and partitions",
       .faults_per_minute = 50,
       .drift_ppm = 200,
       .spare_count = 4,
@@ -226,7 +226,7 @@ static const struct sim_profile profiles[] = {
                    [FAULT_HALVES] = 1,        [FAULT_ONE_WAY] = 1,
                    [FAULT_RESET] = 1,         [FAULT_DISK_STALL] = 1 } },
     { .name = "zones",
-      .about = "a minority or all lose power or are cut off at once",
+      .about = "power losses and partitions of a whole zone or cluster",
       .faults_per_minute = 20,
       .log_entries = 100,
       .weights = { [FAULT_ZONE_POWER] = 5,
@@ -237,7 +237,7 @@ static const struct sim_profile profiles[] = {
                    [FAULT_TRANSFER] = 1,
                    [FAULT_RESET] = 1 } },
     { .name = "wan",
-      .about = "members far apart; everything, more slowly",
+      .about = "WAN latencies, with a lower rate of mixed faults",
       .is_wide = true,
       .faults_per_minute = 15,
       .drift_ppm = 200,
@@ -268,14 +268,14 @@ void sim_profiles_print(FILE *to)
         fprintf(to, "  %-8s %s\n", profiles[i].name, profiles[i].about);
 }
 
-/* ---- making ---- */
+/* ---- generating a plan ---- */
 
-static enum sim_fault_kind kind_pick(const struct sim_profile *profile, struct prng *chance)
+static enum sim_fault_kind kind_pick(const struct sim_profile *profile, struct prng *rng)
 {
     uint64_t sum = 0;
     for (int k = 0; k < FAULT_KINDS; k++)
         sum += profile->weights[k];
-    uint64_t pick = prng_below(chance, sum);
+    uint64_t pick = prng_below(rng, sum);
     for (int k = 0; k < FAULT_KINDS; k++) {
         if (pick < profile->weights[k])
             return (enum sim_fault_kind)k;
@@ -285,21 +285,21 @@ static enum sim_fault_kind kind_pick(const struct sim_profile *profile, struct p
     return FAULT_KILL;
 }
 
-static uint64_t between(struct prng *chance, uint64_t low, uint64_t high)
+static uint64_t between(struct prng *rng, uint64_t low, uint64_t high)
 {
-    return high > low ? low + prng_below(chance, high - low + 1) : low;
+    return high > low ? low + prng_below(rng, high - low + 1) : low;
 }
 
-/* Chooses small values more often than large ones. */
-static uint64_t between_skewed(struct prng *chance, uint64_t low, uint64_t high)
+/* Like between, but biased towards small values. */
+static uint64_t between_skewed(struct prng *rng, uint64_t low, uint64_t high)
 {
-    uint64_t a = between(chance, low, high);
-    uint64_t b = between(chance, low, high);
+    uint64_t a = between(rng, low, high);
+    uint64_t b = between(rng, low, high);
     return a < b ? a : b;
 }
 
-/* Chooses one node more often than two, and all nodes if the kind says so. */
-static uint32_t nodes_pick(const struct kind_rule *rule, struct prng *chance, uint32_t node_count)
+/* Picks the target nodes: all, a minority, or one and sometimes two, depending on the rule. */
+static uint32_t nodes_pick(const struct kind_rule *rule, struct prng *rng, uint32_t node_count)
 {
     uint32_t all = (1u << node_count) - 1;
     if (rule->nodes == RULE_ALL)
@@ -307,24 +307,24 @@ static uint32_t nodes_pick(const struct kind_rule *rule, struct prng *chance, ui
     if (rule->nodes == RULE_MINORITY) {
         uint32_t zone = 0;
         while ((uint32_t)__builtin_popcount(zone) < (node_count - 1) / 2)
-            zone |= 1u << prng_below(chance, node_count);
+            zone |= 1u << prng_below(rng, node_count);
         return zone;
     }
-    uint32_t nodes = 1u << prng_below(chance, node_count);
-    if (prng_below(chance, 3) == 0)
-        nodes |= 1u << prng_below(chance, node_count);
+    uint32_t nodes = 1u << prng_below(rng, node_count);
+    if (prng_below(rng, 3) == 0)
+        nodes |= 1u << prng_below(rng, node_count);
     return nodes;
 }
 
 static void fault_make(struct sim_fault *f, const struct sim_profile *profile, uint64_t seed,
                        uint32_t node_count)
 {
-    struct prng chance = prng_seeded(seed);
-    f->kind = kind_pick(profile, &chance);
+    struct prng rng = prng_seeded(seed);
+    f->kind = kind_pick(profile, &rng);
     const struct kind_rule *rule = &rules[f->kind];
-    f->for_us = between_skewed(&chance, rule->for_ms_min, rule->for_ms_max) * MS;
-    f->size = between_skewed(&chance, rule->size_min, rule->size_max);
-    f->nodes = nodes_pick(rule, &chance, node_count);
+    f->for_us = between_skewed(&rng, rule->for_ms_min, rule->for_ms_max) * MS;
+    f->size = between_skewed(&rng, rule->size_min, rule->size_max);
+    f->nodes = nodes_pick(rule, &rng, node_count);
 }
 
 void sim_plan_make(struct sim_plan *plan, const struct sim_profile *profile, uint64_t seed,
@@ -333,7 +333,7 @@ void sim_plan_make(struct sim_plan *plan, const struct sim_profile *profile, uin
     *plan = (struct sim_plan){ 0 };
     if (profile->faults_per_minute == 0)
         return;
-    uint64_t base = checksum_u64(seed, SIM_CHANCE_PLAN);
+    uint64_t base = checksum_u64(seed, SIM_RNG_PLAN);
     struct prng when = prng_seeded(base);
     uint64_t gap_us = 60000000 / profile->faults_per_minute;
     uint64_t at_us = from_us;

@@ -1,35 +1,41 @@
-/* Faults in the middle of a snapshot. A member is cut off until the others' logs no longer reach
- * back to it, and is then reconnected. When its snapshot has progressed as far as `size` says, the
- * sender, the receiver or the link between them is struck, or the leader changes. Some of these
- * faults strike twice. */
+/* Faults during a snapshot transfer. A member is partitioned until the leader has discarded the
+ * entries that it needs, and is then reconnected. When its snapshot reaches the stage that `size`
+ * selects, the sender, the receiver or the link between them fails. */
 #include "base/assert.h"
 #include "server/node/inspect.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fault_internal.h"
 
-enum { LOOK_US = 100000, WATCH_US = 120 };
+enum { POLL_US = 100000, WATCH_US = 120 };
 
-/* The moment to wait for. */
-enum moment { MOMENT_TAKES, MOMENT_MANY, MOMENT_WAITS, MOMENT_RESETS, MOMENT_SWITCHES, MOMENTS };
-
-/* What happens at that moment. */
-enum blow {
-    BLOW_KILL,
-    BLOW_POWER,
-    BLOW_KILL_WITHIN,
-    BLOW_POWER_WITHIN,
-    BLOW_PAUSE,
-    BLOW_CUT,
-    BLOW_KILL_SENDER,
-    BLOW_PAUSE_SENDER,
-    BLOW_RESET,
-    BLOWS
+/* The snapshot stage to wait for. */
+enum trigger {
+    TRIGGER_RECEIVING,
+    TRIGGER_MANY_CHUNKS,
+    TRIGGER_COMPLETE,
+    TRIGGER_RESET,
+    TRIGGER_SWITCH,
+    TRIGGERS
 };
 
-static struct sim_host *struck(const struct planned *p)
+/* The fault to inject at that stage. */
+enum action {
+    ACTION_KILL,
+    ACTION_POWER,
+    ACTION_KILL_WITHIN,
+    ACTION_POWER_WITHIN,
+    ACTION_PAUSE,
+    ACTION_CUT,
+    ACTION_KILL_SENDER,
+    ACTION_PAUSE_SENDER,
+    ACTION_RESET,
+    ACTIONS
+};
+
+static struct sim_host *target_host(const struct planned *p)
 {
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
-        if (fault_strikes(p, i))
+        if (fault_targets(p, i))
             return fault_host(p, i);
     }
     return NULL;
@@ -48,20 +54,20 @@ static void cut(struct planned *p, const struct sim_host *h)
 
 void fault_snapshot_begin(struct planned *p)
 {
-    struct sim_host *h = struck(p);
-    if (h && h == fault_leader(p)) /* another node, if there is one */
+    struct sim_host *h = target_host(p);
+    if (h && h == fault_leader(p)) /* pick another node, if there is one */
         h = fault_host(p, (h->index + 1) % fault_node_count(p));
     if (!h || !h->is_used)
         return;
     p->nodes = 1u << h->index;
     p->stage = 0;
     cut(p, h);
-    watch(p, LOOK_US);
+    watch(p, POLL_US);
 }
 
-/* Whether the leader has dropped the entries that the member needs next, in memory and in the log
- * store. */
-static bool is_stranded(const struct planned *p, const struct sim_host *h)
+/* Returns true if the leader has discarded the entries that the member needs next, both from memory
+ * and from the log store. */
+static bool needs_snapshot(const struct planned *p, const struct sim_host *h)
 {
     const struct sim_host *leader = fault_leader(p);
     const struct node_window *node = sim_host_window(h);
@@ -73,83 +79,84 @@ static bool is_stranded(const struct planned *p, const struct sim_host *h)
            store_published(leading->store)->log_start.index > last;
 }
 
-static bool is_the_moment(const struct planned *p, const struct node_window *node)
+static bool is_triggered(const struct planned *p, const struct node_window *node)
 {
-    switch ((enum moment)(p->fault->size % MOMENTS)) {
-    case MOMENT_TAKES:
+    switch ((enum trigger)(p->fault->size % TRIGGERS)) {
+    case TRIGGER_RECEIVING:
         return node->snapshot_stage == NODE_SNAPSHOT_RECEIVING;
-    case MOMENT_MANY:
+    case TRIGGER_MANY_CHUNKS:
         return node->snapshot_stage == NODE_SNAPSHOT_RECEIVING && node->snapshot_chunks > 5;
-    case MOMENT_WAITS:
+    case TRIGGER_COMPLETE:
         return node->snapshot_stage == NODE_SNAPSHOT_COMPLETE;
-    case MOMENT_RESETS:
+    case TRIGGER_RESET:
         return node->snapshot_stage == NODE_SNAPSHOT_RESETTING;
-    case MOMENT_SWITCHES:
+    case TRIGGER_SWITCH:
         return node->snapshot_stage == NODE_SNAPSHOT_SWITCHING;
-    case MOMENTS:
+    case TRIGGERS:
         break;
     }
     return false;
 }
 
-static void strike(struct planned *p, struct sim_host *h)
+static void inject(struct planned *p, struct sim_host *h)
 {
     struct sim_host *leader = fault_leader(p);
-    enum blow blow = (enum blow)(p->fault->size / MOMENTS % BLOWS);
-    sim_trace_line(h->sim, "fault %td: blow %d while %s gets a snapshot", p - p->nemesis->planned,
-                   (int)blow, h->name);
-    switch (blow) {
-    case BLOW_KILL:
+    enum action action = (enum action)(p->fault->size / TRIGGERS % ACTIONS);
+    sim_trace_line(h->sim, "fault %td: action %d while %s receives a snapshot",
+                   p - p->nemesis->planned, (int)action, h->name);
+    switch (action) {
+    case ACTION_KILL:
         sim_host_kill(h);
         break;
-    case BLOW_POWER:
+    case ACTION_POWER:
         sim_host_cut_power(h);
         break;
-    case BLOW_KILL_WITHIN:
-    case BLOW_POWER_WITHIN:
-        sim_host_kill_within(h, 1 + prng_below(&p->chance, 12), blow == BLOW_POWER_WITHIN);
+    case ACTION_KILL_WITHIN:
+    case ACTION_POWER_WITHIN:
+        sim_host_kill_within(h, 1 + prng_below(&p->rng, 12), action == ACTION_POWER_WITHIN);
         break;
-    case BLOW_PAUSE:
+    case ACTION_PAUSE:
         sim_host_pause(h);
         break;
-    case BLOW_CUT:
+    case ACTION_CUT:
         cut(p, h);
         break;
-    case BLOW_KILL_SENDER:
+    case ACTION_KILL_SENDER:
         if (leader)
             sim_host_kill(leader);
         break;
-    case BLOW_PAUSE_SENDER:
+    case ACTION_PAUSE_SENDER:
         if (leader)
             sim_host_pause(leader);
         break;
-    case BLOW_RESET:
+    case ACTION_RESET:
         if (leader)
             sim_net_reset(&h->sim->net, leader->index, h->index);
         break;
-    case BLOWS:
+    case ACTIONS:
         break;
     }
-    if (leader && (blow == BLOW_KILL_SENDER || blow == BLOW_PAUSE_SENDER))
-        p->nodes |= 1u << leader->index; /* it is started again in the end */
+    if (leader && (action == ACTION_KILL_SENDER || action == ACTION_PAUSE_SENDER))
+        p->nodes |= 1u << leader->index; /* so that it is restarted when the fault ends */
 }
 
 void fault_snapshot_on_step(struct planned *p)
 {
-    struct sim_host *h = struck(p);
+    struct sim_host *h = target_host(p);
     const struct node_window *node = sim_host_window(h);
     if (p->stage == 0) {
-        if (is_stranded(p, h)) {
-            sim_trace_line(h->sim, "fault %td: %s lags", p - p->nemesis->planned, h->name);
+        if (needs_snapshot(p, h)) {
+            sim_trace_line(h->sim, "fault %td: %s needs a snapshot", p - p->nemesis->planned,
+                           h->name);
             fault_unblock_all(p);
             p->stage = 1;
         }
-        watch(p, p->stage == 0 ? LOOK_US : WATCH_US);
+        watch(p, p->stage == 0 ? POLL_US : WATCH_US);
         return;
     }
-    if (!node || !is_the_moment(p, node)) {
+    if (!node || !is_triggered(p, node)) {
         watch(p, WATCH_US);
         return;
     }
-    strike(p, h);
+    inject(p, h);
 }

@@ -20,7 +20,7 @@ void fleet_add(struct fleet *f, struct fleet_client *c, const struct fleet_optio
         addrs[i] = f->sim->hosts[options->first + i].client_addr;
     c->fleet = f;
     c->number = f->open++;
-    c->chance = sim_chance(f->sim, SIM_CHANCE_LOAD, options->kind, c->number);
+    c->rng = sim_rng(f->sim, SIM_RNG_LOAD, options->kind, c->number);
     c->client = sim_client_open(&(struct sim_client_options){
         .io = f->io,
         .endpoints = addrs,
@@ -39,11 +39,11 @@ void fleet_add(struct fleet *f, struct fleet_client *c, const struct fleet_optio
     f->last = c;
 }
 
-void fleet_pause(struct fleet_client *c, uint64_t most_ms)
+void fleet_pause(struct fleet_client *c, uint64_t max_ms)
 {
     struct io *io = c->fleet->io;
     if (!c->fleet->is_closing)
-        ASSERT(io_timer_set(io, &c->timer, io_now_ms(io) + 1 + prng_below(&c->chance, most_ms)));
+        ASSERT(io_timer_set(io, &c->timer, io_now_ms(io) + 1 + prng_below(&c->rng, max_ms)));
 }
 
 static void on_closed(void *owner)
@@ -66,7 +66,7 @@ void fleet_close(struct fleet *f, void (*fn)(void *owner), void *owner)
     f->is_closing = true;
     f->closed = fn;
     f->closed_owner = owner;
-    f->open++; /* closing a client may end it at once */
+    f->open++; /* a client may close synchronously */
     for (struct fleet_client *c = f->first; c; c = c->next)
         sim_client_close(c->client, on_closed, f);
     on_closed(f);

@@ -1,8 +1,8 @@
-/* fleet.h: simulated clients of one kind, from their start to their end. Each has one call at a
- * time and a timer for the next one.
+/* fleet.h: manages a group of simulated clients of one kind. Each client has at most one call in
+ * flight, and a timer for the next one.
  *
- * Owner:    the kind embeds both structures, each first in its own, with the clients behind the
- *           fleet in one piece of memory. The end frees it. */
+ * Owner: each kind embeds these structures as the first field of its own, with the clients after
+ * the fleet in a single allocation. fleet_close frees it. */
 #ifndef TESTS_SIM_FLEET_H
 #define TESTS_SIM_FLEET_H
 
@@ -16,7 +16,7 @@ struct fleet_client {
     struct sim_client *client;
     struct sim_call call;
     struct timer timer;
-    struct prng chance;
+    struct prng rng;
 };
 
 struct fleet {
@@ -30,22 +30,22 @@ struct fleet {
 };
 
 struct fleet_options {
-    uint32_t kind;               /* of clients: each has chances of its own */
-    uint32_t first, node_count;  /* the members that they call */
-    uint32_t response_bytes_max; /* as for struct sim_client_options */
+    uint32_t kind;               /* selects the clients' random streams */
+    uint32_t first, node_count;  /* the members that they connect to */
+    uint32_t response_bytes_max; /* as in struct sim_client_options */
     uint32_t window_bytes;
-    void (*begin)(void *client); /* runs when a pause is over */
+    void (*begin)(void *client); /* runs after each pause */
 };
 
-/* A fleet without clients, at the start of `bytes` of zeroed memory. */
+/* Allocates `bytes` of zeroed memory, with an empty fleet at the start. */
 void *fleet_open(struct sim *sim, size_t bytes);
-/* Adds a client, which does nothing before its first pause. */
+/* Adds a client, which stays idle until fleet_pause is called. */
 void fleet_add(struct fleet *f, struct fleet_client *c, const struct fleet_options *options);
 
-/* Calls `begin` after most_ms at most, but not once the fleet closes. */
-void fleet_pause(struct fleet_client *c, uint64_t most_ms);
+/* Calls `begin` after a random delay of up to max_ms, unless the fleet is closing. */
+void fleet_pause(struct fleet_client *c, uint64_t max_ms);
 
-/* Ends the clients; fn runs when they are gone. */
+/* Closes the clients, then calls fn. */
 void fleet_close(struct fleet *f, void (*fn)(void *owner), void *owner);
 
 #endif

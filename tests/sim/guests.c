@@ -26,12 +26,12 @@ struct guests {
     uint32_t count;
     bool may_write;
     bool is_forbidden;
-    uint64_t forbidden_us; /* when that was known */
+    uint64_t forbidden_us; /* when the revocation was confirmed */
     int64_t forbidden_revision;
     struct guest list[];
 };
 
-/* ---- the verdict ---- */
+/* ---- checks ---- */
 
 void guests_forbid(struct guests *all, int64_t revision)
 {
@@ -49,17 +49,18 @@ void guests_allow(struct guests *all, int64_t revision)
         const struct sim_change *c = &changes->all[i];
         if (c->mod.main > all->forbidden_revision && c->mod.main <= revision &&
             c->key.size > prefix.size && memcmp(c->key.data, prefix.data, prefix.size) == 0)
-            sim_fail(
-                all->fleet.sim,
-                "users: %.*s is written at %" PRId64 ", but the permission was gone at %" PRId64,
-                (int)c->key.size, (const char *)c->key.data, c->mod.main, all->forbidden_revision);
+            sim_fail(all->fleet.sim,
+                     "auth: %.*s was written at revision %" PRId64
+                     ", but the permission was revoked at %" PRId64 PRId64,
+                     (int)c->key.size, (const char *)c->key.data, c->mod.main,
+                     all->forbidden_revision);
     }
 }
 
-static void judge(const struct guest *g)
+static void check_read(const struct guest *g)
 {
     if (g->is_read && g->all->is_forbidden && g->began_us >= g->all->forbidden_us)
-        sim_fail(g->all->fleet.sim, "users: guest %" PRIu32 " reads without permission",
+        sim_fail(g->all->fleet.sim, "auth: guest %" PRIu32 " read without permission",
                  g->base.number);
 }
 
@@ -68,7 +69,7 @@ static void judge(const struct guest *g)
 static void on_login(void *owner, struct sim_call *call)
 {
     struct guest *g = owner;
-    if (call->outcome == SIM_ANSWERED && call->status == GRPC_OK) {
+    if (call->outcome == SIM_RESPONDED && call->status == GRPC_OK) {
         Etcdserverpb__AuthenticateResponse *r = etcdserverpb__authenticate_response__unpack(
             NULL, call->response.size, call->response.data);
         ASSERT(r && strlen(r->token) < sizeof g->token);
@@ -81,8 +82,8 @@ static void on_login(void *owner, struct sim_call *call)
 static void on_done(void *owner, struct sim_call *call)
 {
     struct guest *g = owner;
-    if (call->outcome == SIM_ANSWERED && call->status == GRPC_OK) {
-        judge(g);
+    if (call->outcome == SIM_RESPONDED && call->status == GRPC_OK) {
+        check_read(g);
         g->succeeded++;
     } else if (call->status == GRPC_UNAUTHENTICATED) {
         g->token[0] = '\0';
@@ -113,7 +114,7 @@ static void begin(void *owner)
     const ProtobufCMessage *request;
     int key_bytes = snprintf(key, sizeof key, GUESTS_PREFIX "%" PRIu32, g->base.number);
     ProtobufCBinaryData key_data = { (size_t)key_bytes, (uint8_t *)key };
-    g->is_read = prng_below(&g->base.chance, 2) || !g->all->may_write;
+    g->is_read = prng_below(&g->base.rng, 2) || !g->all->may_write;
     g->base.call.done = on_done;
     g->base.call.token = g->token;
     if (g->token[0] == '\0') {
@@ -137,7 +138,7 @@ static void begin(void *owner)
         fleet_pause(&g->base, PAUSE_MS);
 }
 
-/* ---- all of them ---- */
+/* ---- lifecycle ---- */
 
 struct guests *guests_open(struct sim *sim, uint32_t count, bool may_write)
 {
@@ -156,12 +157,12 @@ struct guests *guests_open(struct sim *sim, uint32_t count, bool may_write)
     return all;
 }
 
-uint64_t guests_least(const struct guests *all)
+uint64_t guests_min_successes(const struct guests *all)
 {
-    uint64_t least = UINT64_MAX;
+    uint64_t min = UINT64_MAX;
     for (uint32_t i = 0; i < all->count; i++)
-        least = all->list[i].succeeded < least ? all->list[i].succeeded : least;
-    return least;
+        min = all->list[i].succeeded < min ? all->list[i].succeeded : min;
+    return min;
 }
 
 void guests_close(struct guests *all, void (*fn)(void *owner), void *owner)

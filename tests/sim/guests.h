@@ -1,8 +1,9 @@
-/* guests.h: clients of one user whose permission comes and goes.
+/* guests.h: clients of a user whose permission is repeatedly granted and revoked.
  *
- * They write keys that begin with GUESTS_PREFIX, and read them. Their host says when they may not:
- * from the answer to its revocation until it sends the next grant. A read that begins and ends in
- * between must fail. What they write is checked against what the members applied. */
+ * They read and write keys under GUESTS_PREFIX. The owner marks the periods without permission,
+ * from the response to a revocation until it sends the next grant. A read that starts and finishes
+ * within such a period must fail. Writes are checked against the changes that the members
+ * applied. */
 #ifndef TESTS_SIM_GUESTS_H
 #define TESTS_SIM_GUESTS_H
 
@@ -14,18 +15,18 @@
 
 struct guests;
 
-/* `may_write`: otherwise they only read. */
+/* The guests only read unless `may_write` is set. */
 struct guests *guests_open(struct sim *sim, uint32_t count, bool may_write);
 
-/* The permission is gone, and the newest revision then was this one. */
+/* Records that the permission has been revoked, at `revision` or earlier. */
 void guests_forbid(struct guests *all, int64_t revision);
-/* It is about to come back; the revision is a newer one from before that. */
+/* Records that the permission is about to be granted. It was still revoked at `revision`. */
 void guests_allow(struct guests *all, int64_t revision);
 
-/* How many calls succeeded by the guest with the fewest. */
-uint64_t guests_least(const struct guests *all);
+/* Returns the lowest number of successful calls of any guest. */
+uint64_t guests_min_successes(const struct guests *all);
 
-/* Ends the clients; fn runs when they are gone. */
+/* Closes the clients, then calls fn. */
 void guests_close(struct guests *all, void (*fn)(void *owner), void *owner);
 
 #endif

@@ -57,13 +57,13 @@ static void step_begin(struct writer *w, const char *f, uint32_t key)
     w->gap = " ";
 }
 
-static void read_write(struct writer *w, const struct check_step *s, bool is_answered)
+static void read_write(struct writer *w, const struct check_step *s, bool has_response)
 {
     const struct check_seen *seen = w->history->seen + s->seen_first;
     uint32_t i = 0;
     for (uint32_t k = s->key; k < s->key_end; k++) {
-        bool is_seen = is_answered && i < s->seen_count && seen[i].key == k;
-        if (is_answered && !is_seen && i == s->seen_count && s->more)
+        bool is_seen = has_response && i < s->seen_count && seen[i].key == k;
+        if (has_response && !is_seen && i == s->seen_count && s->more)
             return; /* the rest was cut off by the limit */
         step_begin(w, ":r", k);
         value_write(w, k, is_seen ? seen[i++].value : 0);
@@ -71,14 +71,14 @@ static void read_write(struct writer *w, const struct check_step *s, bool is_ans
     }
 }
 
-static void step_write(struct writer *w, const struct check_step *s, bool is_answered)
+static void step_write(struct writer *w, const struct check_step *s, bool has_response)
 {
     if (s->kind == CHECK_GET) {
-        read_write(w, s, is_answered);
+        read_write(w, s, has_response);
         return;
     }
     if (s->prev)
-        read_write(w, s, is_answered);
+        read_write(w, s, has_response);
     if (s->kind == CHECK_DELETE) {
         for (uint32_t k = s->key; k < s->key_end; k++) {
             step_begin(w, ":w", k);
@@ -97,8 +97,8 @@ static void step_write(struct writer *w, const struct check_step *s, bool is_ans
 
 /* ---- operations ---- */
 
-/* Returns a single step on one register, which is written as such and not as a transaction. NULL:
- * the operation is more than that. */
+/* Returns the operation's step if it is a single step on one register, or NULL if it must be
+ * written as a transaction. */
 static const struct check_step *single_step(const struct writer *w, const struct check_op *op)
 {
     if (op->branches[1].count != 1)
@@ -111,7 +111,7 @@ static const struct check_step *single_step(const struct writer *w, const struct
 }
 
 static void single_write(const struct writer *w, const struct check_op *op,
-                         const struct check_step *s, bool is_answered)
+                         const struct check_step *s, bool has_response)
 {
     bool is_cas = op->compares.count > 0;
     fprintf(w->to, ":f :%s, :value [%" PRIu32 " ",
@@ -126,14 +126,14 @@ static void single_write(const struct writer *w, const struct check_op *op,
     }
     if (s->kind == CHECK_PUT)
         value_write(w, s->key, s->value);
-    else if (s->kind == CHECK_GET && is_answered && s->seen_count == 1)
+    else if (s->kind == CHECK_GET && has_response && s->seen_count == 1)
         value_write(w, s->key, w->history->seen[s->seen_first].value);
     else
         fputs("nil", w->to);
     fputs(is_cas ? "]]" : "]", w->to);
 }
 
-static void value_of_op_write(struct writer *w, const struct check_op *op, bool is_answered)
+static void value_of_op_write(struct writer *w, const struct check_op *op, bool has_response)
 {
     const struct check_step *single = single_step(w, op);
     if (op->compacts > 0) {
@@ -141,23 +141,23 @@ static void value_of_op_write(struct writer *w, const struct check_op *op, bool 
         return;
     }
     if (single) {
-        single_write(w, op, single, is_answered);
+        single_write(w, op, single, has_response);
         return;
     }
     fputs(":f :txn, :value [", w->to);
     w->gap = "";
     struct check_part part = op->branches[1];
     for (uint32_t n = 0; n < part.count; n++)
-        step_write(w, &w->history->steps[part.first + n], is_answered);
+        step_write(w, &w->history->steps[part.first + n], has_response);
     fputc(']', w->to);
 }
 
 static void event_write(struct writer *w, const struct check_op *op, const char *type,
                         uint64_t time_ns, bool is_end)
 {
-    bool is_answered = is_end && op->end == CHECK_OK && op->succeeded;
+    bool has_response = is_end && op->end == CHECK_OK && op->succeeded;
     fprintf(w->to, "{:type :%s, ", type);
-    value_of_op_write(w, op, is_answered);
+    value_of_op_write(w, op, has_response);
     fprintf(w->to, ", :process %" PRIu32 ", :time %" PRIu64 ", :index %" PRIu64, op->process,
             time_ns, w->index++);
     if (op->serializable)
@@ -171,7 +171,7 @@ static void event_write(struct writer *w, const struct check_op *op, const char 
     fputs("}\n", w->to);
 }
 
-/* A compare that did not hold is a :fail, as in Jepsen's clients. */
+/* Returns the completion type. A failed compare is a :fail, as in Jepsen's clients. */
 static const char *end_type(const struct check_op *op)
 {
     switch (op->end) {

@@ -25,7 +25,7 @@ enum {
     MAP_BYTES = 1 << 30,
 };
 
-/* ---- flags, as an operator would write them ---- */
+/* ---- command-line flags ---- */
 
 struct args {
     char texts[ARGS_MAX][ARG_BYTES];
@@ -47,7 +47,7 @@ static void arg_add(struct args *a, const char *format, ...)
     a->argc++;
 }
 
-/* The members that form a cluster when they are blank, or the standbys that become one together. */
+/* Formats --initial-cluster: the initial members, or the standbys that are promoted together. */
 static void cluster_fill(char cluster[ARG_BYTES], const struct sim_host *h)
 {
     const struct sim_options *o = &h->sim->options;
@@ -59,7 +59,8 @@ static void cluster_fill(char cluster[ARG_BYTES], const struct sim_host *h)
                                  SIM_PEER_PORT);
 }
 
-/* The peer URLs of the first two nodes in the other region. The log names the rest. */
+/* Returns the peer URLs of the first two nodes in the other region. The rest are learned from the
+ * log. */
 static const char *others_of(const struct sim_host *h, char text[ARG_BYTES])
 {
     const struct sim_options *o = &h->sim->options;
@@ -90,7 +91,7 @@ static void args_fill(struct args *a, const struct sim_host *h)
     arg_add(a, "--max-learners=%d", SIM_NODES_MAX);
     arg_add(a, "--bcrypt-cost=4");
     arg_add(a, "--auth-token-ttl=%d",
-            o->standby_count > 0 ? 600 : 20); /* nobody can log in there */
+            o->standby_count > 0 ? 600 : 20); /* a standby cannot issue new tokens */
     uint32_t log_entries = o->log_entries ? o->log_entries : 500;
     arg_add(a, "--snapshot-count=%u", log_entries);
     arg_add(a, "--snapshot-catchup-entries=%u", log_entries);
@@ -116,9 +117,9 @@ static void flags_parse(struct sim_host *h)
         sim_fail(h->sim, "%s: flags: %s", h->name, error.message);
 }
 
-/* ---- life of the host ---- */
+/* ---- host lifecycle ---- */
 
-static void host_on_burial(void *owner);
+static void host_on_reap(void *owner);
 static void host_on_restart(void *owner);
 
 static struct io_addr addr_of(uint32_t index, uint16_t port)
@@ -161,10 +162,10 @@ void sim_host_init(struct sim_host *h, struct sim *sim, uint32_t index, enum sim
     name_give(h, kind);
     h->client_addr = addr_of(index, SIM_CLIENT_PORT);
     h->peer_addr = addr_of(index, SIM_PEER_PORT);
-    h->disk_chance = sim_chance(sim, SIM_CHANCE_DISK, index, 0);
-    h->crash_chance = sim_chance(sim, SIM_CHANCE_CRASH, index, 0);
-    h->job_chance = sim_chance(sim, SIM_CHANCE_JOBS, index, 0);
-    struct prng clock = sim_chance(sim, SIM_CHANCE_CLOCK, index, 0);
+    h->disk_rng = sim_rng(sim, SIM_RNG_DISK, index, 0);
+    h->crash_rng = sim_rng(sim, SIM_RNG_CRASH, index, 0);
+    h->job_rng = sim_rng(sim, SIM_RNG_JOBS, index, 0);
+    struct prng clock = sim_rng(sim, SIM_RNG_CLOCK, index, 0);
     uint32_t drift = sim->options.clock_drift_ppm;
     if (drift > 0)
         h->clock_drift_ppm = (int64_t)prng_below(&clock, 2 * drift + 1) - drift;
@@ -174,7 +175,7 @@ void sim_host_init(struct sim_host *h, struct sim *sim, uint32_t index, enum sim
                  SIM_PEER_PORT + i);
         h->peer_url_list[i] = h->peer_urls[i];
     }
-    event_init(&h->burial, host_on_burial, h);
+    event_init(&h->reap_event, host_on_reap, h);
     event_init(&h->late_write, sim_disk_on_late_write, h);
     event_init(&h->restart, host_on_restart, h);
     if (!h->is_node)
@@ -191,7 +192,7 @@ void sim_host_init(struct sim_host *h, struct sim *sim, uint32_t index, enum sim
 
 static int remove_one(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {
-    IGNORE(st == NULL || type < 0 || ftw == NULL, "everything goes");
+    IGNORE(st == NULL || type < 0 || ftw == NULL, "everything is removed");
     return remove(path);
 }
 
@@ -199,7 +200,7 @@ static void store_remove(const struct sim_host *h)
 {
     char dir[SIM_PATH_BYTES];
     snprintf(dir, sizeof dir, "%s/%s", h->sim->options.scratch, h->name);
-    IGNORE(nftw(dir, remove_one, 16, FTW_DEPTH | FTW_PHYS), "it need not be there");
+    IGNORE(nftw(dir, remove_one, 16, FTW_DEPTH | FTW_PHYS), "the directory may not exist");
 }
 
 void sim_host_done(struct sim_host *h)
@@ -211,7 +212,7 @@ void sim_host_done(struct sim_host *h)
         sim_proc_abandon(h->proc);
         sim_proc_free(h->proc);
     }
-    event_cancel(&h->sim->events, &h->burial);
+    event_cancel(&h->sim->events, &h->reap_event);
     event_cancel(&h->sim->events, &h->late_write);
     event_cancel(&h->sim->events, &h->restart);
     if (!h->is_node)
@@ -242,13 +243,13 @@ struct io *sim_host_io(struct sim_host *h)
 {
     ASSERT(!h->is_node);
     if (!h->proc) {
-        h->lives++;
+        h->start_count++;
         h->proc = sim_proc_new(h, NULL, NULL);
     }
     return &h->proc->io;
 }
 
-/* ---- a process of the daemon ---- */
+/* ---- daemon process ---- */
 
 static void on_turn_end(void *owner)
 {
@@ -273,7 +274,7 @@ static void on_serving(void *owner)
 {
     struct sim_host *h = owner;
     h->is_serving = true;
-    sim_trace_line(h->sim, "%s serves", h->name);
+    sim_trace_line(h->sim, "%s is serving", h->name);
 }
 
 static void on_closed(void *owner)
@@ -281,35 +282,35 @@ static void on_closed(void *owner)
     struct sim_host *h = owner;
     h->daemon = NULL;
     if (!h->proc->is_dead)
-        event_set(&h->sim->events, &h->burial, h->sim->now_us);
+        event_set(&h->sim->events, &h->reap_event, h->sim->now_us);
 }
 
-/* Chooses one of these values by the seed and the life, so that the same data is used under
- * different limits. */
-static uint64_t pick(struct prng *chance, uint64_t a, uint64_t b, uint64_t c)
+/* Picks one of three values. The choice changes with each restart, so that the same data is used
+ * under different limits. */
+static uint64_t pick(struct prng *rng, uint64_t a, uint64_t b, uint64_t c)
 {
     uint64_t all[] = { a, b, c };
-    return all[prng_below(chance, 3)];
+    return all[prng_below(rng, 3)];
 }
 
-/* Most deletes of the random clients are of few keys, and are passed all the same. */
-static struct keyspace_slices slices_any(struct prng *chance)
+/* Picks limits so low that even the workload's small deletes run in the background. */
+static struct keyspace_slices slices_any(struct prng *rng)
 {
-    return (struct keyspace_slices){ .delete_keys = (uint32_t)pick(chance, 1, 1, 500),
-                                     .background_keys_min = pick(chance, 1, 1, 50000),
-                                     .pause_ms = (uint32_t)pick(chance, 0, 20, 200) };
+    return (struct keyspace_slices){ .delete_keys = (uint32_t)pick(rng, 1, 1, 500),
+                                     .background_keys_min = pick(rng, 1, 1, 50000),
+                                     .pause_ms = (uint32_t)pick(rng, 0, 20, 200) };
 }
 
 static struct daemon_sizes sizes_small(const struct sim_host *h)
 {
-    struct prng chance = sim_chance(h->sim, SIM_CHANCE_SIZES, h->index, h->lives);
-    uint64_t keep = pick(&chance, 4 << 10, 64 << 10, 1 << 20);
-    uint64_t dirty = pick(&chance, 64 << 10, 256 << 10, 64 << 20);
-    uint64_t rows = pick(&chance, 20, 200, 10000);
-    uint64_t memtable = pick(&chance, 32 << 10, 256 << 10, 1 << 20);
-    uint64_t per_s = pick(&chance, 512 << 10, 2 << 20, 16 << 20);
-    uint64_t chunk = pick(&chance, 1 << 10, 4 << 10, 16 << 10);
-    uint64_t checkpoint = pick(&chance, 1000, 5000, 60000);
+    struct prng rng = sim_rng(h->sim, SIM_RNG_SIZES, h->index, h->start_count);
+    uint64_t keep = pick(&rng, 4 << 10, 64 << 10, 1 << 20);
+    uint64_t dirty = pick(&rng, 64 << 10, 256 << 10, 64 << 20);
+    uint64_t rows = pick(&rng, 20, 200, 10000);
+    uint64_t memtable = pick(&rng, 32 << 10, 256 << 10, 1 << 20);
+    uint64_t per_s = pick(&rng, 512 << 10, 2 << 20, 16 << 20);
+    uint64_t chunk = pick(&rng, 1 << 10, 4 << 10, 16 << 10);
+    uint64_t checkpoint = pick(&rng, 1000, 5000, 60000);
     bool is_slow = h->sim->options.is_snapshot_slow;
     return (struct daemon_sizes){
         .window_bytes_keep = keep,
@@ -338,14 +339,14 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .map_bytes = MAP_BYTES,
         .requests_bytes_max = 16 << 20,
         .responses_bytes_max = 64 << 20,
-        .watch_waiting_bytes = (uint32_t)pick(&chance, 200, 4 << 10, 30 << 10),
-        .log_archive_bytes_max = pick(&chance, 64 << 10, 1 << 20, 64 << 20),
-        .slices = h->slices.delete_keys ? h->slices : slices_any(&chance),
+        .watch_waiting_bytes = (uint32_t)pick(&rng, 200, 4 << 10, 30 << 10),
+        .log_archive_bytes_max = pick(&rng, 64 << 10, 1 << 20, 64 << 20),
+        .slices = h->slices.delete_keys ? h->slices : slices_any(&rng),
     };
 }
 
-/* With a small map: valgrind has no room for that of the product. */
-static struct daemon_sizes sizes_usual(void)
+/* Returns the default sizes, but with an LMDB map that is small enough for valgrind. */
+static struct daemon_sizes sizes_default(void)
 {
     struct daemon_sizes sizes = daemon_sizes_default();
     sizes.map_bytes = MAP_BYTES;
@@ -357,17 +358,17 @@ static bool is_gone(void *owner)
     return ((struct sim_host *)owner)->daemon == NULL;
 }
 
-/* Decides whether the process was allowed to end like that, and whether a supervisor starts it
- * again. */
-static void judge_end(struct sim_host *h)
+/* Checks that the exit code is justified, and decides whether the supervisor restarts the
+ * process. */
+static void check_exit(struct sim_host *h)
 {
     if (h->starts_again)
         sim_host_start_later(h, RESTART_US);
     h->starts_again = false;
-    if (h->exit_code == EXIT_CODE_OK || h->exit_code == h->excused_code)
+    if (h->exit_code == EXIT_CODE_OK || h->exit_code == h->expected_exit_code)
         return;
-    if (!sim_host_may_end_so(h))
-        sim_fail(h->sim, "%s ends with code %d, for no reason: %s", h->name, (int)h->exit_code,
+    if (!sim_host_exit_is_justified(h))
+        sim_fail(h->sim, "%s exited unexpectedly with code %d: %s", h->name, (int)h->exit_code,
                  h->exit_text.message);
     else if (h->exit_code == EXIT_CODE_REMOVED)
         sim_host_retire(h);
@@ -375,20 +376,20 @@ static void judge_end(struct sim_host *h)
         sim_host_start_later(h, START_US_MIN);
     else if (h->exit_code == EXIT_CODE_DIVERGED)
         h->lacks_copy = ++h->copies > 0;
-    else if (h->hurt != HURT_VOTE && h->hurt != HURT_BLANK) /* else it awaits a replacement */
+    else if (h->damage != DAMAGE_VOTE &&
+             h->damage != DAMAGE_BLANK) /* else it awaits a replacement */
         sim_host_start_later(h, RESTART_US);
 }
 
-/* Cleans up after the process has ended in any way: its kernel and disk handle what it leaves
- * behind. */
-static void bury(struct sim_host *h)
+/* Cleans up after a process, however it ended: closes its sockets and crashes its disk. */
+static void reap(struct sim_host *h)
 {
     struct sim_proc *p = h->proc;
-    event_cancel(&h->sim->events, &h->burial);
+    event_cancel(&h->sim->events, &h->reap_event);
     sim_proc_kill(p);
     sim_net_proc_gone(p, !h->wants_power_cut);
     enum fake_crash kind = h->wants_power_cut ? FAKE_CRASH_POWER : FAKE_CRASH_PROCESS;
-    fake_disk_crash(h->disk, kind, &h->crash_chance);
+    fake_disk_crash(h->disk, kind, &h->crash_rng);
     if (h->wants_power_cut) {
         h->has_power = false;
         h->epoch++;
@@ -405,35 +406,35 @@ static void bury(struct sim_host *h)
     h->is_serving = false;
     h->is_stopping = false;
     sim_check_on_end(h);
-    judge_end(h);
+    check_exit(h);
 }
 
-bool sim_host_is_excused(const struct sim_host *h)
+bool sim_host_may_stay_down(const struct sim_host *h)
 {
-    return !h->is_used || (!h->proc && (h->hurt == HURT_VOTE || h->hurt == HURT_BLANK));
+    return !h->is_used || (!h->proc && (h->damage == DAMAGE_VOTE || h->damage == DAMAGE_BLANK));
 }
 
 bool sim_host_must_serve(const struct sim_host *h)
 {
-    return !sim_host_is_excused(h) &&
+    return !sim_host_may_stay_down(h) &&
            (h->member_id == 0 || sim_check_is_member(h->sim, h->member_id));
 }
 
-bool sim_host_may_end_so(const struct sim_host *h)
+bool sim_host_exit_is_justified(const struct sim_host *h)
 {
     switch (h->exit_code) {
     case EXIT_CODE_OK:
         return true;
     case EXIT_CODE_REPAIR:
-        return h->hurt == HURT_STORE || h->changes_role;
+        return h->damage == DAMAGE_STORE || h->changes_role;
     case EXIT_CODE_IO:
         return h->disk_faults.has_failed;
     case EXIT_CODE_NO_SPACE:
         return h->disk_faults.was_full;
     case EXIT_CODE_CORRUPT:
-        return h->hurt == HURT_VOTE;
+        return h->damage == DAMAGE_VOTE;
     case EXIT_CODE_BLANK_DISK:
-        return h->hurt == HURT_BLANK;
+        return h->damage == DAMAGE_BLANK;
     case EXIT_CODE_REMOVED:
         return sim_check_was_removed(h->sim, h->member_id);
     case EXIT_CODE_DIVERGED:
@@ -450,22 +451,22 @@ bool sim_host_may_end_so(const struct sim_host *h)
     return false;
 }
 
-static void host_on_burial(void *owner)
+static void host_on_reap(void *owner)
 {
     struct sim_host *h = owner;
     if (h->exit_code != EXIT_CODE_OK)
-        sim_trace_line(h->sim, "%s stops with code %d: %s", h->name, (int)h->exit_code,
+        sim_trace_line(h->sim, "%s exits with code %d: %s", h->name, (int)h->exit_code,
                        h->exit_text.message);
     else if (h->is_stopping && !h->daemon)
-        sim_trace_line(h->sim, "%s has ended", h->name);
+        sim_trace_line(h->sim, "%s has shut down", h->name);
     else
         sim_trace_line(h->sim, "%s dies%s", h->name, h->wants_power_cut ? " with its host" : "");
-    bury(h);
+    reap(h);
 }
 
 void sim_host_on_death(struct sim_host *h)
 {
-    event_set(&h->sim->events, &h->burial, h->sim->now_us);
+    event_set(&h->sim->events, &h->reap_event, h->sim->now_us);
 }
 
 static int64_t disk_space(const char *path)
@@ -474,7 +475,7 @@ static int64_t disk_space(const char *path)
     return sim_proc_current()->host->disk_space_bytes;
 }
 
-/* Some members of a cluster encrypt their disks while others do not, as when it is introduced. */
+/* Encrypts the disks of only some members, as during a rollout of encryption. */
 const struct keyring_owner *sim_host_encryption(const struct sim_host *h)
 {
     static const struct keyring_owner operator_key = { .count = 1 };
@@ -482,7 +483,7 @@ const struct keyring_owner *sim_host_encryption(const struct sim_host *h)
     return is_encrypted ? &operator_key : NULL;
 }
 
-/* The standby that is called at this URL. Members are not called in these stories. */
+/* Returns the running host with this peer URL, or NULL. */
 static struct sim_host *host_at(struct sim *sim, const char *url)
 {
     for (uint32_t i = 0; i < sim->host_count; i++) {
@@ -493,7 +494,8 @@ static struct sim_host *host_at(struct sim *sim, const char *url)
     return NULL;
 }
 
-/* A standby calls another to found a cluster together, or asks a member to confirm its place. */
+/* Delivers a join query: from one standby to another during a promotion, or to a member to confirm
+ * the standby's position. */
 static bool ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
                 uint32_t timeout_ms, struct peer_join_response *ret_answer, struct error *error)
 {
@@ -510,7 +512,7 @@ static bool ask(const char *url, struct wire_filter *filter, const struct peer_j
     return true;
 }
 
-/* Once it has changed its role, the flags say what it is. */
+/* Returns the join options, or NULL once the node has changed its role and relies on its flags. */
 static const struct daemon_join *join_of(struct sim_host *h)
 {
     bool has_changed =
@@ -522,7 +524,7 @@ bool sim_host_start(struct sim_host *h)
 {
     ASSERT(!h->proc && h->has_power && h->is_used);
     event_cancel(&h->sim->events, &h->restart);
-    h->lives++;
+    h->start_count++;
     h->exit_code = EXIT_CODE_OK;
     error_clear(&h->exit_text);
     h->proc = sim_proc_new(h, on_turn_end, h);
@@ -531,7 +533,7 @@ bool sim_host_start(struct sim_host *h)
         .flags = &h->flags,
         .store_path = h->store_path,
         .encryption = sim_host_encryption(h),
-        .sizes = h->sim->options.is_plain ? sizes_usual() : sizes_small(h),
+        .sizes = h->sim->options.is_plain ? sizes_default() : sizes_small(h),
         .disk_space = h->disk_space_bytes != 0 ? disk_space : NULL,
         .open_repository = fake_repository_open,
         .ask = ask,
@@ -544,19 +546,19 @@ bool sim_host_start(struct sim_host *h)
     enum exit_code code = daemon_open(&h->daemon, &options, &h->exit_text);
     sim_proc_enter(before);
     if (h->proc->is_dead) {
-        sim_trace_line(h->sim, "%s dies while it starts", h->name);
-        bury(h);
+        sim_trace_line(h->sim, "%s dies during startup", h->name);
+        reap(h);
         return false;
     }
     h->exit_code = code;
     if (code != EXIT_CODE_OK) {
-        sim_trace_line(h->sim, "%s cannot start, code %d: %s", h->name, (int)code,
+        sim_trace_line(h->sim, "%s fails to start, code %d: %s", h->name, (int)code,
                        h->exit_text.message);
-        bury(h);
+        reap(h);
         return false;
     }
     h->proc->busy_until_us =
-        h->sim->now_us + START_US_MIN + prng_below(&h->job_chance, START_US_MAX - START_US_MIN);
+        h->sim->now_us + START_US_MIN + prng_below(&h->job_rng, START_US_MAX - START_US_MIN);
     sim_proc_wake(h->proc, h->proc->busy_until_us);
     h->member_id = sim_host_window(h)->member_id;
     sim_trace_line(h->sim, "%s starts", h->name);
@@ -568,7 +570,7 @@ static void host_on_restart(void *owner)
 {
     struct sim_host *h = owner;
     if (!h->proc && h->has_power && h->is_used && !h->lacks_copy && !h->sim->is_ending)
-        IGNORE(sim_host_start(h), "the trace says why not");
+        IGNORE(sim_host_start(h), "the reason is in the trace");
 }
 
 void sim_host_start_later(struct sim_host *h, uint64_t after_us)
@@ -580,7 +582,7 @@ void sim_host_terminate(struct sim_host *h)
 {
     if (!sim_host_is_up(h) || h->is_stopping)
         return;
-    sim_trace_line(h->sim, "%s gets SIGTERM", h->name);
+    sim_trace_line(h->sim, "%s receives SIGTERM", h->name);
     h->is_stopping = true;
     struct sim_proc *before = sim_proc_enter(h->proc);
     daemon_close(h->daemon, GRACE_MS, on_closed, h);
@@ -590,10 +592,10 @@ void sim_host_terminate(struct sim_host *h)
 
 void sim_host_kill(struct sim_host *h)
 {
-    if (!h->proc || event_is_set(&h->burial))
+    if (!h->proc || event_is_set(&h->reap_event))
         return;
     sim_trace_line(h->sim, "%s is killed", h->name);
-    bury(h);
+    reap(h);
 }
 
 void sim_host_cut_power(struct sim_host *h)
@@ -604,15 +606,15 @@ void sim_host_cut_power(struct sim_host *h)
     if (h->proc) {
         h->exit_code = EXIT_CODE_OK;
         h->wants_power_cut = true;
-        bury(h);
+        reap(h);
         return;
     }
     h->has_power = false;
     h->epoch++;
-    fake_disk_crash(h->disk, FAKE_CRASH_POWER, &h->crash_chance);
+    fake_disk_crash(h->disk, FAKE_CRASH_POWER, &h->crash_rng);
 }
 
-void sim_host_give_power(struct sim_host *h)
+void sim_host_power_on(struct sim_host *h)
 {
     h->has_power = true;
 }
@@ -629,7 +631,7 @@ void sim_host_resume(struct sim_host *h)
 {
     if (!sim_host_is_up(h) || !h->proc->is_paused)
         return;
-    sim_trace_line(h->sim, "%s goes on", h->name);
+    sim_trace_line(h->sim, "%s resumes", h->name);
     sim_proc_resume(h->proc);
 }
 
@@ -650,9 +652,9 @@ void sim_host_adopt(struct sim_host *h, uint64_t cluster_id, uint64_t member_id)
 {
     ASSERT(!h->proc);
     sim_host_wipe(h);
-    h->hurt = HURT_NOT;
+    h->damage = DAMAGE_NONE;
     h->was_repairing = false;
-    h->had_voice = false;
+    h->could_vote = false;
     h->is_used = true;
     h->member_id = member_id;
     h->join = (struct daemon_join){
@@ -665,11 +667,11 @@ void sim_host_adopt(struct sim_host *h, uint64_t cluster_id, uint64_t member_id)
 
 void sim_host_retire(struct sim_host *h)
 {
-    sim_trace_line(h->sim, "%s is no member any more", h->name);
+    sim_trace_line(h->sim, "%s is no longer a member", h->name);
     event_cancel(&h->sim->events, &h->restart);
     h->is_used = false;
     h->member_id = 0;
-    h->hurt = HURT_NOT;
+    h->damage = DAMAGE_NONE;
 }
 
 void sim_host_kill_within(struct sim_host *h, uint64_t nth, bool with_power)
@@ -680,7 +682,7 @@ void sim_host_kill_within(struct sim_host *h, uint64_t nth, bool with_power)
     h->wants_power_cut = with_power;
 }
 
-void sim_host_spare(struct sim_host *h)
+void sim_host_cancel_kill(struct sim_host *h)
 {
     if (!sim_host_is_up(h))
         return;

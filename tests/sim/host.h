@@ -1,7 +1,7 @@
-/* host.h: a machine of the world: an address, a disk, and at most one process.
+/* host.h: a simulated machine, with an address, a disk and at most one process.
  *
- * The hosts of nodes run holdfastd's daemon (server/daemon/daemon.h). The hosts of clients have no
- * disk, and a process for each life of the clients on it. */
+ * A node's host runs holdfastd's daemon (server/daemon/daemon.h). A client host has no disk, and
+ * all of its clients share one process. */
 #ifndef TESTS_SIM_HOST_H
 #define TESTS_SIM_HOST_H
 
@@ -14,127 +14,126 @@ enum { SIM_CLIENT_PORT = 2379, SIM_PEER_PORT = 2380, SIM_PEER_PORTS = 2, SIM_URL
 
 enum sim_host_kind { SIM_HOST_NODE, SIM_HOST_CLIENTS, SIM_HOST_STANDBY };
 
-/* What is wrong with the host's durable data. */
-enum sim_hurt {
-    HURT_NOT,
-    HURT_JOURNAL, /* the next start notices it */
-    HURT_STORE,   /* the next read of the row notices it */
-    HURT_VOTE,    /* only another member in its place helps */
-    HURT_BLANK,
+/* The kind of damage to the host's durable data. */
+enum sim_damage {
+    DAMAGE_NONE,
+    DAMAGE_JOURNAL, /* detected at the next start */
+    DAMAGE_STORE,   /* detected when the row is next read */
+    DAMAGE_VOTE,    /* the member must be replaced */
+    DAMAGE_BLANK,
 };
 
-/* How the disk misbehaves while a fault lasts. */
+/* The disk faults in effect. */
 struct sim_disk_faults {
     uint64_t stalled_until_us;
     uint32_t slow_us;          /* added to each operation */
     uint32_t write_errors_ppm; /* EIO */
     uint32_t read_errors_ppm;
     bool is_full;    /* ENOSPC */
-    bool has_failed; /* whether it ever failed: that explains some exit codes */
+    bool has_failed; /* it has failed at least once, which justifies some exit codes */
     bool was_full;
 };
 
 struct sim_host {
     struct sim *sim;
     uint32_t index;
-    bool is_node;    /* it has a disk, and runs the daemon */
-    bool is_standby; /* of the second region; it is a node, too */
+    bool is_node;    /* has a disk and runs the daemon */
+    bool is_standby; /* a node in the second region */
     char name[16];
     struct io_addr client_addr;
     struct io_addr peer_addr;
     struct fake_disk *disk;
     struct sim_disk_faults disk_faults;
     char store_path[SIM_PATH_BYTES];
-    struct prng disk_chance;
-    struct prng crash_chance;
-    struct prng job_chance;
+    struct prng disk_rng;
+    struct prng crash_rng;
+    struct prng job_rng;
     int64_t clock_offset_ms; /* of the wall clock */
     int64_t clock_drift_ppm; /* of both clocks */
-    uint32_t busy_us;        /* added to each turn, as by a flood of requests */
+    uint32_t busy_us;        /* added to each turn, to simulate a request flood */
 
     bool runs_next_release; /* release.h */
     bool has_power;
-    uint32_t epoch; /* of the kernel: each power loss brings a new one */
-    uint32_t lives; /* number of processes so far */
+    uint32_t epoch;       /* of the kernel; incremented at each power loss */
+    uint32_t start_count; /* processes started so far */
     struct sim_proc *proc;
-    struct daemon *daemon; /* NULL: there is none, or it is closed */
+    struct daemon *daemon; /* NULL: not running */
     struct options flags;
-    struct node_window *window;    /* as of the last look at it */
-    uint64_t memtable_bytes_max;   /* set by a story; 0: chosen by the seed, as all limits are */
-    struct keyspace_slices slices; /* the same */
-    uint64_t snapshot_bytes_per_s; /* set by a story; 0: chosen by the seed */
-    uint32_t lease_checkpoint_ms;  /* the same */
-    int64_t disk_space_bytes;      /* set by a story, from the start on; 0: not watched */
+    struct node_window *window;    /* as of the last sim_host_window */
+    uint64_t memtable_bytes_max;   /* scenario override; 0: chosen by the seed */
+    struct keyspace_slices slices; /* likewise */
+    uint64_t snapshot_bytes_per_s; /* likewise */
+    uint32_t lease_checkpoint_ms;  /* likewise */
+    int64_t disk_space_bytes;      /* set by a scenario before the start; 0: not monitored */
     bool is_serving;
     bool is_stopping; /* SIGTERM was sent */
-    enum sim_hurt hurt;
-    bool was_repairing;      /* at some time since it was hurt */
-    bool is_used;            /* is a member, or will be: not spare, not removed */
+    enum sim_damage damage;
+    bool was_repairing;      /* at some point since it was damaged */
+    bool is_used;            /* a current or future member: not spare or removed */
     uint64_t member_id;      /* 0: not known yet */
-    bool had_voice;          /* as this member, it was allowed to vote */
-    struct daemon_join join; /* cluster_id 0: it belongs to the initial cluster */
+    bool could_vote;         /* it has been allowed to vote as this member */
+    struct daemon_join join; /* cluster_id 0: an initial member */
     char peer_urls[SIM_PEER_PORTS][SIM_URL_BYTES]; /* it listens on all of these */
     const char *peer_url_list[SIM_PEER_PORTS];
-    bool starts_again;        /* start it again once it has ended */
-    bool wants_power_cut;     /* the power goes with the process that is dying */
-    enum exit_code exit_code; /* of the last life that ended by itself */
+    bool starts_again;        /* restart it once it has exited */
+    bool wants_power_cut;     /* cut the power when the process dies */
+    enum exit_code exit_code; /* of the last process that exited on its own */
     struct error exit_text;
-    bool changes_role;           /* it may restart as a standby, or as a member again */
-    bool lacks_copy;             /* it is to begin again as a standby, on its blank disk */
-    uint32_t copies;             /* how often it had to do that, although it had data */
-    bool is_cut_off;             /* from the archive */
-    enum exit_code excused_code; /* a story expects this exit code: then it is not restarted */
-    struct event late_write;     /* a write of a process that is gone */
-    struct event burial;         /* the process has died during its own turn */
-    struct event restart;        /* a supervisor starts it again */
+    bool changes_role;                 /* it may restart as a standby, or as a member again */
+    bool lacks_copy;                   /* it must be bootstrapped as a standby, from a blank disk */
+    uint32_t copies;                   /* how often it had to discard its data for that */
+    bool is_cut_off;                   /* from the archive */
+    enum exit_code expected_exit_code; /* expected by a scenario; suppresses the restart */
+    struct event late_write;           /* lands the writes of a dead process */
+    struct event reap_event;           /* cleans up after a process that died in its own turn */
+    struct event restart;              /* simulates a supervisor */
 };
 
 void sim_host_init(struct sim_host *h, struct sim *sim, uint32_t index, enum sim_host_kind kind);
 void sim_host_done(struct sim_host *h);
 
-bool sim_host_is_up(const struct sim_host *h); /* it has a live process */
+bool sim_host_is_up(const struct sim_host *h); /* true if its process is alive */
 struct node *sim_host_node(const struct sim_host *h);
 const struct keyring_owner *sim_host_encryption(const struct sim_host *h); /* NULL: none */
-/* The node's internal state as of now. NULL: the host has no node, or one that is closing. */
+/* Returns the node's current internal state, or NULL if there is no node or it is closing. */
 const struct node_window *sim_host_window(const struct sim_host *h);
 
-/* Starts the daemon. False: it failed to start, and exit_text says why. */
+/* Starts the daemon. Returns false on failure, with the reason in exit_text. */
 bool sim_host_start(struct sim_host *h);
 void sim_host_start_later(struct sim_host *h, uint64_t after_us);
 
 void sim_host_terminate(struct sim_host *h); /* SIGTERM */
 void sim_host_kill(struct sim_host *h);      /* kill -9 */
 void sim_host_cut_power(struct sim_host *h);
-void sim_host_give_power(struct sim_host *h);
+void sim_host_power_on(struct sim_host *h);
 void sim_host_pause(struct sim_host *h);
 void sim_host_resume(struct sim_host *h);
-void sim_host_wipe(struct sim_host *h); /* blanks the disk; no process may run */
+void sim_host_wipe(struct sim_host *h); /* blanks the disk; the host must have no process */
 
-/* For a spare host, or one whose member was removed: from its next start on it joins as this
- * member. */
+/* Makes a spare or retired host join as this member at its next start. */
 void sim_host_adopt(struct sim_host *h, uint64_t cluster_id, uint64_t member_id);
 
-/* The world no longer expects anything from the host. */
+/* Marks the host as unused, so that the checkers expect nothing from it. */
 void sim_host_retire(struct sim_host *h);
 
-/* Whether the host is rightly down for good: it waits for another member to replace it. */
-bool sim_host_is_excused(const struct sim_host *h);
+/* Returns true if the host may stay down: it is unused, or its member awaits replacement. */
+bool sim_host_may_stay_down(const struct sim_host *h);
 
-/* Whether the host is a member that is not excused, so that it must serve in the end. */
+/* Returns true if the host is a member that must eventually serve clients. */
 bool sim_host_must_serve(const struct sim_host *h);
 
-/* Whether faults explain how its last process ended. */
-bool sim_host_may_end_so(const struct sim_host *h);
+/* Returns true if the injected faults justify the last exit code. */
+bool sim_host_exit_is_justified(const struct sim_host *h);
 
 /* Kills the process during its nth blocking call or LMDB commit from now. */
 void sim_host_kill_within(struct sim_host *h, uint64_t nth, bool with_power);
 /* Cancels sim_host_kill_within. */
-void sim_host_spare(struct sim_host *h);
+void sim_host_cancel_kill(struct sim_host *h);
 
-/* For proc.c: the process has died during its own call. */
+/* For proc.c: reports that the process died in the middle of one of its own calls. */
 void sim_host_on_death(struct sim_host *h);
 
-/* For a clients' host: its process, which any number of clients share. */
+/* Returns the io of a client host's process, which any number of clients share. */
 struct io *sim_host_io(struct sim_host *h);
 
 #endif

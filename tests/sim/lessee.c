@@ -17,10 +17,10 @@ enum {
     TTL_S_MAX = 8,
     REPLY_BYTES_MAX = 1 << 16,
     COMMAND_BYTES_MAX = 128,
-    EXPIRES_US_MAX = 150000, /* from the end of a lease's time until the leader proposes its end */
+    EXPIRES_US_MAX = 150000, /* from a lease's deadline until the leader proposes its expiry */
 };
 
-enum lessee_state { LESSEE_IDLE, LESSEE_GRANTED, LESSEE_HOLDS, LESSEE_LETS_GO, LESSEE_COMES_BACK };
+enum lessee_state { LESSEE_IDLE, LESSEE_GRANTED, LESSEE_HOLDS, LESSEE_ABANDONS, LESSEE_REGRANTS };
 
 struct lessee_call {
     struct request request;
@@ -35,12 +35,12 @@ struct lessee {
     int64_t id;
     int64_t ttl_s;
     uint64_t promised_us; /* the lease must last at least until then */
-    bool is_revoked;      /* by its own client, who has not granted it again yet */
-    bool is_grant_seen;   /* in the log: what ends leases before it ends an earlier one */
+    bool is_revoked;      /* by its own client, and not granted again yet */
+    bool is_grant_seen;   /* in the log; any revocation before that is of an earlier lease */
     uint64_t grant_index;
-    bool is_asking;
+    bool is_in_flight;
     bool is_revoking;
-    uint64_t asked_us;
+    uint64_t sent_us;
     struct lessee_call call;
     struct lessee_call revoke;
     struct lease_rpc ask;
@@ -49,19 +49,18 @@ struct lessee {
 
 struct sim_lessees {
     struct sim *sim;
-    struct prng chance;
+    struct prng rng;
     int64_t next_id;
     bool has_keys;
     bool has_stopped;
     struct lessee lessees[LESSEES];
 };
 
-/* The time until which the lease must last, reduced by the most that clocks may drift apart, in
- * both directions. */
+/* Returns the time until which the lease must last, allowing for the worst clock drift. */
 static uint64_t promise(const struct lessee *l)
 {
     uint64_t ttl_us = (uint64_t)l->ttl_s * 1000000;
-    return l->asked_us + ttl_us - ttl_us / 1000000 * 3 * l->all->sim->options.clock_drift_ppm;
+    return l->sent_us + ttl_us - ttl_us / 1000000 * 3 * l->all->sim->options.clock_drift_ppm;
 }
 
 static void promised(struct lessee *l)
@@ -70,12 +69,12 @@ static void promised(struct lessee *l)
         l->promised_us = promise(l);
 }
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 static struct sim_host *host_pick(struct sim_lessees *all)
 {
     struct sim *sim = all->sim;
-    struct sim_host *h = &sim->hosts[prng_below(&all->chance, sim->options.node_count)];
+    struct sim_host *h = &sim->hosts[prng_below(&all->rng, sim->options.node_count)];
     const struct node_window *node = sim_host_window(h);
     bool takes = node && h->proc && !h->proc->is_dead && !h->proc->is_paused && node->is_serving;
     return takes ? h : NULL;
@@ -97,17 +96,17 @@ static void submit(struct lessee_call *call, struct sim_host *h, const Holdfastp
         sim_proc_wake(h->proc, h->sim->now_us);
 }
 
-static void ask_begin(struct lessee *l)
+static void request_begin(struct lessee *l)
 {
-    l->is_asking = true;
-    l->asked_us = l->all->sim->now_us;
+    l->is_in_flight = true;
+    l->sent_us = l->all->sim->now_us;
 }
 
 static void on_granted(struct request *request)
 {
     struct lessee *l = LIST_ENTRY(request, struct lessee, call.request);
-    l->is_asking = false;
-    l->state = LESSEE_LETS_GO; /* the lease may have been granted all the same */
+    l->is_in_flight = false;
+    l->state = LESSEE_ABANDONS; /* the lease may have been granted despite an error */
     if (request->reply.error != ETCD_OK)
         return;
     l->state = l->all->has_keys ? LESSEE_GRANTED : LESSEE_HOLDS;
@@ -116,7 +115,7 @@ static void on_granted(struct request *request)
 
 static void grant(struct lessee *l, struct sim_host *h)
 {
-    l->ttl_s = 1 + (int64_t)prng_below(&l->all->chance, TTL_S_MAX);
+    l->ttl_s = 1 + (int64_t)prng_below(&l->all->rng, TTL_S_MAX);
     l->promised_us = 0;
     l->is_grant_seen = false;
     Holdfastpb__LeaseGrant r = HOLDFASTPB__LEASE_GRANT__INIT;
@@ -125,7 +124,7 @@ static void grant(struct lessee *l, struct sim_host *h)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT;
     command.lease_grant = &r;
-    ask_begin(l);
+    request_begin(l);
     submit(&l->call, h, &command, on_granted);
 }
 
@@ -149,10 +148,10 @@ static void revoke(struct lessee *l, struct sim_host *h)
 static void on_put(struct request *request)
 {
     struct lessee *l = LIST_ENTRY(request, struct lessee, call.request);
-    l->is_asking = false;
+    l->is_in_flight = false;
     l->state = LESSEE_HOLDS;
     if (request->reply.error == ETCD_E_LEASE_NOT_FOUND)
-        l->state = LESSEE_LETS_GO; /* sim_lessees_on_command checks whether that is too early */
+        l->state = LESSEE_ABANDONS; /* sim_lessees_on_command checks whether that is too early */
 }
 
 static void put(struct lessee *l, struct sim_host *h)
@@ -164,24 +163,24 @@ static void put(struct lessee *l, struct sim_host *h)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
     command.put = &r;
-    ask_begin(l);
+    request_begin(l);
     submit(&l->call, h, &command, on_put);
 }
 
 static void on_renewed(struct lease_rpc *ask, enum etcd_error error)
 {
     struct lessee *l = LIST_ENTRY(ask, struct lessee, ask);
-    l->is_asking = false;
+    l->is_in_flight = false;
     if (error == ETCD_OK && ask->result.found)
         promised(l);
     else if (error == ETCD_OK)
-        l->state = LESSEE_LETS_GO;
+        l->state = LESSEE_ABANDONS;
 }
 
 static void renew(struct lessee *l, struct sim_host *h)
 {
     l->ask = (struct lease_rpc){ .id = l->id, .renews = true, .done = on_renewed };
-    ask_begin(l);
+    request_begin(l);
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_lease_rpc(sim_host_node(h), &l->ask);
     sim_proc_enter(before);
@@ -191,7 +190,7 @@ static void renew(struct lessee *l, struct sim_host *h)
 
 static void step_within(struct lessee *l, uint64_t from_us, uint64_t us_max)
 {
-    event_set(&l->all->sim->events, &l->step, from_us + 1 + prng_below(&l->all->chance, us_max));
+    event_set(&l->all->sim->events, &l->step, from_us + 1 + prng_below(&l->all->rng, us_max));
 }
 
 static void on_step(void *owner)
@@ -200,13 +199,13 @@ static void on_step(void *owner)
     struct sim_lessees *all = l->all;
     struct sim_host *h = host_pick(all);
     step_within(l, all->sim->now_us, STEP_US_MAX);
-    if (l->is_asking || l->is_revoking || !h || all->has_stopped)
+    if (l->is_in_flight || l->is_revoking || !h || all->has_stopped)
         return;
-    if (l->state == LESSEE_HOLDS && prng_below(&all->chance, 12) == 0)
-        l->state = LESSEE_LETS_GO;
-    if (l->state == LESSEE_LETS_GO && l->promised_us > all->sim->now_us &&
-        prng_below(&all->chance, 2) == 0) {
-        l->state = LESSEE_COMES_BACK;
+    if (l->state == LESSEE_HOLDS && prng_below(&all->rng, 12) == 0)
+        l->state = LESSEE_ABANDONS;
+    if (l->state == LESSEE_ABANDONS && l->promised_us > all->sim->now_us &&
+        prng_below(&all->rng, 2) == 0) {
+        l->state = LESSEE_REGRANTS;
         step_within(l, l->promised_us, EXPIRES_US_MAX);
         return;
     }
@@ -216,7 +215,7 @@ static void on_step(void *owner)
         l->is_revoked = false;
         grant(l, h);
         break;
-    case LESSEE_COMES_BACK:
+    case LESSEE_REGRANTS:
         revoke(l, h);
         grant(l, h);
         break;
@@ -224,25 +223,25 @@ static void on_step(void *owner)
         put(l, h);
         break;
     case LESSEE_HOLDS:
-        if (prng_below(&all->chance, 3) == 0) /* seldom, to allow checkpoints in between */
+        if (prng_below(&all->rng, 3) == 0) /* rarely, to allow checkpoints in between */
             renew(l, h);
         break;
-    case LESSEE_LETS_GO:
-        if (prng_below(&all->chance, 8) == 0) /* let the lease end meanwhile */
+    case LESSEE_ABANDONS:
+        if (prng_below(&all->rng, 8) == 0) /* give the lease time to expire */
             l->state = LESSEE_IDLE;
         break;
     }
 }
 
-/* ---- checking ---- */
+/* ---- checks ---- */
 
-static bool lease_is_there(const struct node_window *node, int64_t id)
+static bool lease_exists(const struct node_window *node, int64_t id)
 {
     struct kv_view *view;
     struct keyspace_lease lease;
     bool found = true;
     if (kv_view_open(node->kv, &view) != KV_OK)
-        return true; /* cannot be known */
+        return true; /* unknown, so assume that it exists */
     ASSERT(keyspace_lease_find(view, id, &lease, &found) == KEYSPACE_OK || node->has_failed);
     kv_view_close(view);
     return found;
@@ -265,13 +264,14 @@ static void on_revoke_applied(struct sim_lessees *all, const struct node_window 
         if (l && r->expired_in_term == 0)
             l->is_revoked = true;
         else if (l && !l->is_revoked && l->is_grant_seen && all->sim->now_us < l->promised_us &&
-                 !lease_is_there(node, l->id))
-            sim_fail(all->sim, "lease %" PRId64 " ends %" PRIu64 " ms before its time", l->id,
+                 !lease_exists(node, l->id))
+            sim_fail(all->sim, "lease %" PRId64 " expired %" PRIu64 " ms early", l->id,
                      (l->promised_us - all->sim->now_us) / 1000);
     }
 }
 
-/* The client hears of it later: the lease may end before. */
+/* Records the grant at apply time, because the lease may expire before the client gets its
+ * response. */
 static void on_grant_applied(struct sim_lessees *all, uint64_t index,
                              const Holdfastpb__LeaseGrant *r)
 {
@@ -357,22 +357,22 @@ bool sim_lessees_are_gone(const struct sim_lessees *all)
     return true;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct sim_lessees *sim_lessees_new(struct sim *sim)
 {
     struct sim_lessees *all = calloc(1, sizeof *all);
     ASSERT(all);
     all->sim = sim;
-    all->chance = sim_chance(sim, SIM_CHANCE_LOAD, 1, 0);
-    all->has_keys = prng_below(&all->chance, 4) == 0;
+    all->rng = sim_rng(sim, SIM_RNG_LOAD, 1, 0);
+    all->has_keys = prng_below(&all->rng, 4) == 0;
     for (size_t i = 0; i < LESSEES; i++) {
         struct lessee *l = &all->lessees[i];
         l->all = all;
         arena_init(&l->call.arena, REPLY_BYTES_MAX);
         arena_init(&l->revoke.arena, REPLY_BYTES_MAX);
         event_init(&l->step, on_step, l);
-        event_set(&sim->events, &l->step, sim->now_us + prng_below(&all->chance, STEP_US_MAX));
+        event_set(&sim->events, &l->step, sim->now_us + prng_below(&all->rng, STEP_US_MAX));
     }
     return all;
 }

@@ -1,9 +1,9 @@
-/* lessee.h: clients that hold leases. They grant a lease, some attach a key, they renew it for a
- * while, and then stop. Some end their lease in the moment when it expires, and grant its ID again.
- * Two things are checked: a lease never ends before the time that was promised last; and in the end
- * all leases are gone, with their keys.
+/* lessee.h: clients that hold leases. Each grants a lease, optionally attaches a key, renews the
+ * lease for a while, and then stops. Some revoke their lease just as it expires, and grant the same
+ * ID again. Two properties are checked: a lease never expires before the last deadline that was
+ * promised, and eventually all leases and their keys are gone.
  *
- * They use the members' own interface (server/lease/rpc.h), a random member each time. */
+ * Each request goes to a random member, through its internal interface (server/lease/rpc.h). */
 #ifndef TESTS_SIM_LESSEE_H
 #define TESTS_SIM_LESSEE_H
 
@@ -12,26 +12,26 @@
 struct sim_lessees;
 
 struct sim_lessees *sim_lessees_new(struct sim *sim);
-void sim_lessees_free(struct sim_lessees *all); /* NULL is fine; nothing may be under way */
+void sim_lessees_free(struct sim_lessees *all); /* accepts NULL; no request may be in flight */
 
 struct node_window;
 
-/* Gets the payload of a command when the first member has just applied it. */
+/* Called with a command's payload when the first member has applied it. */
 void sim_lessees_on_command(struct sim_lessees *all, const struct node_window *node, uint64_t index,
                             struct slice payload);
 
-/* Another cluster goes on behind this index. A grant that is lost so promises nothing there: a
- * lease with its id is an earlier one. */
+/* Called when a new cluster continues the log after `index`. A grant that is lost in the fork
+ * promises nothing there: a lease with the same ID is an earlier one. */
 void sim_lessees_on_fork(struct sim_lessees *all, uint64_t index);
 
-/* They attach keys in one run of four. Then some revisions are not explained by any client's
- * history. */
+/* Returns true if the clients attach keys, as they do in one run in four. This creates revisions
+ * that no recorded history explains. */
 bool sim_lessees_have_keys(const struct sim_lessees *all);
 
 /* Stops granting and renewing leases. */
 void sim_lessees_stop(struct sim_lessees *all);
 
-/* Whether all leases have ended, on all members that serve. */
+/* Returns true if no serving member has any lease left. */
 bool sim_lessees_are_gone(const struct sim_lessees *all);
 
 #endif

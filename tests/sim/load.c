@@ -15,7 +15,7 @@ struct caller {
     struct sim_call call;
     struct timer timer;
     uint8_t request[REQUEST_BYTES];
-    struct prng chance;
+    struct prng rng;
     bool is_busy;
 };
 
@@ -39,15 +39,15 @@ static void on_done(void *owner, struct sim_call *call)
     struct caller *c = owner;
     struct load *l = c->load;
     c->is_busy = false;
-    if (call->outcome == SIM_ANSWERED && call->status == GRPC_OK)
+    if (call->outcome == SIM_RESPONDED && call->status == GRPC_OK)
         l->ops++;
     if (l->is_stopping)
         return;
-    if (l->think_ms == 0 && call->outcome == SIM_ANSWERED)
+    if (l->think_ms == 0 && call->outcome == SIM_RESPONDED)
         begin(c);
     else
         io_timer_set(l->io, &c->timer,
-                     io_now_ms(l->io) + 1 + prng_below(&c->chance, 2 * l->think_ms + 100));
+                     io_now_ms(l->io) + 1 + prng_below(&c->rng, 2 * l->think_ms + 100));
 }
 
 static void begin(void *owner)
@@ -56,10 +56,10 @@ static void begin(void *owner)
     if (c->load->is_stopping)
         return;
     char key[32], value[64];
-    snprintf(key, sizeof key, "key-%06lu", (unsigned long)prng_below(&c->chance, KEYS));
-    snprintf(value, sizeof value, "value-%016lx", (unsigned long)prng_next(&c->chance));
+    snprintf(key, sizeof key, "key-%06lu", (unsigned long)prng_below(&c->rng, KEYS));
+    snprintf(value, sizeof value, "value-%016lx", (unsigned long)prng_next(&c->rng));
     size_t size;
-    if (prng_below(&c->chance, 2)) {
+    if (prng_below(&c->rng, 2)) {
         Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
         put.key = (ProtobufCBinaryData){ strlen(key), (uint8_t *)key };
         put.value = (ProtobufCBinaryData){ strlen(value), (uint8_t *)value };
@@ -109,9 +109,9 @@ struct load *load_open(struct sim *sim, uint32_t clients, uint32_t think_ms)
         struct caller *c = &l->callers[i];
         c->load = l;
         c->client = l->clients[i / CALLS_A_CLIENT];
-        c->chance = sim_chance(sim, SIM_CHANCE_RANDOM, 1000000, i);
+        c->rng = sim_rng(sim, SIM_RNG_RANDOM, 1000000, i);
         timer_init(&c->timer, begin, c);
-        io_timer_set(l->io, &c->timer, io_now_ms(l->io) + 500 + prng_below(&c->chance, 100));
+        io_timer_set(l->io, &c->timer, io_now_ms(l->io) + 500 + prng_below(&c->rng, 100));
     }
     return l;
 }

@@ -12,7 +12,7 @@
 enum {
     REQUEST_BYTES = 256,
     KEY_BYTES_MAX = 64,
-    WAIT_MS_MIN = 100, /* then the client gives up */
+    WAIT_MS_MIN = 100, /* until the client gives up */
     WAIT_MS_MAX = 20000,
     HOLD_MS_MAX = 100,
 };
@@ -33,7 +33,7 @@ struct lockers {
     struct locker list[];
 };
 
-/* ---- the verdict ---- */
+/* ---- checks ---- */
 
 static bool is_in_queue(struct slice key)
 {
@@ -41,7 +41,7 @@ static bool is_in_queue(struct slice key)
            key.data[sizeof name - 1] == '/';
 }
 
-/* Whether the key that this change created exists at the revision. */
+/* Returns true if the key that this change created still exists at `revision`. */
 static bool is_live(const struct sim_changes *changes, size_t made, int64_t revision)
 {
     for (size_t i = made + 1; i < changes->count && changes->all[i].mod.main <= revision; i++) {
@@ -51,7 +51,7 @@ static bool is_live(const struct sim_changes *changes, size_t made, int64_t revi
     return true;
 }
 
-/* A key is put once, when it joins the queue, so the first live one is the oldest. */
+/* Returns the oldest live key in the queue. Each key is put only once, when it joins the queue. */
 static struct slice oldest_at(const struct sim_changes *changes, int64_t revision)
 {
     for (size_t i = 0; i < changes->count && changes->all[i].mod.main <= revision; i++) {
@@ -62,23 +62,23 @@ static struct slice oldest_at(const struct sim_changes *changes, int64_t revisio
     return slice_of(NULL, 0);
 }
 
-static void judge(struct locker *l, const V3lockpb__LockResponse *r)
+static void check_owner(struct locker *l, const V3lockpb__LockResponse *r)
 {
     struct slice key = slice_of_pb(r->key);
     struct slice oldest = oldest_at(sim_check_changes(l->base.fleet->sim), r->header->revision);
     if (!slice_equal(key, oldest))
         sim_fail(l->base.fleet->sim,
-                 "lock: %.*s is told that it holds it at %" PRId64 ", but the oldest is %.*s",
+                 "lock: granted to %.*s at revision %" PRId64 ", but the oldest key is %.*s",
                  (int)key.size, (const char *)key.data, r->header->revision, (int)oldest.size,
                  (const char *)oldest.data);
 }
 
-/* ---- taking and releasing ---- */
+/* ---- locking and unlocking ---- */
 
 static void on_unlocked(void *owner, struct sim_call *call)
 {
     struct locker *l = owner;
-    if (call->outcome == SIM_ANSWERED && call->status == GRPC_OK)
+    if (call->outcome == SIM_RESPONDED && call->status == GRPC_OK)
         l->key_bytes = 0;
     fleet_pause(&l->base, HOLD_MS_MAX);
 }
@@ -86,14 +86,14 @@ static void on_unlocked(void *owner, struct sim_call *call)
 static void on_locked(void *owner, struct sim_call *call)
 {
     struct locker *l = owner;
-    if (call->outcome != SIM_ANSWERED || call->status != GRPC_OK) {
+    if (call->outcome != SIM_RESPONDED || call->status != GRPC_OK) {
         fleet_pause(&l->base, HOLD_MS_MAX); /* its key is removed with its lease */
         return;
     }
     V3lockpb__LockResponse *r =
         v3lockpb__lock_response__unpack(NULL, call->response.size, call->response.data);
     ASSERT(r && r->header && r->key.len <= KEY_BYTES_MAX);
-    judge(l, r);
+    check_owner(l, r);
     memcpy(l->key, r->key.data, r->key.len);
     l->key_bytes = r->key.len;
     l->taken++;
@@ -119,13 +119,13 @@ static void begin(void *owner)
         l->base.call.done = on_locked;
     }
     l->base.call.request = slice_of(l->request, size);
-    l->base.call.timeout_ms = WAIT_MS_MIN + (uint32_t)prng_below(&l->base.chance, WAIT_MS_MAX);
+    l->base.call.timeout_ms = WAIT_MS_MIN + (uint32_t)prng_below(&l->base.rng, WAIT_MS_MAX);
     l->base.call.owner = l;
     if (!sim_client_call(l->base.client, &l->base.call))
         fleet_pause(&l->base, HOLD_MS_MAX);
 }
 
-/* ---- all of them ---- */
+/* ---- lifecycle ---- */
 
 struct lockers *lockers_open(struct sim *sim, uint32_t count)
 {
@@ -142,12 +142,12 @@ struct lockers *lockers_open(struct sim *sim, uint32_t count)
     return all;
 }
 
-uint64_t lockers_least(const struct lockers *all)
+uint64_t lockers_min_acquisitions(const struct lockers *all)
 {
-    uint64_t least = UINT64_MAX;
+    uint64_t min = UINT64_MAX;
     for (uint32_t i = 0; i < all->count; i++)
-        least = all->list[i].taken < least ? all->list[i].taken : least;
-    return least;
+        min = all->list[i].taken < min ? all->list[i].taken : min;
+    return min;
 }
 
 void lockers_close(struct lockers *all, void (*fn)(void *owner), void *owner)

@@ -1,8 +1,7 @@
-/* lockers.h: clients that take one lock, hold it for a while, and release it; some give up waiting.
+/* lockers.h: clients that acquire one lock, hold it for a while and release it. Some time out.
  *
- * They are checked against what the members applied (sim_check_changes): a client that is told that
- * it has the lock must have the oldest key of the queue at the revision of that answer. So no other
- * client has the lock. */
+ * Mutual exclusion is checked against the applied changes (sim_check_changes): a client that is
+ * granted the lock must own the oldest key in the queue at the revision of the response. */
 #ifndef TESTS_SIM_LOCKERS_H
 #define TESTS_SIM_LOCKERS_H
 
@@ -12,10 +11,10 @@ struct lockers;
 
 struct lockers *lockers_open(struct sim *sim, uint32_t count);
 
-/* How often the lock was taken by the client that took it least. */
-uint64_t lockers_least(const struct lockers *all);
+/* Returns the lowest number of acquisitions of any client. */
+uint64_t lockers_min_acquisitions(const struct lockers *all);
 
-/* Ends the clients; fn runs when they are gone. */
+/* Closes the clients, then calls fn. */
 void lockers_close(struct lockers *all, void (*fn)(void *owner), void *owner);
 
 #endif

@@ -1,4 +1,4 @@
-/* holdfast-sim: runs seeds and prints verdicts. */
+/* holdfast-sim: the simulator's command line. */
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -7,18 +7,18 @@
 #include <time.h>
 
 #include "base/assert.h"
-#include "tests/sim/many.h"
+#include "tests/sim/batch.h"
 #include "tests/sim/measure.h"
 #include "tests/sim/minimise.h"
 #include "tests/sim/scenario.h"
 
 enum { EXIT_GOOD, EXIT_BAD, EXIT_USAGE };
 
-enum mode { MODE_ONE, MODE_MANY, MODE_MINIMISE };
+enum mode { MODE_ONE, MODE_BATCH, MODE_MINIMISE };
 
 struct command {
     enum mode mode;
-    struct many_options many;
+    struct batch_options batch;
 };
 
 enum flag_id {
@@ -96,10 +96,10 @@ static bool parse_all(const char *text, uint64_t max, uint64_t *ret_number)
     return parse_number(&text, ret_number) && *text == '\0' && *ret_number <= max;
 }
 
-static bool parse_seeds(const char *text, struct many_options *many)
+static bool parse_seeds(const char *text, struct batch_options *batch)
 {
-    return parse_number(&text, &many->seed_first) && *text++ == '-' &&
-           parse_all(text, UINT64_MAX, &many->seed_last) && many->seed_first <= many->seed_last;
+    return parse_number(&text, &batch->seed_first) && *text++ == '-' &&
+           parse_all(text, UINT64_MAX, &batch->seed_last) && batch->seed_first <= batch->seed_last;
 }
 
 static bool parse_without(const char *text, struct run_options *run)
@@ -124,7 +124,7 @@ static bool parse_u32(const char *text, uint32_t min, uint32_t max, uint32_t *re
     return true;
 }
 
-/* Chooses a seed that has not been run. */
+/* Derives a fresh seed from the clock. */
 static uint64_t seed_unused(void)
 {
     struct timespec now;
@@ -134,13 +134,13 @@ static uint64_t seed_unused(void)
 
 static bool parse_flag(struct command *c, enum flag_id flag, const char *text)
 {
-    struct run_options *run = &c->many.run;
+    struct run_options *run = &c->batch.run;
     switch (flag) {
     case FLAG_SEED:
         return parse_all(text, UINT64_MAX, &run->seed);
     case FLAG_SEEDS:
-        c->mode = MODE_MANY;
-        return parse_seeds(text, &c->many);
+        c->mode = MODE_BATCH;
+        return parse_seeds(text, &c->batch);
     case FLAG_NODES:
         return parse_u32(text, 1, SIM_NODES_MAX, &run->node_count);
     case FLAG_SECONDS:
@@ -169,19 +169,19 @@ static bool parse_flag(struct command *c, enum flag_id flag, const char *text)
         c->mode = MODE_MINIMISE;
         return true;
     case FLAG_JOBS:
-        return parse_u32(text, 1, MANY_JOBS_MAX, &c->many.jobs);
+        return parse_u32(text, 1, BATCH_JOBS_MAX, &c->batch.jobs);
     case FLAG_MIX:
-        c->many.is_mixed = true;
+        c->batch.is_mixed = true;
         return true;
     case FLAG_FIRST:
-        c->many.ends_at_bad = true;
+        c->batch.stops_on_failure = true;
         return true;
     case FLAG_MINUTES:
-        c->mode = MODE_MANY;
-        c->many.seed_first = seed_unused();
-        return parse_u32(text, 1, 100000, &c->many.minutes);
+        c->mode = MODE_BATCH;
+        c->batch.seed_first = seed_unused();
+        return parse_u32(text, 1, 100000, &c->batch.minutes);
     case FLAG_REPORT:
-        c->many.report_path = text;
+        c->batch.report_path = text;
         return true;
     case FLAG_HISTORY:
         run->history_path = text;
@@ -213,14 +213,14 @@ int main(int argc, char **argv)
     if (argc > 1 && strcmp(argv[1], "--measure") == 0)
         return measure_main(argc - 2, argv + 2);
     struct command c = {
-        .many = { .run = { .seed = 1,
-                           .node_count = 3,
-                           .seconds = 30,
-                           .client_count = RUN_CLIENTS,
-                           .think_ms = 100,
-                           .profile = sim_profile_find("usual") },
-                  .seed_last = UINT64_MAX,
-                  .jobs = 1 },
+        .batch = { .run = { .seed = 1,
+                            .node_count = 3,
+                            .seconds = 30,
+                            .client_count = RUN_CLIENTS,
+                            .think_ms = 100,
+                            .profile = sim_profile_find("usual") },
+                   .seed_last = UINT64_MAX,
+                   .jobs = 1 },
     };
     int flag;
     while ((flag = getopt_long(argc, argv, "", flags, NULL)) >= 0) {
@@ -231,11 +231,11 @@ int main(int argc, char **argv)
         return usage();
     switch (c.mode) {
     case MODE_ONE:
-        return run_one(&c.many.run);
-    case MODE_MANY:
-        return many_run(&c.many) == 0 ? EXIT_GOOD : EXIT_BAD;
+        return run_one(&c.batch.run);
+    case MODE_BATCH:
+        return batch_run(&c.batch) == 0 ? EXIT_GOOD : EXIT_BAD;
     case MODE_MINIMISE:
         break;
     }
-    return minimise(&c.many.run) ? EXIT_BAD : EXIT_GOOD;
+    return minimise(&c.batch.run) ? EXIT_BAD : EXIT_GOOD;
 }

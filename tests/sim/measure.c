@@ -19,7 +19,7 @@ enum {
     RUNS_MAX = 100000,
     WRITE_EACH_US = 1000,
     WARM_UP_MS = 500,
-    PATIENCE_MS = 20000,
+    TIMEOUT_MS = 20000,
     SPEED_CLIENTS = 64,
     SPEED_SECONDS = 10,
     SLOW_CLIENTS = 8,
@@ -27,58 +27,58 @@ enum {
     SLOW_SECONDS = 200,
 };
 
-/* ---- how a leader is lost ---- */
+/* ---- kinds of leader loss ---- */
 
 static void lose_power(struct scenario_run *s, uint32_t leader)
 {
-    sim_host_cut_power(scenario_run_host(s, leader));
+    sim_host_cut_power(scenario_host(s, leader));
 }
 
 static void kill_it(struct scenario_run *s, uint32_t leader)
 {
-    sim_host_kill(scenario_run_host(s, leader));
+    sim_host_kill(scenario_host(s, leader));
 }
 
 static void pause_it(struct scenario_run *s, uint32_t leader)
 {
-    sim_host_pause(scenario_run_host(s, leader));
+    sim_host_pause(scenario_host(s, leader));
 }
 
 static void terminate(struct scenario_run *s, uint32_t leader)
 {
-    sim_host_terminate(scenario_run_host(s, leader));
+    sim_host_terminate(scenario_host(s, leader));
 }
 
 static const struct loss {
     const char *name;
     void (*happens)(struct scenario_run *s, uint32_t leader);
-    uint64_t p99_ms_max; /* the promised value; 0: there is none */
+    uint64_t p99_ms_max; /* the target; 0: none */
 } losses[] = {
     { "kill -9", kill_it, 50 },
     { "SIGTERM", terminate, 50 },
-    { "power cut", lose_power, 3 * SCENE_ELECTION_MS / 2 },
-    { "partition", scenario_run_isolate, 3 * SCENE_ELECTION_MS / 2 },
-    { "pause", pause_it, 3 * SCENE_ELECTION_MS / 2 },
+    { "power cut", lose_power, 3 * SCENARIO_ELECTION_MS / 2 },
+    { "partition", scenario_isolate, 3 * SCENARIO_ELECTION_MS / 2 },
+    { "pause", pause_it, 3 * SCENARIO_ELECTION_MS / 2 },
 };
 
-/* ---- a client that writes all the time ---- */
+/* ---- a continuous writer ---- */
 
 struct writer {
     struct scenario_run *scenario_run;
-    uint32_t leader; /* the leader that is lost */
+    uint32_t leader; /* the leader that fails */
     uint64_t lost_us;
-    uint64_t served_us; /* when the first write begun since then was acknowledged; 0: not yet */
+    uint64_t served_us; /* when the first write started since then was acknowledged; 0: not yet */
     uint64_t count;
 };
 
-static void on_written(struct scenario_run_op *op)
+static void on_written(struct scenario_op *op)
 {
     struct writer *w = op->owner;
-    if (op->answer.is_ok && w->lost_us > 0 && w->served_us == 0 && op->began_us >= w->lost_us)
+    if (op->response.is_ok && w->lost_us > 0 && w->served_us == 0 && op->began_us >= w->lost_us)
         w->served_us = op->ended_us;
 }
 
-/* Begins one write at each node but the leader, whatever became of earlier ones. */
+/* Starts one write on each node except the leader, without waiting for earlier writes. */
 static void write_round(struct writer *w)
 {
     struct scenario_run *s = w->scenario_run;
@@ -87,37 +87,35 @@ static void write_round(struct writer *w)
             continue;
         char key[16];
         snprintf(key, sizeof key, "k%02u", (unsigned)(w->count++ % 100));
-        struct scenario_run_op *op = scenario_run_begin_put(s, i, key, "value");
+        struct scenario_op *op = scenario_begin_put(s, i, key, "value");
         op->done = on_written;
         op->owner = w;
     }
-    scenario_run_run_us(s, WRITE_EACH_US);
+    scenario_advance_us(s, WRITE_EACH_US);
 }
 
-/* Returns microseconds of virtual time; UINT64_MAX: something else went wrong. */
+/* Returns the failover time in virtual microseconds, or UINT64_MAX if the run failed. */
 static uint64_t failover_us(const struct loss *loss, uint64_t seed, bool is_traced)
 {
     struct scenario_run s;
     scenario_run_open(&s, &(struct scenario_run_options){
                               .seed = seed, .node_count = 3, .is_traced = is_traced });
-    scenario_run_start(&s);
-    struct writer w = { .scenario_run = &s, .leader = scenario_run_leader(&s) };
-    uint64_t warm_up_ms = WARM_UP_MS + prng_below(&s.chance, 2 * SCENE_HEARTBEAT_MS);
+    scenario_start(&s);
+    struct writer w = { .scenario_run = &s, .leader = scenario_leader(&s) };
+    uint64_t warm_up_ms = WARM_UP_MS + prng_below(&s.rng, 2 * SCENARIO_HEARTBEAT_MS);
     for (uint64_t ms = 0; ms < warm_up_ms; ms++)
         write_round(&w);
-    scenario_run_run_us(&s, prng_below(&s.chance, WRITE_EACH_US));
+    scenario_advance_us(&s, prng_below(&s.rng, WRITE_EACH_US));
     w.lost_us = s.sim->now_us;
     loss->happens(&s, w.leader);
-    for (uint64_t ms = 0; ms < PATIENCE_MS && w.served_us == 0 && !scenario_run_has_failed(&s);
-         ms++)
+    for (uint64_t ms = 0; ms < TIMEOUT_MS && w.served_us == 0 && !scenario_has_failed(&s); ms++)
         write_round(&w);
-    scenario_run_expect(&s, w.served_us > 0, "no write goes through, %d s long",
-                        PATIENCE_MS / 1000);
-    scenario_run_heal(&s);
+    scenario_expect(&s, w.served_us > 0, "no write succeeded within %d s", TIMEOUT_MS / 1000);
+    scenario_heal(&s);
     return scenario_run_close(&s) ? w.served_us - w.lost_us : UINT64_MAX;
 }
 
-/* ---- many of them ---- */
+/* ---- statistics ---- */
 
 static int compare_us(const void *a, const void *b)
 {
@@ -125,8 +123,8 @@ static int compare_us(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Runs each measurement in its own process, like scenarios. */
-static uint64_t failover_apart(const struct loss *loss, uint64_t seed)
+/* Runs one measurement in its own process, like a scenario. */
+static uint64_t failover_in_child(const struct loss *loss, uint64_t seed)
 {
     int ends[2];
     ASSERT(pipe(ends) == 0);
@@ -139,12 +137,12 @@ static uint64_t failover_apart(const struct loss *loss, uint64_t seed)
     }
     close(ends[1]);
     uint64_t us = UINT64_MAX;
-    bool is_told = read(ends[0], &us, sizeof us) == sizeof us;
+    bool has_result = read(ends[0], &us, sizeof us) == sizeof us;
     close(ends[0]);
     int status;
     ASSERT(waitpid(pid, &status, 0) == pid);
     run_scratch_remove(pid);
-    return is_told && status == 0 ? us : UINT64_MAX;
+    return has_result && status == 0 ? us : UINT64_MAX;
 }
 
 static double ms_of(uint64_t us)
@@ -152,7 +150,7 @@ static double ms_of(uint64_t us)
     return (double)us / 1000;
 }
 
-/* us is sorted. The p-th percentile is the least value that p percent do not exceed. */
+/* Returns the p-th percentile of a sorted array, by the nearest-rank method. */
 static uint64_t percentile(const uint64_t *us, size_t count, size_t p)
 {
     return us[(count * p + 99) / 100 - 1];
@@ -163,7 +161,7 @@ static bool measure_loss(const struct loss *loss, uint32_t runs)
     uint64_t *us = calloc(runs, sizeof *us);
     ASSERT(us);
     for (uint32_t i = 0; i < runs; i++)
-        us[i] = failover_apart(loss, i + 1);
+        us[i] = failover_in_child(loss, i + 1);
     uint64_t slowest = 0;
     for (uint32_t i = 0; i < runs; i++)
         slowest = us[i] > us[slowest] ? i : slowest;
@@ -174,7 +172,7 @@ static bool measure_loss(const struct loss *loss, uint32_t runs)
     printf("%-10s median %8.1f ms, p90 %8.1f, p99 %8.1f, max %8.1f (seed %lu)%s\n", loss->name,
            ms_of(percentile(us, runs, 50)), ms_of(percentile(us, runs, 90)),
            ms_of(percentile(us, runs, 99)), ms_of(us[runs - 1]), (unsigned long)slowest_seed,
-           is_good ? "" : ": TOO LONG");
+           is_good ? "" : ": TOO SLOW");
     fflush(stdout);
     free(us);
     return is_good;
@@ -194,7 +192,7 @@ static bool measure_failover(uint32_t runs)
     return is_good;
 }
 
-/* Repeats one of the runs, with full output. */
+/* Repeats one run, with a trace. */
 static int failover_again(const char *name, uint64_t seed)
 {
     for (size_t i = 0; i < sizeof losses / sizeof losses[0]; i++) {
@@ -226,16 +224,15 @@ static bool measure_speed_of(const char *what, uint32_t clients, uint32_t think_
 {
     struct scenario_run s;
     scenario_run_open(&s, &(struct scenario_run_options){ .seed = 1, .node_count = 3 });
-    scenario_run_start(&s);
+    scenario_start(&s);
     struct load *load = load_open(s.sim, clients, think_ms);
-    scenario_run_run(&s, 1000);
+    scenario_advance(&s, 1000);
     uint64_t ops = load_ops(load);
     double began_s = wall_s();
-    scenario_run_run(&s, (uint64_t)seconds * 1000);
+    scenario_advance(&s, (uint64_t)seconds * 1000);
     double took_s = wall_s() - began_s;
     ops = load_ops(load) - ops;
-    printf("%-14s %u clients: %.0f operations a wall second, %.1f simulated seconds a wall "
-           "second\n",
+    printf("%-14s %u clients: %.0f operations and %.1f simulated seconds per wall-clock second\n",
            what, clients, (double)ops / took_s, seconds / took_s);
     load_stop(load);
     load_close(load);

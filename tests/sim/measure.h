@@ -1,5 +1,5 @@
-/* measure.h: measures how long clients wait when a leader is lost, in virtual time, and how much
- * one second of machine time simulates. */
+/* measure.h: measures the failover time that clients see after the loss of a leader, in virtual
+ * time, and the speed of the simulator itself. */
 #ifndef TESTS_SIM_MEASURE_H
 #define TESTS_SIM_MEASURE_H
 
@@ -8,8 +8,8 @@
 /* Arguments: "failover" or "speed", then optionally the number of runs. Returns an exit code. */
 int measure_main(int argc, char **argv);
 
-/* Whether a fixed set of seeds keeps the promise about fail-over. Prints on stdout what does
- * not. */
+/* Returns true if a fixed set of seeds meets the failover time targets. Prints the results on
+ * stdout. */
 bool measure_failover_holds(void);
 
 #endif

@@ -4,11 +4,11 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "tests/sim/many.h"
+#include "tests/sim/batch.h"
 
 static bool fails(const struct run_options *options, struct run_result *ret_result)
 {
-    return !many_run_one(options, true, ret_result);
+    return !batch_run_one(options, true, ret_result);
 }
 
 static bool is_left_out(const struct run_options *o, uint32_t fault)
@@ -20,8 +20,8 @@ static bool is_left_out(const struct run_options *o, uint32_t fault)
     return false;
 }
 
-/* Options that also leave out the faults [first, first + count). False: all of these are left out
- * already. */
+/* Copies the options, additionally leaving out the faults [first, first + count). Returns false if
+ * all of those were already left out. */
 static bool without(const struct run_options *from, uint32_t first, uint32_t count,
                     struct run_options *ret_to)
 {
@@ -33,13 +33,13 @@ static bool without(const struct run_options *from, uint32_t first, uint32_t cou
     return ret_to->left_out_count > from->left_out_count;
 }
 
-/* Tries large pieces first, since most faults are not related to the failure. */
+/* Removes large groups of faults first, since most are unrelated to the failure. */
 static void fewer_faults(struct run_options *o, uint32_t fault_count)
 {
     struct run_result result;
-    for (uint32_t piece = fault_count; piece > 0; piece /= 2) {
-        for (uint32_t first = 0; first < fault_count; first += piece) {
-            uint32_t count = first + piece > fault_count ? fault_count - first : piece;
+    for (uint32_t group = fault_count; group > 0; group /= 2) {
+        for (uint32_t first = 0; first < fault_count; first += group) {
+            uint32_t count = first + group > fault_count ? fault_count - first : group;
             struct run_options tried;
             if (without(o, first, count, &tried) && fails(&tried, &result))
                 *o = tried;
@@ -87,6 +87,6 @@ bool minimise(const struct run_options *options)
     fewer_faults(&o, plan.count);
     fewer_clients(&o);
     less_time(&o);
-    many_print_command(&o, stdout);
+    batch_print_command(&o, stdout);
     return true;
 }

@@ -1,11 +1,11 @@
-/* minimise.h: makes a failing run shorter: fewer faults, fewer clients, less time. */
+/* minimise.h: shrinks a failing run to fewer faults, fewer clients and less time. */
 #ifndef TESTS_SIM_MINIMISE_H
 #define TESTS_SIM_MINIMISE_H
 
 #include "tests/sim/run.h"
 
-/* False: the run does not fail at all. Prints its attempts on stderr, and at the end the command
- * that shows the failure. */
+/* Prints its progress on stderr, and finally a command that reproduces the failure. Returns false
+ * if the original run does not fail. */
 bool minimise(const struct run_options *options);
 
 #endif

@@ -38,10 +38,10 @@ uint64_t sim_link_arrival(struct sim_net *net, struct sim_link *l, uint64_t now_
 {
     uint64_t start_us = now_us > l->free_us ? now_us : l->free_us;
     l->free_us = start_us + (uint64_t)size * 1000 / l->bytes_per_ms;
-    uint64_t us = l->base_us + prng_below(&l->chance, l->jitter_us);
-    if (prng_below(&l->chance, TAIL_ODDS) == 0)
-        us += prng_below(&l->chance, 4 * (uint64_t)l->jitter_us);
-    if (l->loss_ppm > 0 && prng_below(&l->chance, 1000000) < l->loss_ppm)
+    uint64_t us = l->base_us + prng_below(&l->rng, l->jitter_us);
+    if (prng_below(&l->rng, TAIL_ODDS) == 0)
+        us += prng_below(&l->rng, 4 * (uint64_t)l->jitter_us);
+    if (l->loss_ppm > 0 && prng_below(&l->rng, 1000000) < l->loss_ppm)
         us += LOST_US;
     uint64_t at_us = l->free_us + us + l->slow_us;
     if (l->clogged_until_us > net->sim->now_us && at_us < l->clogged_until_us)
@@ -52,7 +52,7 @@ uint64_t sim_link_arrival(struct sim_net *net, struct sim_link *l, uint64_t now_
 static void link_init(struct sim_net *net, uint32_t from, uint32_t to)
 {
     struct sim_link *l = sim_net_link(net, from, to);
-    l->chance = sim_chance(net->sim, SIM_CHANCE_LINK, from, to);
+    l->rng = sim_rng(net->sim, SIM_RNG_LINK, from, to);
     l->base_us = LAN_BASE_US;
     l->jitter_us = LAN_JITTER_US;
     l->bytes_per_ms = LAN_BYTES_PER_MS;
@@ -62,7 +62,7 @@ static void link_init(struct sim_net *net, uint32_t from, uint32_t to)
         l->jitter_us = LOCAL_US;
     } else if (net->sim->options.is_wide && from < node_count && to < node_count) {
         uint32_t low = from < to ? from : to;
-        struct prng both = sim_chance(net->sim, SIM_CHANCE_LINK, from + to, 1000 + low);
+        struct prng both = sim_rng(net->sim, SIM_RNG_LINK, from + to, 1000 + low);
         l->base_us =
             WAN_BASE_US_MIN + (uint32_t)prng_below(&both, WAN_BASE_US_MAX - WAN_BASE_US_MIN);
         l->jitter_us = l->base_us / 10;
@@ -90,9 +90,9 @@ static void conn_free(struct sim_conn *c)
     event_cancel(events, &c->syn);
     for (int i = 0; i < 2; i++) {
         event_cancel(events, &c->ends[i].reset);
-        event_cancel(events, &c->ways[i].arrival);
+        event_cancel(events, &c->flows[i].arrival);
         sim_chunks_free(&c->ends[i].rx);
-        sim_chunks_free(&c->ways[i].chunks);
+        sim_chunks_free(&c->flows[i].chunks);
         list_remove(&c->ends[i].backlog);
     }
     free(c);
@@ -175,7 +175,7 @@ static struct sim_listener *listener_find(struct sim_net *net, uint32_t host, ui
     return NULL;
 }
 
-/* 10.0.0.1 is the first host. */
+/* Maps an address to a host index. 10.0.0.1 is the first host. */
 static bool host_of(const struct sim_net *net, const struct io_addr *addr, uint32_t *ret_host)
 {
     struct sockaddr_in ipv4;
@@ -273,9 +273,9 @@ static struct sim_conn *conn_new(struct sim_net *net, uint32_t from, uint32_t to
         c->ends[i].fd = -1;
         list_init(&c->ends[i].backlog);
         event_init(&c->ends[i].reset, sim_sock_on_reset, &c->ends[i]);
-        c->ways[i].conn = c;
-        c->ways[i].side = i;
-        event_init(&c->ways[i].arrival, sim_way_arrive, &c->ways[i]);
+        c->flows[i].conn = c;
+        c->flows[i].side = i;
+        event_init(&c->flows[i].arrival, sim_flow_arrive, &c->flows[i]);
     }
     list_push_back(&net->conns, &c->link);
     return c;
@@ -338,7 +338,7 @@ static void syn_arrives(struct sim_conn *c)
     event_set(&sim->events, &c->syn, at_us);
     if (!l)
         return;
-    c->ways[1].last_us = at_us;
+    c->flows[1].last_us = at_us;
     c->ends[1].is_open = true;
     list_push_back(&l->backlog, &c->ends[1].backlog);
     if (l->accept)
@@ -376,7 +376,7 @@ static void conn_on_syn(void *owner)
     }
 }
 
-/* ---- a process's calls ---- */
+/* ---- socket calls ---- */
 
 int sim_net_recv(struct sim_proc *p, int fd, struct sim_op *op)
 {
@@ -403,7 +403,7 @@ int sim_net_send(struct sim_proc *p, int fd, struct slice bytes, struct sim_op *
     }
     op->sock = s;
     s->send = op;
-    sim_way_fill(&s->conn->ways[s->side]);
+    sim_flow_fill(&s->conn->flows[s->side]);
     return 0;
 }
 
@@ -425,7 +425,7 @@ void sim_net_shutdown(struct sim_proc *p, int fd)
         send->sock = NULL;
         sim_op_ready(send, -EPIPE);
     }
-    sim_way_end(&s->conn->ways[s->side]);
+    sim_flow_end(&s->conn->flows[s->side]);
 }
 
 void sim_net_close(struct sim_proc *p, int fd)

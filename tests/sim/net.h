@@ -1,11 +1,11 @@
-/* net.h: the streams between hosts: latency, bandwidth, loss, partitions, and how TCP shows them.
+/* net.h: simulated TCP between hosts, with latency, bandwidth, packet loss and partitions.
  *
- * A host's kernel owns its sockets. It accepts connections while the process pauses, and closes
- * them at once when the process dies. When the host loses power they are gone without notice, and a
- * host that sends to them gets a reset once this host is back. Lost segments are sent again after
- * 200 ms, doubled each time. A connection breaks when bytes are not taken for two minutes.
+ * A host's kernel owns its sockets. It accepts connections while the process is paused, and closes
+ * them immediately when the process dies. After a power loss they vanish silently, and a peer that
+ * sends to them gets a reset once the host is back. Lost segments are retransmitted after 200 ms,
+ * with exponential backoff. A connection times out after two minutes without a delivery.
  *
- * Owner:  struct sim. Bounds: NET_SEND_BYTES_MAX on their way in one direction of a stream. */
+ * Owner: struct sim. Bounds: NET_SEND_BYTES_MAX in flight in each direction of a connection. */
 #ifndef TESTS_SIM_NET_H
 #define TESTS_SIM_NET_H
 
@@ -21,14 +21,14 @@ enum { NET_SEND_BYTES_MAX = 1 << 20 };
 
 /* One direction between two hosts. */
 struct sim_link {
-    struct prng chance;
+    struct prng rng;
     uint32_t blocked; /* the number of faults that block it */
     uint32_t base_us;
     uint32_t jitter_us;
-    uint32_t slow_us;  /* additional latency, by a fault */
-    uint32_t loss_ppm; /* share of lost segments, by a fault */
+    uint32_t slow_us;  /* latency added by a fault */
+    uint32_t loss_ppm; /* segment loss rate, set by a fault */
     uint32_t bytes_per_ms;
-    uint64_t clogged_until_us; /* nothing passes until then; then all of it does */
+    uint64_t clogged_until_us; /* all traffic is held until then */
     uint64_t free_us;          /* when the wire is free again */
 };
 
@@ -44,10 +44,10 @@ void sim_net_done(struct sim_net *net); /* no process may be alive */
 
 struct sim_link *sim_net_link(struct sim_net *net, uint32_t from, uint32_t to);
 
-/* Breaks the established connections between the two hosts: both ends see a reset. */
+/* Resets the established connections between two hosts, at both ends. */
 void sim_net_reset(struct sim_net *net, uint32_t a, uint32_t b);
 
-/* ---- a process's side (proc.c) ---- */
+/* ---- socket calls (proc.c) ---- */
 
 struct sim_sock;
 
@@ -59,14 +59,15 @@ int sim_net_send(struct sim_proc *p, int fd, struct slice bytes, struct sim_op *
 void sim_net_shutdown(struct sim_proc *p, int fd);
 void sim_net_close(struct sim_proc *p, int fd);
 
-/* A ready accept or receive delivers what there is, then waits again or ends. */
+/* Deliver what is available to a ready accept or receive, which then waits again or finishes. */
 void sim_net_run_accept(struct sim_op *op);
 void sim_net_run_recv(struct sim_op *op);
 
-/* The owner gives up the operation: the network drops its references to it. */
+/* Drops the network's references to an operation that its owner has abandoned. */
 void sim_net_op_forget(struct sim_op *op);
 
-/* The process has ended. If its kernel lives, resets and ends are sent; otherwise nothing is. */
+/* Closes the sockets of a dead process. FINs and resets are sent only if its kernel is still
+ * alive. */
 void sim_net_proc_gone(struct sim_proc *p, bool kernel_lives);
 
 #endif

@@ -1,5 +1,5 @@
-/* net_internal.h: shared by net.c (listening, connecting, the process's side) and net_stream.c
- * (bytes between two ends). */
+/* net_internal.h: shared by net.c (listening, connecting, socket calls) and net_stream.c (data
+ * transfer). */
 #ifndef TESTS_SIM_NET_INTERNAL_H
 #define TESTS_SIM_NET_INTERNAL_H
 
@@ -31,21 +31,21 @@ struct sim_sock {
     int fd;
     bool is_open; /* the kernel still has it */
     bool is_shut; /* shut down by its process */
-    bool has_end; /* the other side's FIN has come */
+    bool has_end; /* the peer's FIN has arrived */
     int error;
     struct sim_op *recv;
     struct sim_op *send;
     struct sim_chunks rx;
     struct list backlog;
-    struct event reset; /* a RST is on its way to this end */
+    struct event reset; /* a RST in flight to this end */
 };
 
-/* The bytes on their way from ends[side]. */
-struct sim_way {
+/* The bytes in flight from ends[side]. */
+struct sim_flow {
     struct sim_conn *conn;
     int side;
     struct sim_chunks chunks;
-    uint64_t last_us; /* arrival of the last bytes: later ones may not overtake them */
+    uint64_t last_us; /* arrival time of the last bytes, which later ones may not overtake */
     uint64_t stuck_us;
     uint32_t tries;
     bool fin_sent;
@@ -57,8 +57,8 @@ enum sim_conn_phase { CONN_SYN, CONN_ANSWERED, CONN_REFUSED, CONN_UP };
 struct sim_conn {
     struct list link;
     struct sim_net *net;
-    struct sim_sock ends[2]; /* ends[0] has dialled */
-    struct sim_way ways[2];
+    struct sim_sock ends[2]; /* ends[0] initiated the connection */
+    struct sim_flow flows[2];
     enum sim_conn_phase phase;
     uint16_t port;
     uint32_t tries;
@@ -82,7 +82,7 @@ struct sim_fd {
     struct sim_sock *sock;
 };
 
-/* When a segment of this many bytes arrives if it is sent now. */
+/* Returns the arrival time of a segment of `size` bytes that is sent now. */
 uint64_t sim_link_arrival(struct sim_net *net, struct sim_link *l, uint64_t now_us, size_t size);
 bool sim_link_passes(const struct sim_net *net, uint32_t from, uint32_t to);
 
@@ -91,14 +91,14 @@ void sim_conn_free_if_done(struct sim_conn *c);
 
 /* net_stream.c */
 void sim_chunks_free(struct sim_chunks *q);
-void sim_way_arrive(void *owner);
-void sim_way_fill(struct sim_way *w);
-void sim_way_end(struct sim_way *w);
+void sim_flow_arrive(void *owner);
+void sim_flow_fill(struct sim_flow *w);
+void sim_flow_end(struct sim_flow *w);
 void sim_sock_break(struct sim_sock *s, int error);
 void sim_sock_on_reset(void *owner);
 void sim_sock_send_reset(struct sim_sock *from); /* to the other end */
 void sim_sock_close(struct sim_sock *s);
 void sim_sock_vanish(struct sim_sock *s);
-void sim_sock_let_go(struct sim_sock *s);
+void sim_sock_detach(struct sim_sock *s);
 
 #endif

@@ -1,5 +1,4 @@
-/* Carries bytes from one end of a connection to the other, in order, and handles the ways in which
- * a connection ends. */
+/* In-order data transfer between the two ends of a connection, and connection teardown. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -8,7 +7,7 @@
 
 enum {
     SEGMENT_BYTES = 16 << 10,
-    RECV_BYTES = 8192, /* the size of a buffer in holdfastd's loop */
+    RECV_BYTES = 8192, /* the buffer size in holdfastd's event loop */
     RETRY_US = 200000,
     RETRY_DOUBLINGS = 5,
     GIVE_UP_US = 120000000,
@@ -48,7 +47,7 @@ void sim_chunks_free(struct sim_chunks *q)
 
 /* ---- sending ---- */
 
-static void way_push(struct sim_way *w, enum sim_chunk_kind kind, struct slice bytes)
+static void flow_push(struct sim_flow *w, enum sim_chunk_kind kind, struct slice bytes)
 {
     struct sim_net *net = w->conn->net;
     struct sim_sock *from = &w->conn->ends[w->side];
@@ -70,7 +69,7 @@ static void way_push(struct sim_way *w, enum sim_chunk_kind kind, struct slice b
         event_set(&net->sim->events, &w->arrival, chunk->arrives_us);
 }
 
-void sim_way_fill(struct sim_way *w)
+void sim_flow_fill(struct sim_flow *w)
 {
     struct sim_sock *from = &w->conn->ends[w->side];
     struct sim_op *op = from->send;
@@ -78,13 +77,13 @@ void sim_way_fill(struct sim_way *w)
         return;
     while (op->offset < op->bytes.size) {
         size_t used = w->chunks.bytes + far_end(from)->rx.bytes;
-        size_t room = used < NET_SEND_BYTES_MAX ? NET_SEND_BYTES_MAX - used : 0;
+        size_t space = used < NET_SEND_BYTES_MAX ? NET_SEND_BYTES_MAX - used : 0;
         size_t left = op->bytes.size - (size_t)op->offset;
-        size_t take = left < room ? left : room;
+        size_t take = left < space ? left : space;
         take = take < SEGMENT_BYTES ? take : SEGMENT_BYTES;
         if (take == 0)
             return;
-        way_push(w, CHUNK_DATA, slice_of(op->bytes.data + op->offset, take));
+        flow_push(w, CHUNK_DATA, slice_of(op->bytes.data + op->offset, take));
         op->offset += take;
     }
     from->send = NULL;
@@ -92,17 +91,17 @@ void sim_way_fill(struct sim_way *w)
     sim_op_ready(op, (int32_t)op->bytes.size);
 }
 
-void sim_way_end(struct sim_way *w)
+void sim_flow_end(struct sim_flow *w)
 {
     if (w->fin_sent)
         return;
     w->fin_sent = true;
-    way_push(w, CHUNK_FIN, (struct slice){ 0 });
+    flow_push(w, CHUNK_FIN, (struct slice){ 0 });
 }
 
-/* ---- arriving ---- */
+/* ---- receiving ---- */
 
-static void way_retry(struct sim_way *w)
+static void flow_retry(struct sim_flow *w)
 {
     struct sim *sim = w->conn->net->sim;
     struct sim_sock *from = &w->conn->ends[w->side];
@@ -111,7 +110,7 @@ static void way_retry(struct sim_way *w)
     uint32_t doublings = w->tries < RETRY_DOUBLINGS ? w->tries : RETRY_DOUBLINGS;
     w->tries++;
     if (!from->is_open && from->proc == NULL && !w->fin_sent) {
-        sim_chunks_free(&w->chunks); /* no sender is left to send it again */
+        sim_chunks_free(&w->chunks); /* no sender is left to retransmit */
     } else if (sim->now_us - w->stuck_us > GIVE_UP_US) {
         sim_chunks_free(&w->chunks);
         sim_sock_break(from, -ETIMEDOUT);
@@ -121,7 +120,7 @@ static void way_retry(struct sim_way *w)
     }
 }
 
-static void way_take(struct sim_way *w, struct sim_sock *to)
+static void flow_take(struct sim_flow *w, struct sim_sock *to)
 {
     struct sim *sim = w->conn->net->sim;
     while (w->chunks.head && w->chunks.head->arrives_us <= sim->now_us) {
@@ -140,9 +139,9 @@ static void way_take(struct sim_way *w, struct sim_sock *to)
         event_set(&sim->events, &w->arrival, w->chunks.head->arrives_us);
 }
 
-void sim_way_arrive(void *owner)
+void sim_flow_arrive(void *owner)
 {
-    struct sim_way *w = owner;
+    struct sim_flow *w = owner;
     struct sim_net *net = w->conn->net;
     struct sim_sock *from = &w->conn->ends[w->side];
     struct sim_sock *to = far_end(from);
@@ -154,13 +153,13 @@ void sim_way_arrive(void *owner)
     bool is_deaf = !net->sim->hosts[to->host].has_power;
     if (is_deaf || !sim_link_passes(net, from->host, to->host) ||
         (!to->is_open && !sim_link_passes(net, to->host, from->host))) {
-        way_retry(w);
+        flow_retry(w);
         return;
     }
     w->tries = 0;
     sim_trace(net->sim, TRACE_RECV, to->host, from->host, w->chunks.head->size);
     if (to->is_open && to->error == 0) {
-        way_take(w, to);
+        flow_take(w, to);
         return;
     }
     bool is_data = w->chunks.head->kind == CHUNK_DATA;
@@ -179,8 +178,8 @@ static void chunk_push_front(struct sim_chunks *q, struct sim_chunk *chunk)
     q->bytes += chunk->size - chunk->taken;
 }
 
-/* Delivers a chunk in pieces. False: the process accepts no more. The chunk is off the queue in the
- * meantime, since the callbacks may empty the queue. */
+/* Delivers a chunk, one buffer at a time. Returns false if the process accepts no more. The chunk
+ * is kept off the queue meanwhile, because the callbacks may empty the queue. */
 static bool chunk_deliver(struct sim_op *op, struct sim_sock *s, struct sim_chunk *chunk)
 {
     while (chunk->taken < chunk->size && !op->is_cancelled) {
@@ -205,15 +204,15 @@ void sim_net_run_recv(struct sim_op *op)
         if (!chunk_deliver(op, s, chunk_pop(&s->rx)))
             return;
     }
-    sim_way_fill(&s->conn->ways[1 - s->side]);
+    sim_flow_fill(&s->conn->flows[1 - s->side]);
     if (s->error != 0 || s->has_end)
         sim_op_finish(op, s->error);
 }
 
-/* ---- ends ---- */
+/* ---- teardown ---- */
 
-/* Detaches the socket from its operations, which learn how it ended. */
-void sim_sock_let_go(struct sim_sock *s)
+/* Detaches the socket from its pending operations. */
+void sim_sock_detach(struct sim_sock *s)
 {
     if (s->recv)
         s->recv->sock = NULL;
@@ -225,7 +224,7 @@ void sim_sock_let_go(struct sim_sock *s)
 
 void sim_sock_break(struct sim_sock *s, int error)
 {
-    struct sim_way *w = &s->conn->ways[s->side];
+    struct sim_flow *w = &s->conn->flows[s->side];
     if (!s->is_open || s->error != 0)
         return;
     s->error = error;
@@ -264,11 +263,11 @@ void sim_sock_close(struct sim_sock *s)
 {
     if (!s->is_open)
         return;
-    sim_sock_let_go(s);
+    sim_sock_detach(s);
     if (s->error == 0 && s->rx.head)
         sim_sock_send_reset(s);
     else if (s->error == 0)
-        sim_way_end(&s->conn->ways[s->side]);
+        sim_flow_end(&s->conn->flows[s->side]);
     s->is_open = false;
     s->proc = NULL;
     sim_chunks_free(&s->rx);
@@ -277,10 +276,10 @@ void sim_sock_close(struct sim_sock *s)
 
 void sim_sock_vanish(struct sim_sock *s)
 {
-    sim_sock_let_go(s);
+    sim_sock_detach(s);
     s->is_open = false;
     s->proc = NULL;
-    s->conn->ways[s->side].fin_sent = false;
+    s->conn->flows[s->side].fin_sent = false;
     sim_chunks_free(&s->rx);
     sim_conn_free_if_done(s->conn);
 }

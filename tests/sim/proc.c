@@ -13,7 +13,7 @@ enum {
     TURN_US = 2,
     SEND_US = 3,
     FILE_US = 4,
-    CLOCK_US = 20, /* work between two readings of the clock */
+    CLOCK_US = 20, /* cost of the work between two clock reads */
     JOB_RUN_MIN_US = 20,
     JOB_RUN_MAX_US = 200,
     JOB_DONE_MIN_US = 50,
@@ -47,14 +47,14 @@ uint64_t sim_proc_now_us(const struct sim_proc *p)
     return (p->in_turn ? p->turn_us + p->cost_us : p->sim->now_us) + p->drain_us;
 }
 
-/* The host's clocks run a little fast or slow. */
+/* Converts simulation time to the host's drifting clock. */
 static uint64_t local_us(const struct sim_proc *p, uint64_t us)
 {
     return us + (uint64_t)((int64_t)(us / 1000) * p->host->clock_drift_ppm / 1000);
 }
 
-/* The world's time at which the local clock shows this many ms. */
-static uint64_t world_us_of(const struct sim_proc *p, uint64_t deadline_ms)
+/* Returns the simulation time at which the host's clock reaches deadline_ms. */
+static uint64_t sim_us_of(const struct sim_proc *p, uint64_t deadline_ms)
 {
     if (deadline_ms >= UINT64_MAX / 4000)
         return UINT64_MAX;
@@ -79,7 +79,7 @@ static uint64_t proc_now_us(struct io *io)
     return local_us(p, sim_proc_now_us(p));
 }
 
-/* Sometimes reports that a page was not in memory, so that reads take both of their code paths. */
+/* Occasionally reports a major page fault, so that reads exercise both of their code paths. */
 static uint64_t proc_page_waits(struct io *io)
 {
     enum { WAITS_ONE_IN = 512 };
@@ -118,7 +118,7 @@ static void wake_for_timers(struct sim_proc *p)
 {
     uint64_t next_ms = timer_heap_next_ms(&p->timers);
     if (next_ms != UINT64_MAX)
-        sim_proc_wake(p, world_us_of(p, next_ms));
+        sim_proc_wake(p, sim_us_of(p, next_ms));
 }
 
 static bool proc_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
@@ -221,7 +221,7 @@ static void proc_cancel(struct io *io, struct io_ref ref)
         return;
     bool is_of_file = op->kind == OP_WRITE || op->kind == OP_SYNC;
     if (is_of_file || op->is_cancelled)
-        return; /* a write to disk cannot be taken back */
+        return; /* a disk write cannot be cancelled */
     op->is_cancelled = true;
     sim_op_ready(op, -ECANCELED);
 }
@@ -250,8 +250,7 @@ static void op_run(struct sim_op *op)
     p->cost_us += CALLBACK_US;
     if (p->is_dead && op->result >= 0)
         op->result = -EIO; /* the process's kernel has cancelled the operation */
-    /* Bytes or connections that are ready come from the stream; a cancelled operation delivers
-     * none. */
+    /* Ready bytes and connections come from the socket. A cancelled operation delivers none. */
     int32_t end = op->is_cancelled && op->result >= 0 ? -ECANCELED : op->result;
     switch (op->kind) {
     case OP_ACCEPT:
@@ -277,7 +276,7 @@ static void op_run(struct sim_op *op)
     }
 }
 
-/* ---- files: due at the disk's time ---- */
+/* ---- file operations ---- */
 
 static void op_on_due(void *owner)
 {
@@ -309,13 +308,13 @@ static void jobs_start(struct sim_proc *p);
 static uint64_t job_us(struct sim_proc *p, uint64_t min_us, uint64_t max_us)
 {
     struct sim_host *h = p->host;
-    uint64_t us = min_us + prng_below(&h->job_chance, max_us - min_us);
+    uint64_t us = min_us + prng_below(&h->job_rng, max_us - min_us);
     if (h->disk_faults.stalled_until_us > p->sim->now_us)
         us += h->disk_faults.stalled_until_us - p->sim->now_us;
     return us + h->disk_faults.slow_us;
 }
 
-/* Runs the job as this process, so that LMDB and the job's files know which process uses them. */
+/* Runs the job in the context of its process, to which its LMDB and file calls are attributed. */
 static void job_run(struct sim_job *j)
 {
     struct sim_proc *before = sim_proc_enter(j->proc);
@@ -336,7 +335,7 @@ static void job_on_due(void *owner)
 {
     struct sim_job *j = owner;
     struct sim_proc *p = j->proc;
-    if (p->is_paused) { /* the threads of a paused process stand still, too */
+    if (p->is_paused) { /* a paused process's threads are stopped too */
         event_set(&p->sim->events, &j->due, p->sim->now_us + JOB_DONE_MAX_US);
         return;
     }
@@ -455,7 +454,7 @@ void sim_proc_resume(struct sim_proc *p)
     sim_proc_wake(p, p->sim->now_us);
 }
 
-/* ---- the end ---- */
+/* ---- process death ---- */
 
 void sim_proc_kill(struct sim_proc *p)
 {
@@ -474,7 +473,7 @@ void sim_proc_kill(struct sim_proc *p)
         event_cancel(&p->sim->events, &p->jobs[i].due);
 }
 
-bool sim_proc_may_go_on(struct sim_proc *p)
+bool sim_proc_may_continue(struct sim_proc *p)
 {
     if (!p || p->is_dead)
         return !p;
@@ -507,8 +506,8 @@ void sim_proc_drain(struct sim_proc *p, bool (*is_gone)(void *owner), void *owne
         fail_all(p);
         uint64_t next_ms = timer_heap_next_ms(&p->timers);
         uint64_t now_us = p->sim->now_us + p->drain_us;
-        if (!has_work(p) && next_ms != UINT64_MAX && world_us_of(p, next_ms) > now_us)
-            p->drain_us += world_us_of(p, next_ms) - now_us;
+        if (!has_work(p) && next_ms != UINT64_MAX && sim_us_of(p, next_ms) > now_us)
+            p->drain_us += sim_us_of(p, next_ms) - now_us;
         turn(p);
     }
 }
@@ -521,7 +520,7 @@ static int proc_listen(struct io *io, const struct io_addr *addr, struct io_addr
     return p->is_dead ? -EIO : sim_net_listen(p, addr, ret_bound);
 }
 
-/* Returns 0 for an operation that has begun, or frees its slot and returns the error. */
+/* Returns 0 if the operation was started. Otherwise frees its slot and returns the error. */
 static int begun(struct sim_op *op, int err, struct io_ref *ret_ref)
 {
     if (err == 0)
@@ -637,8 +636,8 @@ struct sim_proc *sim_proc_new(struct sim_host *host, void (*turn_end)(void *owne
     p->host = host;
     p->turn_end = turn_end;
     p->owner = owner;
-    p->pages = sim_chance(p->sim, SIM_CHANCE_PAGES, host->index, host->lives);
-    p->random = sim_chance(p->sim, SIM_CHANCE_RANDOM, host->index, host->lives);
+    p->pages = sim_rng(p->sim, SIM_RNG_PAGES, host->index, host->start_count);
+    p->random = sim_rng(p->sim, SIM_RNG_RANDOM, host->index, host->start_count);
     event_init(&p->wake, on_wake, p);
     timer_heap_init(&p->timers, PROC_TIMERS_MAX);
     list_init(&p->ready);

@@ -1,11 +1,11 @@
-/* proc.h: a simulated process: struct io over the world, in turns like those of rpc/loop/loop.c.
+/* proc.h: a simulated process. It implements struct io, in turns like those of rpc/loop/loop.c.
  *
- * A turn handles the completions that are there, runs due timers, then turn_end. Its callbacks cost
- * virtual time; the next turn waits until that has passed. A paused process has no turns. In a dead
- * process every new operation is refused, and those in flight fail at once: sim_proc_drain uses
- * this to let its objects close themselves.
+ * A turn handles the pending completions, runs due timers, and then calls turn_end. Callbacks cost
+ * virtual time, which delays the next turn. A paused process has no turns. In a dead process, new
+ * operations are rejected and those in flight fail immediately; sim_proc_drain relies on this to
+ * make the process's objects close themselves.
  *
- * Owner:  its host. Bounds: PROC_OPS_MAX, PROC_TIMERS_MAX, PROC_FDS_MAX. */
+ * Owner: its host. Bounds: PROC_OPS_MAX, PROC_TIMERS_MAX, PROC_FDS_MAX. */
 #ifndef TESTS_SIM_PROC_H
 #define TESTS_SIM_PROC_H
 
@@ -17,7 +17,7 @@ enum {
     PROC_OPS_MAX = 1 << 16,
     PROC_TIMERS_MAX = 1 << 18,
     PROC_FDS_MAX = 1 << 14,
-    PROC_JOBS = 4, /* at a time: holdfastd has as many threads */
+    PROC_JOBS = 4, /* concurrent jobs, like holdfastd's worker threads */
 };
 
 enum sim_op_kind { OP_FREE, OP_ACCEPT, OP_CONNECT, OP_RECV, OP_SEND, OP_WRITE, OP_SYNC };
@@ -39,7 +39,7 @@ struct sim_op {
     } fn;
     void *owner;
     int fd;
-    /* For files, and for the bytes of a send that are not on their way yet. */
+    /* For file operations, and for the unsent bytes of a send. */
     struct event due;
     struct slice bytes;
     uint64_t offset;
@@ -47,7 +47,7 @@ struct sim_op {
     void *sock; /* used by net.c */
 };
 
-/* A job waits for a thread, runs at one moment, and is done at a later one. */
+/* A job waits for a thread, runs instantaneously, and completes at a later virtual time. */
 struct sim_job {
     struct sim_proc *proc;
     struct io_job *job; /* NULL: the thread is idle */
@@ -56,7 +56,7 @@ struct sim_job {
 };
 
 struct sim_proc {
-    struct io io; /* must be the first member */
+    struct io io; /* must be the first field */
     struct sim *sim;
     struct sim_host *host;
     struct event wake;
@@ -64,7 +64,7 @@ struct sim_proc {
     uint64_t now_ms; /* fixed during a turn */
     uint64_t turn_us;
     uint64_t cost_us;  /* the cost of the current turn so far */
-    uint64_t drain_us; /* how far the clock was moved on after the process died */
+    uint64_t drain_us; /* how far the clock was advanced after the process died */
     bool in_turn;
     bool is_paused;
     bool is_dead;
@@ -84,46 +84,46 @@ struct sim_proc {
     struct prng random;
     struct prng pages;
     uint64_t page_waits;
-    uint64_t crash_after; /* die after this many blocking calls and commits; 0: do not */
+    uint64_t crash_after; /* die after this many blocking calls and commits; 0: never */
 };
 
 struct sim_proc *sim_proc_new(struct sim_host *host, void (*turn_end)(void *owner), void *owner);
-/* Forgets the operations in flight without telling their owners: for the end of the world. */
+/* Drops the operations in flight without notifying their owners. Only for final teardown. */
 void sim_proc_abandon(struct sim_proc *p);
 
 void sim_proc_free(struct sim_proc *p); /* nothing may be in flight */
 
-/* Lets the process run a turn as soon as it may. */
+/* Schedules a turn at at_us, or as soon as possible afterwards. */
 void sim_proc_wake(struct sim_proc *p, uint64_t at_us);
 
-/* The operation has its result, or something to deliver. */
+/* Queues an operation that has a result or data to deliver. */
 void sim_op_ready(struct sim_op *op, int32_t result);
 
-/* Ends the operation with this result, in a callback, now. */
+/* Finishes the operation and runs its callback immediately. */
 void sim_op_finish(struct sim_op *op, int32_t result);
 
 /* Frees the operation's slot. */
 void sim_op_drop(struct sim_op *op);
 
-/* The current time within the turn. */
+/* Returns the current time, including the cost of the turn so far. */
 uint64_t sim_proc_now_us(const struct sim_proc *p);
 
 void sim_proc_pause(struct sim_proc *p);
 void sim_proc_resume(struct sim_proc *p);
 
-/* From now on the process is dead: writes under way are torn. Its objects still exist. */
+/* Marks the process as dead. Its writes in flight may still land, and its objects still exist. */
 void sim_proc_kill(struct sim_proc *p);
 
 /* Runs the dead process until is_gone returns true. */
 void sim_proc_drain(struct sim_proc *p, bool (*is_gone)(void *owner), void *owner);
 
-/* The process whose code is running; NULL: the world's own code. */
+/* Returns the process whose code is running, or NULL in the simulator's own code. */
 struct sim_proc *sim_proc_current(void);
 struct sim_proc *sim_proc_enter(struct sim_proc *p); /* returns the previous one */
 
-/* Called before a blocking call or an LMDB commit. False: the process is dead, or dies at this very
- * moment. */
-bool sim_proc_may_go_on(struct sim_proc *p);
+/* Called before a blocking call or an LMDB commit. Returns false if the process is dead, or is
+ * killed at this call. */
+bool sim_proc_may_continue(struct sim_proc *p);
 
 /* disk.c */
 extern const struct io_ops sim_proc_ops;
@@ -143,11 +143,11 @@ int sim_disk_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_
 int sim_disk_dir_sync(struct io *io, int dir_fd);
 bool sim_disk_has_error(struct sim_host *h, uint32_t ppm);
 bool sim_disk_is_full(struct sim_host *h);
-void sim_disk_tear(struct sim_op *op);  /* the write has failed, and a part of it was written */
-void sim_disk_leave(struct sim_op *op); /* the process has died, and the write goes on */
+void sim_disk_tear(struct sim_op *op);  /* partly applies a failed write */
+void sim_disk_leave(struct sim_op *op); /* lets a write outlive its process */
 void sim_disk_on_late_write(void *host);
 
-/* A free operation of this kind, or NULL past the cap. */
+/* Allocates an operation. Returns NULL if the cap is reached. */
 struct sim_op *sim_op_take(struct sim_proc *p, enum sim_op_kind kind, void *owner);
 
 #endif

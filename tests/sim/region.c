@@ -4,14 +4,14 @@
 
 #include "base/assert.h"
 #include "tests/sim/check.h"
-#include "tests/sim/copy.h"
 #include "tests/sim/fake_repository.h"
+#include "tests/sim/standby_copy.h"
 
 enum {
-    REST_US = 4000000,  /* at most, between two faults */
-    FAULT_US = 5000000, /* at most, for each */
-    COPY_US = 500000,   /* between two tries */
-    CALLS_MAX = 400,    /* within which a standby dies */
+    GAP_US = 4000000,   /* longest gap between two faults */
+    FAULT_US = 5000000, /* longest duration of a fault */
+    COPY_US = 500000,   /* between bootstrap attempts */
+    CALLS_MAX = 400,    /* a standby dies within this many blocking calls */
     LAG_US = 5000000,
 };
 
@@ -21,19 +21,19 @@ enum fault {
     FAULT_OF_POWER,
     FAULT_OF_SIGTERM,
     FAULT_OF_PAUSE,
-    FAULT_OF_ARCHIVE, /* it cannot be reached */
-    FAULT_OF_LINK,    /* nor can the first region */
+    FAULT_OF_ARCHIVE, /* the archive is unreachable */
+    FAULT_OF_LINK,    /* the first region is unreachable */
     FAULTS_OF_REGION
 };
 
 struct region {
     struct sim *sim;
-    struct prng chance;
+    struct prng rng;
     bool is_healthy;
-    uint64_t strike_us;                /* when the next fault begins */
-    uint64_t copy_us;                  /* when the next copy may be tried */
-    uint64_t back_us[SIM_DAEMONS_MAX]; /* when the host's fault ends; 0: it has none */
-    bool is_apart[SIM_DAEMONS_MAX];    /* from the first region */
+    uint64_t next_fault_us;               /* when the next fault starts */
+    uint64_t copy_us;                     /* earliest time of the next bootstrap */
+    uint64_t back_us[SIM_DAEMONS_MAX];    /* when the host's fault ends; 0: no fault */
+    bool is_partitioned[SIM_DAEMONS_MAX]; /* partitioned from the first region */
 };
 
 static uint32_t first_standby(const struct sim *sim)
@@ -45,9 +45,9 @@ static uint32_t first_standby(const struct sim *sim)
 
 static void link_cut(struct region *r, const struct sim_host *h, bool is_cut)
 {
-    if (r->is_apart[h->index] == is_cut)
+    if (r->is_partitioned[h->index] == is_cut)
         return;
-    r->is_apart[h->index] = is_cut;
+    r->is_partitioned[h->index] = is_cut;
     sim_trace_line(r->sim, "%s %s the first region", h->name, is_cut ? "loses" : "reaches");
     for (uint32_t i = 0; i < r->sim->options.node_count; i++) {
         struct sim_link *links[] = { sim_net_link(&r->sim->net, h->index, i),
@@ -57,17 +57,16 @@ static void link_cut(struct region *r, const struct sim_host *h, bool is_cut)
     }
 }
 
-static void strike(struct region *r, struct sim_host *h)
+static void inject(struct region *r, struct sim_host *h)
 {
-    enum fault fault = (enum fault)prng_below(&r->chance, FAULTS_OF_REGION);
-    r->back_us[h->index] = r->sim->now_us + prng_below(&r->chance, FAULT_US);
+    enum fault fault = (enum fault)prng_below(&r->rng, FAULTS_OF_REGION);
+    r->back_us[h->index] = r->sim->now_us + prng_below(&r->rng, FAULT_US);
     switch (fault) {
     case FAULT_OF_KILL:
         sim_host_kill(h);
         break;
     case FAULT_OF_DEATH_WITHIN:
-        sim_host_kill_within(h, 1 + prng_below(&r->chance, CALLS_MAX),
-                             prng_below(&r->chance, 2) == 0);
+        sim_host_kill_within(h, 1 + prng_below(&r->rng, CALLS_MAX), prng_below(&r->rng, 2) == 0);
         break;
     case FAULT_OF_POWER:
         sim_host_cut_power(h);
@@ -95,9 +94,9 @@ static void host_back(struct region *r, struct sim_host *h)
     r->back_us[h->index] = 0;
     h->is_cut_off = false;
     link_cut(r, h, false);
-    sim_host_spare(h);
+    sim_host_cancel_kill(h);
     sim_host_resume(h);
-    sim_host_give_power(h);
+    sim_host_power_on(h);
 }
 
 /* ---- turns ---- */
@@ -107,11 +106,11 @@ static void copy_try(struct region *r, struct sim_host *h)
     if (r->sim->now_us < r->copy_us)
         return;
     r->copy_us = r->sim->now_us + COPY_US;
-    if (fake_repository_timelines(r->sim->fake_repository) > 0 && copy_make(h))
+    if (fake_repository_timelines(r->sim->fake_repository) > 0 && standby_copy_create(h))
         sim_host_start_later(h, 0);
 }
 
-/* Members of the first region are here, too, once they have become standbys. */
+/* Supervises one host. This includes members of the first region once they have been demoted. */
 static void host_turn(struct region *r, struct sim_host *h)
 {
     uint64_t back_us = r->back_us[h->index];
@@ -130,17 +129,17 @@ void region_turn(struct region *r)
     if (!r)
         return;
     struct sim *sim = r->sim;
-    if (!r->is_healthy && sim->now_us >= r->strike_us) {
-        uint32_t i = (uint32_t)prng_below(&r->chance, sim->options.standby_count);
-        r->strike_us = sim->now_us + prng_below(&r->chance, REST_US);
-        strike(r, &sim->hosts[first_standby(sim) + i]);
+    if (!r->is_healthy && sim->now_us >= r->next_fault_us) {
+        uint32_t i = (uint32_t)prng_below(&r->rng, sim->options.standby_count);
+        r->next_fault_us = sim->now_us + prng_below(&r->rng, GAP_US);
+        inject(r, &sim->hosts[first_standby(sim) + i]);
     }
     for (uint32_t i = 0; i < sim->host_count && !sim->has_failed; i++)
         if (sim->hosts[i].is_node)
             host_turn(r, &sim->hosts[i]);
 }
 
-void region_strike(struct region *r)
+void region_enable_faults(struct region *r)
 {
     r->is_healthy = false;
 }
@@ -154,9 +153,9 @@ void region_heal(struct region *r)
         host_back(r, &r->sim->hosts[i]);
 }
 
-/* ---- what it has ---- */
+/* ---- replication lag ---- */
 
-static bool is_level(const struct sim_host *h)
+static bool is_caught_up(const struct sim_host *h)
 {
     const struct node_window *node = sim_host_window(h);
     return node && node->is_serving && sim_check_lag_us(h->sim, node) < LAG_US &&
@@ -164,18 +163,19 @@ static bool is_level(const struct sim_host *h)
             sim_check_is_member(h->sim, node->member_id));
 }
 
-/* Leases change the state every second, and the archive is about as far behind. */
-bool region_is_level(const struct sim *sim)
+/* Tolerates some lag: leases change the state every second, and the archive lags by about as
+ * much. */
+bool region_is_caught_up(const struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->host_count; i++) {
         const struct sim_host *h = &sim->hosts[i];
-        if (h->is_used && h->changes_role && !is_level(h))
+        if (h->is_used && h->changes_role && !is_caught_up(h))
             return false;
     }
     return true;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct region *region_new(struct sim *sim)
 {
@@ -184,7 +184,7 @@ struct region *region_new(struct sim *sim)
     struct region *r = calloc(1, sizeof *r);
     ASSERT(r);
     r->sim = sim;
-    r->chance = sim_chance(sim, SIM_CHANCE_REGION, 0, 1);
+    r->rng = sim_rng(sim, SIM_RNG_REGION, 0, 1);
     return r;
 }
 

@@ -1,11 +1,10 @@
-/* region.h: a second region, whose standbys follow the first one through its archive or from its
- * members, and the faults that strike it meanwhile.
+/* region.h: a second region, whose standbys replicate from the first region's archive or members,
+ * and the faults injected into it.
  *
- * Standbys are killed, lose power, pause, and are cut off from the archive or the members for a
- * while. None of them loses its disk, but one that cannot go on with its data begins again with a
- * copy.
+ * Standbys are killed, paused, lose power, and are temporarily cut off from the archive or the
+ * members. None loses its disk, but a standby that has diverged is bootstrapped again.
  *
- * Owner:  the caller. Thread: the world's, outside of its events. */
+ * Owner: the caller. Thread: the simulator's, but not from within an event. */
 #ifndef TESTS_SIM_REGION_H
 #define TESTS_SIM_REGION_H
 
@@ -13,19 +12,19 @@
 
 struct region;
 
-/* NULL: the world has no standbys. */
+/* Returns NULL if the simulation has no standbys. */
 struct region *region_new(struct sim *sim);
 void region_free(struct region *region);
 
-/* Call it every now and then: does what operators and supervisors do, and begins and ends faults.
- * Lets virtual time pass while it makes a copy. */
+/* Acts as operator and supervisor, and starts and ends faults. Call it periodically. It advances
+ * virtual time while it bootstraps a standby. */
 void region_turn(struct region *region);
 
-/* Ends all faults, or lets others begin. */
+/* Clear all faults, or enable new ones. */
 void region_heal(struct region *region);
-void region_strike(struct region *region);
+void region_enable_faults(struct region *region);
 
-/* All that follow the newest cluster have its data. Its archive has to have it, too. */
-bool region_is_level(const struct sim *sim);
+/* Returns true if all standbys of the newest cluster have caught up with it. */
+bool region_is_caught_up(const struct sim *sim);
 
 #endif

@@ -31,7 +31,7 @@ enum {
     VALUE_BYTES_MAX = 20000,
     WATCHERS = 6,
     STANDBYS = 3,
-    REGION_IN = 8, /* one run in so many */
+    REGION_IN = 8, /* one run in this many has a second region */
 };
 
 struct run {
@@ -40,34 +40,34 @@ struct run {
     struct workload *clients;            /* NULL: none */
     struct watchers *watchers;           /* NULL: none */
     struct backup *backup;               /* NULL: none */
-    struct auth_workload *auth_workload; /* NULL: there are no users */
-    struct region *region;               /* NULL: there is no second one */
-    uint64_t op_count;                   /* when the clients had ended */
-    uint64_t told_count;
+    struct auth_workload *auth_workload; /* NULL: authentication stays disabled */
+    struct region *region;               /* NULL: no second region */
+    uint64_t op_count;                   /* final count, once the clients have stopped */
+    uint64_t watch_event_count;
     struct sim_nemesis *nemesis;
     struct sim_plan plan;
 };
 
 static void start_all(struct run *r)
 {
-    struct prng chance = sim_chance(r->sim, SIM_CHANCE_CLOCK, 0, 1);
-    for (uint32_t i = 0; i < r->options->node_count; i++) /* not those of spare hosts */
-        sim_host_start_later(&r->sim->hosts[i], prng_below(&chance, 300000));
+    struct prng rng = sim_rng(r->sim, SIM_RNG_CLOCK, 0, 1);
+    for (uint32_t i = 0; i < r->options->node_count; i++) /* spare hosts are not started */
+        sim_host_start_later(&r->sim->hosts[i], prng_below(&rng, 300000));
 }
 
-/* False: a checker reported a failure, or it took too long. */
-static bool wait_until(struct run *r, bool (*is_so)(struct run *r), uint64_t for_us)
+/* Runs until the condition holds. Returns false on a checker failure or a timeout. */
+static bool wait_until(struct run *r, bool (*condition)(struct run *r), uint64_t for_us)
 {
     uint64_t end_us = r->sim->now_us + for_us;
-    while (!r->sim->has_failed && !is_so(r) && r->sim->now_us < end_us) {
+    while (!r->sim->has_failed && !condition(r) && r->sim->now_us < end_us) {
         region_turn(r->region);
         sim_run_until(r->sim, r->sim->now_us + STEP_US);
     }
-    return !r->sim->has_failed && is_so(r);
+    return !r->sim->has_failed && condition(r);
 }
 
-/* Whether the member was removed but has not been told. A member that was never met is not told,
- * since it knows no other member. */
+/* Returns true if the member was removed but has not exited yet. A member that no peer ever reached
+ * is exempt, because it cannot learn of its removal. */
 static bool has_left(const struct sim_host *h)
 {
     const struct node_window *node = sim_host_window(h);
@@ -75,38 +75,38 @@ static bool has_left(const struct sim_host *h)
            !(node && node->membership->member_count == 0);
 }
 
-/* NULL: the host has ended as it should, or it serves and knows the leader. Otherwise what is
- * wrong. */
-static const char *is_restart_check(const struct sim_host *h)
+/* Describes why the host is not healthy. Returns NULL if it serves and knows the leader, or is not
+ * expected to. */
+static const char *host_problem(const struct sim_host *h)
 {
     const struct node_window *node = sim_host_window(h);
     if (has_left(h))
-        return "was removed and goes on";
+        return "was removed but is still running";
     if (!sim_host_must_serve(h))
         return NULL;
     if (!node || !node->is_serving)
-        return "does not serve";
+        return "is not serving";
     if (node->state->feature_level < machine_level_max())
-        return "is of an old feature level";
+        return "is at an old feature level";
     const struct membership_member *self = membership_by_id(node->membership, node->member_id);
     if (self && self->aim != MEMBER_AIM_NONE)
-        return "was to get a vote, and has none";
-    return node->status.leader == 0 ? "knows no leader" : NULL;
+        return "has not been promoted to voter";
+    return node->status.leader == 0 ? "has no leader" : NULL;
 }
 
 static bool is_serving(struct run *r)
 {
     for (uint32_t i = 0; i < r->sim->options.node_count; i++) {
-        if (is_restart_check(&r->sim->hosts[i]))
+        if (host_problem(&r->sim->hosts[i]))
             return false;
     }
     return true;
 }
 
-static void say_restart_check(struct run *r)
+static void report_host_problems(struct run *r)
 {
     for (uint32_t i = 0; i < r->sim->options.node_count; i++) {
-        const char *why = is_restart_check(&r->sim->hosts[i]);
+        const char *why = host_problem(&r->sim->hosts[i]);
         if (why)
             sim_fail(r->sim, "liveness: %s %s, %d s after the last fault", r->sim->hosts[i].name,
                      why, CONVERGE_US / 1000000);
@@ -127,12 +127,12 @@ static bool has_no_lease(struct run *r)
 
 static bool is_archived(struct run *r)
 {
-    return fake_repository_is_level(r->sim);
+    return fake_repository_is_caught_up(r->sim);
 }
 
 static bool is_followed(struct run *r)
 {
-    return region_is_level(r->sim);
+    return region_is_caught_up(r->sim);
 }
 
 static bool is_equal(struct run *r)
@@ -140,13 +140,13 @@ static bool is_equal(struct run *r)
     return sim_check_has_converged(r->sim);
 }
 
-/* Whether all damage is repaired, except damage that no member would notice. */
-static bool is_whole(struct run *r)
+/* Returns true if all damage that a member has noticed is repaired. */
+static bool is_repaired(struct run *r)
 {
     for (uint32_t i = 0; i < r->sim->options.node_count; i++) {
         const struct sim_host *h = &r->sim->hosts[i];
         if (sim_host_must_serve(h) &&
-            (h->hurt == HURT_JOURNAL || h->was_repairing || !sim_host_node(h)))
+            (h->damage == DAMAGE_JOURNAL || h->was_repairing || !sim_host_node(h)))
             return false;
     }
     return is_equal(r);
@@ -170,7 +170,7 @@ static void clients_open(struct run *r)
     struct io_addr endpoints[SIM_NODES_MAX];
     for (uint32_t i = 0; i < sim->options.node_count; i++)
         endpoints[i] = sim->hosts[i].client_addr;
-    struct workload_options options = workload_options_usual();
+    struct workload_options options = workload_options_default();
     options.io = sim_host_io(&sim->hosts[sim->options.node_count]);
     options.endpoints = endpoints;
     options.endpoint_count = sim->options.node_count;
@@ -178,21 +178,21 @@ static void clients_open(struct run *r)
     options.process_count = o->client_count;
     options.think_max_ms = o->think_ms;
     options.token = sim->token;
-    struct prng chance = sim_chance(sim, SIM_CHANCE_LOAD, 0, 0);
-    if (prng_below(&chance, 4) == 0)
-        options.value_bytes = (uint32_t)prng_below(&chance, VALUE_BYTES_MAX);
+    struct prng rng = sim_rng(sim, SIM_RNG_LOAD, 0, 0);
+    if (prng_below(&rng, 4) == 0)
+        options.value_bytes = (uint32_t)prng_below(&rng, VALUE_BYTES_MAX);
     if (o->client_count == 0)
         return;
     r->clients = workload_open(&options);
     ASSERT(r->clients);
     workload_start(r->clients);
     r->watchers = watchers_open(sim, WATCHERS);
-    struct prng backups = sim_chance(sim, SIM_CHANCE_BACKUP, 0, 1);
+    struct prng backups = sim_rng(sim, SIM_RNG_BACKUP, 0, 1);
     if (prng_below(&backups, 2) == 0)
         r->backup = backup_open(sim, endpoints, sim->options.node_count);
-    /* If their keys make it impossible to judge the clients, guests may write, too. */
+    /* If lease keys already make the history uncheckable, the guests may write too. */
     bool may_write = sim_lessees_have_keys(sim->lessees);
-    struct prng users = sim_chance(sim, SIM_CHANCE_USERS, 0, 0);
+    struct prng users = sim_rng(sim, SIM_RNG_USERS, 0, 0);
     if (prng_below(&users, may_write ? 2 : 4) == 0)
         r->auth_workload = auth_workload_open(sim, may_write);
 }
@@ -227,13 +227,13 @@ static bool are_clients_closed(struct run *r)
     return !r->clients && !r->watchers && !r->backup && !r->auth_workload;
 }
 
-static bool are_watchers_level(struct run *r)
+static bool are_watchers_caught_up(struct run *r)
 {
-    return !r->watchers || watchers_are_level(r->watchers);
+    return !r->watchers || watchers_are_caught_up(r->watchers);
 }
 
-/* Judges what the clients saw: it must look as if one operation had happened after another. */
-static void clients_judge(struct run *r)
+/* Checks that the clients' history is linearizable. */
+static void clients_check(struct run *r)
 {
     if (!r->clients || sim_lessees_have_keys(r->sim->lessees))
         return;
@@ -243,10 +243,10 @@ static void clients_judge(struct run *r)
     if (verdict == CHECK_INVALID)
         sim_fail(r->sim, "clients: %s: %s", report.rule, report.text);
     if (workload_counters(r->clients)->malformed > 0)
-        sim_fail(r->sim, "clients: an answer does not decode");
+        sim_fail(r->sim, "clients: could not decode a response");
 }
 
-/* Also writes the history of a failed run, in which some operations have no end. */
+/* Writes the history, even for a failed run, in which some operations are incomplete. */
 static void history_save(struct run *r)
 {
     const char *path = r->options->history_path;
@@ -256,7 +256,7 @@ static void history_save(struct run *r)
     bool is_written =
         to && history_write_edn(workload_history(r->clients), workload_classes(r->clients), to);
     if ((to && fclose(to) != 0) || !is_written)
-        fprintf(stderr, "the history cannot be written to %s\n", path);
+        fprintf(stderr, "could not write the history to %s\n", path);
 }
 
 static void clients_stop(struct run *r)
@@ -270,13 +270,13 @@ static void clients_stop(struct run *r)
     sim_lessees_stop(r->sim->lessees);
 }
 
-/* They need no members for this. */
+/* Checks the history and closes the clients. The members need not be running. */
 static void clients_end(struct run *r)
 {
     r->op_count = ops_done(r);
-    r->told_count = r->watchers ? watchers_events(r->watchers) : 0;
+    r->watch_event_count = r->watchers ? watchers_events(r->watchers) : 0;
     if (!r->sim->has_failed)
-        clients_judge(r);
+        clients_check(r);
     history_save(r);
     if (r->sim->has_failed || !r->clients)
         return;
@@ -287,7 +287,7 @@ static void clients_end(struct run *r)
     if (r->auth_workload)
         auth_workload_close(r->auth_workload, on_auth_workload_closed, r);
     if (!wait_until(r, are_clients_closed, END_US))
-        sim_fail(r->sim, "the clients do not end");
+        sim_fail(r->sim, "the clients did not close");
 }
 
 /* ---- phases ---- */
@@ -305,7 +305,7 @@ static void phase_faults(struct run *r)
         region_turn(r->region);
         fake_repository_merge(r->sim->fake_repository);
         if (was_before && r->sim->now_us >= middle_us)
-            fake_repository_set_back(r->sim->fake_repository);
+            fake_repository_roll_back(r->sim->fake_repository);
     }
     if (!r->sim->has_failed)
         sim_nemesis_heal(r->nemesis);
@@ -317,7 +317,7 @@ static void phase_liveness(struct run *r)
 {
     struct sim *sim = r->sim;
     if (!wait_until(r, is_serving, CONVERGE_US)) {
-        say_restart_check(r);
+        report_host_problems(r);
         return;
     }
     uint64_t applied = sim_check_applied(sim);
@@ -331,39 +331,39 @@ static void phase_liveness(struct run *r)
                  CONVERGE_US / 1000000);
     clients_stop(r);
     if (!wait_until(r, has_no_lease, CONVERGE_US))
-        sim_fail(sim, "liveness: leases do not end, %d s after the last renewal",
+        sim_fail(sim, "liveness: leases have not expired %d s after the last renewal",
                  CONVERGE_US / 1000000);
     if (!wait_until(r, is_drained, CONVERGE_US))
-        sim_fail(sim, "liveness: clients' requests do not end");
+        sim_fail(sim, "liveness: client requests did not complete");
     if (!wait_until(r, is_equal, CONVERGE_US))
-        sim_fail(sim, "liveness: the members do not converge");
-    if (!wait_until(r, are_watchers_level, CONVERGE_US))
-        sim_fail(sim, "liveness: a watch is not told everything");
-    fake_repository_set_back(sim->fake_repository);
+        sim_fail(sim, "liveness: the members did not converge");
+    if (!wait_until(r, are_watchers_caught_up, CONVERGE_US))
+        sim_fail(sim, "liveness: a watcher did not receive all events");
+    fake_repository_roll_back(sim->fake_repository);
     if (!wait_until(r, is_archived, 2 * CONVERGE_US))
-        sim_fail(sim, "liveness: the archive does not have everything");
+        sim_fail(sim, "liveness: the archive did not catch up");
     if (!wait_until(r, is_followed, CONVERGE_US))
-        sim_fail(sim, "liveness: a standby does not have what the archive has");
+        sim_fail(sim, "liveness: a standby did not catch up with the archive");
     sim_check_find_damage(sim);
-    if (!wait_until(r, is_whole, CONVERGE_US))
-        sim_fail(sim, "liveness: a damaged store is not repaired");
+    if (!wait_until(r, is_repaired, CONVERGE_US))
+        sim_fail(sim, "liveness: a damaged store was not repaired");
     if (!sim->has_failed)
         sim_check_stores(sim);
 }
 
-/* The first region is lost while there are still faults, or both have everything when they change
- * their roles. */
-static void phase_takeover(struct run *r, enum takeover how)
+/* Fails over to the second region. An unplanned failover starts right after the fault phase; a
+ * switchover starts once both regions have caught up. */
+static void phase_failover(struct run *r, enum failover_kind how)
 {
-    if (how != TAKEOVER_SWITCH) {
-        takeover_begin(r->sim, how);
+    if (how != FAILOVER_SWITCH) {
+        failover_begin(r->sim, how);
         clients_stop(r);
         if (!wait_until(r, is_drained, CONVERGE_US))
-            sim_fail(r->sim, "take-over: clients' requests do not end");
+            sim_fail(r->sim, "failover: client requests did not complete");
     }
     clients_end(r);
     if (!r->sim->has_failed)
-        takeover_play(r->sim, r->region, how);
+        failover_run(r->sim, r->region, how);
     if (!r->sim->has_failed)
         sim_check_stores(r->sim);
 }
@@ -375,8 +375,8 @@ static void phase_archive(struct run *r)
         fake_repository_check(r->sim);
 }
 
-/* A member that a fault has just ended is not started again, as a supervisor would not do it
- * either. */
+/* Shuts the cluster down. As under a real supervisor, a member that has just died is not
+ * restarted. */
 static void phase_end(struct run *r)
 {
     r->sim->is_ending = true;
@@ -384,7 +384,7 @@ static void phase_end(struct run *r)
         if (r->sim->hosts[i].is_node)
             sim_host_terminate(&r->sim->hosts[i]);
     if (!wait_until(r, is_ended, END_US))
-        sim_fail(r->sim, "SIGTERM does not end all members");
+        sim_fail(r->sim, "not all members exited after SIGTERM");
 }
 
 void run_plan(const struct run_options *o, struct sim_plan *ret_plan)
@@ -406,7 +406,7 @@ static void scratch_name(char *to, pid_t pid)
 
 static int remove_one(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {
-    IGNORE(st == NULL || type < 0 || ftw == NULL, "everything goes");
+    IGNORE(st == NULL || type < 0 || ftw == NULL, "everything is removed");
     return remove(path);
 }
 
@@ -414,7 +414,7 @@ void run_scratch_remove(pid_t pid)
 {
     char scratch[SIM_PATH_BYTES];
     scratch_name(scratch, pid);
-    IGNORE(nftw(scratch, remove_one, 16, FTW_DEPTH | FTW_PHYS), "it need not be there");
+    IGNORE(nftw(scratch, remove_one, 16, FTW_DEPTH | FTW_PHYS), "the directory may not exist");
 }
 
 void run_scratch_enter(void)
@@ -425,14 +425,14 @@ void run_scratch_enter(void)
     ASSERT(mkdir(scratch, 0700) == 0 && chdir(scratch) == 0);
 }
 
-/* Some runs have a second region. It makes them longer, so they are few. */
+/* Returns the number of standbys. Few runs have a second region, because it makes them slower. */
 static uint32_t standbys_of(uint64_t seed)
 {
-    struct prng chance = prng_seeded(checksum_u64(seed, SIM_CHANCE_REGION));
-    return prng_below(&chance, REGION_IN) == 0 ? STANDBYS : 0;
+    struct prng rng = prng_seeded(checksum_u64(seed, SIM_RNG_REGION));
+    return prng_below(&rng, REGION_IN) == 0 ? STANDBYS : 0;
 }
 
-static void open_world(struct run *r)
+static void open_sim(struct run *r)
 {
     const struct run_options *o = r->options;
     uint32_t spare = o->profile->spare_count;
@@ -467,16 +467,16 @@ static void open_world(struct run *r)
 struct run_result run(const struct run_options *options)
 {
     struct run r = { .options = options };
-    open_world(&r);
+    open_sim(&r);
     start_all(&r);
     clients_open(&r);
     sim_run_until(r.sim, r.sim->now_us + WARM_UP_US);
     phase_faults(&r);
-    enum takeover how = takeover_of(r.sim);
-    if (!r.sim->has_failed && how <= TAKEOVER_SWITCH)
+    enum failover_kind how = failover_kind_of(r.sim);
+    if (!r.sim->has_failed && how <= FAILOVER_SWITCH)
         phase_liveness(&r);
-    if (!r.sim->has_failed && how != TAKEOVER_NONE)
-        phase_takeover(&r, how);
+    if (!r.sim->has_failed && how != FAILOVER_NONE)
+        phase_failover(&r, how);
     if (!r.sim->has_failed)
         phase_archive(&r);
     if (!r.sim->has_failed)
@@ -487,13 +487,13 @@ struct run_result run(const struct run_options *options)
         .is_good = !r.sim->has_failed,
         .hash = r.sim->trace.hash,
         .op_count = r.op_count,
-        .told_count = r.told_count,
+        .watch_event_count = r.watch_event_count,
         .event_count = r.sim->event_count,
         .virtual_us = r.sim->now_us,
         .applied_count = sim_check_applied(r.sim),
         .fault_count = r.plan.count,
     };
-    /* A failed world is not taken apart; it ends with the process. */
+    /* A failed simulation is not torn down; it ends with the process. */
     if (result.is_good) {
         sim_nemesis_free(r.nemesis);
         region_free(r.region);

@@ -1,8 +1,9 @@
-/* run.h: runs one seed, from the start to the verdict.
+/* run.h: one randomized run, from a seed to a result.
  *
- * The members start, clients work, and faults happen (fault.h). Then everything heals, and the
- * cluster must elect, commit and converge within a limit of virtual time. Then the clients stop and
- * what they saw is judged. All members must be equal and end in order. */
+ * The members start, and clients send requests while faults are injected (fault.h). Then all faults
+ * are cleared, and the cluster must elect a leader, commit and converge within a limit of virtual
+ * time. Finally the clients stop and their history is checked. All members must have the same state
+ * and shut down cleanly. */
 #ifndef TESTS_SIM_RUN_H
 #define TESTS_SIM_RUN_H
 
@@ -15,40 +16,40 @@ enum { RUN_LEFT_OUT_MAX = SIM_FAULTS_MAX, RUN_CLIENTS = 8 };
 struct run_options {
     uint64_t seed;
     uint32_t node_count;
-    uint32_t seconds; /* the time with faults, virtual */
-    uint64_t steps;   /* or after this many events, if that comes first; 0: no limit */
+    uint32_t seconds; /* virtual duration of the fault phase */
+    uint64_t steps;   /* end that phase after this many events; 0: no limit */
     uint32_t client_count;
     uint32_t think_ms;
     const struct sim_profile *profile;
     bool is_traced;
     bool is_logged;
     bool prints_plan;
-    const char *history_path;            /* for what the clients did, as EDN; NULL: not written */
-    uint32_t left_out[RUN_LEFT_OUT_MAX]; /* numbers of faults */
+    const char *history_path;            /* for the clients' history, as EDN; NULL: not written */
+    uint32_t left_out[RUN_LEFT_OUT_MAX]; /* indexes into the fault plan */
     uint32_t left_out_count;
 };
 
 struct run_result {
     bool is_good;
-    uint64_t hash; /* of everything that happened */
+    uint64_t hash; /* of all events */
     uint64_t event_count;
     uint64_t virtual_us;
     uint64_t op_count;
-    uint64_t told_count; /* events sent to watching clients */
+    uint64_t watch_event_count; /* events delivered to watchers */
     uint64_t applied_count;
     uint32_t fault_count;
 };
 
 struct run_result run(const struct run_options *options);
 
-/* Makes the plan of faults that the run would have. */
+/* Generates the fault plan that the run would use. */
 void run_plan(const struct run_options *options, struct sim_plan *ret_plan);
 
-/* Creates a directory for this process's files and makes it the current one: nodes log their paths,
- * which have to be the same in each run. */
+/* Creates a scratch directory for this process and changes to it. Nodes log their paths, so these
+ * must be relative to be the same in every run. */
 void run_scratch_enter(void);
 
-/* Removes the files that a run in that process left behind if it died. */
+/* Removes any files that a run in that process left behind. */
 void run_scratch_remove(pid_t pid);
 
 #endif

@@ -13,16 +13,16 @@
 enum { EXIT_GOOD, EXIT_BAD, EXIT_USAGE, JOBS_MAX = 16, STANDBYS = 3 };
 
 static const struct scenario *const tables[] = {
-    scenarios_of_writes,  scenarios_of_reads,   scenarios_of_elections, scenarios_of_disks,
-    scenarios_of_members, scenarios_of_watches, scenarios_of_alarms,    scenarios_of_locks,
-    scenarios_of_leases,  scenarios_of_users,   scenarios_of_standbys,  scenarios_of_regions,
-    scenarios_of_spares,  scenarios_of_taps,    scenarios_of_groups,    scenarios_of_upgrades,
+    scenarios_of_writes,  scenarios_of_reads,     scenarios_of_elections, scenarios_of_disks,
+    scenarios_of_members, scenarios_of_watches,   scenarios_of_alarms,    scenarios_of_locks,
+    scenarios_of_leases,  scenarios_of_users,     scenarios_of_standbys,  scenarios_of_regions,
+    scenarios_of_spares,  scenarios_of_streaming, scenarios_of_groups,    scenarios_of_upgrades,
 };
 
-static const char FAILOVER[] = "fail-over";
+static const char FAILOVER[] = "failover";
 static const char DRILLS[] = "drills";
 
-struct order {
+struct run_args {
     uint64_t seed_first;
     uint64_t seed_last;
     bool is_traced;
@@ -36,36 +36,37 @@ static bool is_of(const struct scenario *c, const struct scenario *table)
     return table == c;
 }
 
-static bool play_one(const struct scenario *c, const struct order *r, uint64_t seed)
+static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t seed)
 {
     struct scenario_run s;
-    bool is_drill = c->play == NULL;
-    bool taps = is_of(c, scenarios_of_taps);
-    bool has_region = taps || is_of(c, scenarios_of_regions) || is_of(c, scenarios_of_groups);
+    bool is_drill = c->run == NULL;
+    bool is_streaming = is_of(c, scenarios_of_streaming);
+    bool has_region =
+        is_streaming || is_of(c, scenarios_of_regions) || is_of(c, scenarios_of_groups);
     scenario_run_open(&s, &(struct scenario_run_options){
                               .seed = seed,
                               .node_count = c->node_count ? c->node_count : 3,
                               .standby_count = has_region ? STANDBYS : 0,
-                              .follows_members = taps,
+                              .follows_members = is_streaming,
                               .is_archived = is_drill || is_of(c, scenarios_of_standbys),
                               .is_traced = r->is_traced,
                               .is_logged = r->is_logged });
     if (is_drill)
-        drill_play(&s, c->name);
+        drill_run(&s, c->name);
     else
-        c->play(&s);
+        c->run(&s);
     return scenario_run_close(&s);
 }
 
-/* Plays a scenario in its own process, since a failed one does not take its world apart. */
-static pid_t play_apart(const struct scenario *c, const struct order *r, uint64_t seed)
+/* Runs a scenario in a child process, because a failed simulation is not torn down. */
+static pid_t run_in_child(const struct scenario *c, const struct run_args *r, uint64_t seed)
 {
     fflush(stdout);
     pid_t pid = fork();
     ASSERT(pid >= 0);
     if (pid > 0)
         return pid;
-    bool is_good = play_one(c, r, seed);
+    bool is_good = run_one(c, r, seed);
     fflush(stdout);
     _exit(is_good ? EXIT_GOOD : EXIT_BAD);
 }
@@ -75,7 +76,7 @@ struct child {
     uint64_t seed;
 };
 
-/* Waits for one of the children. Returns whether it failed. */
+/* Waits for one of the children. Returns true if it failed. */
 static bool child_end(const struct scenario *c, struct child *children, size_t count)
 {
     int status;
@@ -92,8 +93,8 @@ static bool child_end(const struct scenario *c, struct child *children, size_t c
     return status != 0;
 }
 
-/* Plays as many at a time as there are processors. */
-static bool play(const struct scenario *c, const struct order *r)
+/* Runs a scenario with all seeds, one process per CPU. */
+static bool run_seeds(const struct scenario *c, const struct run_args *r)
 {
     struct child children[JOBS_MAX] = { 0 };
     long processors = sysconf(_SC_NPROCESSORS_ONLN);
@@ -108,7 +109,7 @@ static bool play(const struct scenario *c, const struct order *r)
         size_t i = 0;
         while (children[i].pid != 0)
             i++;
-        children[i] = (struct child){ play_apart(c, r, seed), seed };
+        children[i] = (struct child){ run_in_child(c, r, seed), seed };
         running++;
     }
     for (; running > 0; running--)
@@ -121,7 +122,7 @@ static bool play(const struct scenario *c, const struct order *r)
     return bad == 0;
 }
 
-static bool play_failover(void)
+static bool run_failover(void)
 {
     bool is_good = measure_failover_holds();
     printf("%s: %s\n", FAILOVER, is_good ? "good" : "FAILED");
@@ -134,14 +135,14 @@ static int list_all(void)
         for (const struct scenario *c = tables[t]; c->name; c++)
             printf("%-26s %s\n", c->name, c->about);
     }
-    printf("%-26s %s\n", FAILOVER, "writes go on in time after each kind of loss of the leader");
+    printf("%-26s %s\n", FAILOVER, "writes resume in time after each kind of leader loss");
     printf("%-26s %s\n", DRILLS, "the archive is restored after each of these faults:");
     for (size_t i = 0; drill_name(i); i++)
         puts(drill_name(i));
     return EXIT_GOOD;
 }
 
-static int play_named(const char *name, const struct order *r)
+static int run_named(const char *name, const struct run_args *r)
 {
     bool is_all = strcmp(name, "all") == 0;
     unsigned good = 0, bad = 0;
@@ -149,28 +150,28 @@ static int play_named(const char *name, const struct order *r)
         for (const struct scenario *c = tables[t]; c->name; c++) {
             if (!is_all && strcmp(name, c->name) != 0)
                 continue;
-            bool is_good = play(c, r);
+            bool is_good = run_seeds(c, r);
             good += is_good;
             bad += !is_good;
         }
     }
-    struct order few = *r;
+    struct run_args few = *r;
     if (is_all && few.seed_first < few.seed_last)
         few.seed_last = DRILL_SEEDS;
     for (size_t i = 0; drill_name(i); i++) {
         if (!is_all && strcmp(name, DRILLS) != 0 && strcmp(name, drill_name(i)) != 0)
             continue;
-        bool is_good = play(&(struct scenario){ .name = drill_name(i) }, &few);
+        bool is_good = run_seeds(&(struct scenario){ .name = drill_name(i) }, &few);
         good += is_good;
         bad += !is_good;
     }
     if (is_all || strcmp(name, FAILOVER) == 0) {
-        bool is_good = play_failover();
+        bool is_good = run_failover();
         good += is_good;
         bad += !is_good;
     }
     if (good + bad == 0) {
-        fprintf(stderr, "no scenario is called %s\n", name);
+        fprintf(stderr, "unknown scenario \"%s\"\n", name);
         return EXIT_USAGE;
     }
     printf("%u passed, %u failed\n", good, bad);
@@ -179,7 +180,7 @@ static int play_named(const char *name, const struct order *r)
 
 int scenario_main(int argc, char **argv)
 {
-    struct order r = { .seed_first = 1, .seed_last = SCENARIO_SEEDS };
+    struct run_args r = { .seed_first = 1, .seed_last = SCENARIO_SEEDS };
     const char *name = argc > 0 ? argv[0] : "list";
     for (int i = 1; i < argc; i++) {
         char *end;
@@ -190,10 +191,10 @@ int scenario_main(int argc, char **argv)
         } else {
             r.seed_first = r.seed_last = strtoull(argv[i], &end, 10);
             if (*end != '\0' || end == argv[i]) {
-                fprintf(stderr, "%s: not a seed\n", argv[i]);
+                fprintf(stderr, "invalid seed \"%s\"\n", argv[i]);
                 return EXIT_USAGE;
             }
         }
     }
-    return strcmp(name, "list") == 0 ? list_all() : play_named(name, &r);
+    return strcmp(name, "list") == 0 ? list_all() : run_named(name, &r);
 }

@@ -1,6 +1,7 @@
-/* scenario.h: stories with a fixed course (docs/etcd-bugs.md), and what must hold at each step.
+/* scenario.h: scripted simulator runs (docs/etcd-bugs.md), with assertions at each step.
  *
- * Each is played with SCENARIO_SEEDS seeds, which decide its timing, each in its own process. */
+ * Each scenario runs with SCENARIO_SEEDS seeds, which vary its timing. Every run has its own
+ * process. */
 #ifndef TESTS_SIM_SCENARIO_H
 #define TESTS_SIM_SCENARIO_H
 
@@ -9,9 +10,9 @@
 enum { SCENARIO_SEEDS = 20 };
 
 struct scenario {
-    const char *name;  /* NULL ends a table */
-    const char *about; /* what must hold */
-    void (*play)(struct scenario_run *s);
+    const char *name;  /* NULL terminates a table */
+    const char *about; /* the property under test */
+    void (*run)(struct scenario_run *s);
     uint32_t node_count; /* 0: 3 */
 };
 
@@ -27,14 +28,14 @@ extern const struct scenario scenarios_of_locks[];
 extern const struct scenario scenarios_of_leases[];
 extern const struct scenario scenarios_of_users[];
 extern const struct scenario scenarios_of_upgrades[];
-extern const struct scenario scenarios_of_standbys[]; /* these have an archive */
-extern const struct scenario scenarios_of_regions[];  /* and these a second region, too */
-extern const struct scenario scenarios_of_taps[];     /* which knows the members */
-extern const struct scenario scenarios_of_groups[];   /* or whose standbys differ */
+extern const struct scenario scenarios_of_standbys[];  /* with an archive */
+extern const struct scenario scenarios_of_regions[];   /* with an archive and a second region */
+extern const struct scenario scenarios_of_streaming[]; /* whose standbys stream from the members */
+extern const struct scenario scenarios_of_groups[];    /* whose standbys have different data */
 
 /* Adds the users root and guest, and enables authentication. */
 void scenario_enable_auth(struct scenario_run *s);
-/* Logs in as one of them, for all further calls. */
+/* Logs in as root or guest, and uses the token for all further calls. */
 void scenario_login(struct scenario_run *s, uint32_t node, bool as_root);
 
 /* Arguments: "all", "list" or a name, then optionally one seed, --trace, --log. Returns an exit

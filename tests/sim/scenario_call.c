@@ -1,4 +1,4 @@
-/* Sends one request at a time, through a real gRPC client, to the node that the story chooses. */
+/* Sends individual requests through a real gRPC client to the node that the scenario chooses. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -12,7 +12,7 @@ enum {
     RECONNECT_MIN_MS = 5,
     RECONNECT_MAX_MS = 100,
     RESPONSE_BYTES_MAX = 1 << 20,
-    RECONNECT_PATIENCE_MS = 10000,
+    RECONNECT_TIMEOUT_MS = 10000,
 };
 
 static struct sim_client *client_of(struct scenario_run *s, uint32_t node)
@@ -20,12 +20,12 @@ static struct sim_client *client_of(struct scenario_run *s, uint32_t node)
     if (!s->clients[node]) {
         s->clients[node] = sim_client_open(&(struct sim_client_options){
             .io = sim_host_io(&s->sim->hosts[s->sim->options.node_count]),
-            .endpoints = &scenario_run_host(s, node)->client_addr,
+            .endpoints = &scenario_host(s, node)->client_addr,
             .endpoint_count = 1,
             .connect_timeout_ms = CONNECT_TIMEOUT_MS,
             .pause_min_ms = RECONNECT_MIN_MS,
             .pause_max_ms = RECONNECT_MAX_MS,
-            .calls_max = SCENE_CALLS_MAX,
+            .calls_max = SCENARIO_CALLS_MAX,
             .response_bytes_max = RESPONSE_BYTES_MAX,
         });
         ASSERT(s->clients[node]);
@@ -34,14 +34,14 @@ static struct sim_client *client_of(struct scenario_run *s, uint32_t node)
     return s->clients[node];
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-static void header_take(struct scenario_run_answer *a, const Etcdserverpb__ResponseHeader *header)
+static void header_take(struct scenario_response *a, const Etcdserverpb__ResponseHeader *header)
 {
     a->revision = header ? header->revision : 0;
 }
 
-static void range_take(struct scenario_run_answer *a, const Etcdserverpb__RangeResponse *range)
+static void range_take(struct scenario_response *a, const Etcdserverpb__RangeResponse *range)
 {
     a->count = (int64_t)range->n_kvs;
     if (range->n_kvs == 0)
@@ -54,8 +54,8 @@ static void range_take(struct scenario_run_answer *a, const Etcdserverpb__RangeR
         memcpy(a->value, kv->value.data, size);
 }
 
-/* These answers are so small that a stream has one chunk. */
-static bool stream_decode(struct scenario_run_answer *a, struct slice bytes)
+/* Decodes a RangeStream response, which in these scenarios always fits in one chunk. */
+static bool stream_decode(struct scenario_response *a, struct slice bytes)
 {
     Etcdserverpb__RangeStreamResponse *chunk =
         etcdserverpb__range_stream_response__unpack(NULL, bytes.size, bytes.data);
@@ -68,10 +68,10 @@ static bool stream_decode(struct scenario_run_answer *a, struct slice bytes)
     return has_range;
 }
 
-static bool answer_decode(struct scenario_run_op *op)
+static bool response_decode(struct scenario_op *op)
 {
     struct slice bytes = op->call.response;
-    struct scenario_run_answer *a = &op->answer;
+    struct scenario_response *a = &op->response;
     if (strcmp(op->call.path, "/etcdserverpb.KV/RangeStream") == 0)
         return stream_decode(a, bytes);
     bool is_range = strcmp(op->call.path, "/etcdserverpb.KV/Range") == 0;
@@ -97,17 +97,17 @@ static bool answer_decode(struct scenario_run_op *op)
 
 static void on_done(void *owner, struct sim_call *call)
 {
-    struct scenario_run_op *op = owner;
-    struct scenario_run_answer *a = &op->answer;
+    struct scenario_op *op = owner;
+    struct scenario_response *a = &op->response;
     struct sim *sim = op->scenario_run->sim;
     op->is_done = true;
     op->ended_us = sim->now_us;
     a->status = call->status;
     a->is_unknown = call->outcome == SIM_UNKNOWN;
     snprintf(a->text, sizeof a->text, "%s", call->text);
-    a->is_ok = call->outcome == SIM_ANSWERED && call->status == GRPC_OK;
-    if (a->is_ok && !answer_decode(op))
-        sim_fail(sim, "an answer to %s does not decode", call->path);
+    a->is_ok = call->outcome == SIM_RESPONDED && call->status == GRPC_OK;
+    if (a->is_ok && !response_decode(op))
+        sim_fail(sim, "could not decode the response to %s", call->path);
     if (op->done)
         op->done(op);
 }
@@ -119,11 +119,11 @@ static ProtobufCBinaryData bytes_of(const char *text)
     return (ProtobufCBinaryData){ .data = (uint8_t *)(uintptr_t)text, .len = strlen(text) };
 }
 
-struct scenario_run_op *scenario_run_begin(struct scenario_run *s, uint32_t node, const char *path,
-                                           const ProtobufCMessage *message)
+struct scenario_op *scenario_begin(struct scenario_run *s, uint32_t node, const char *path,
+                                   const ProtobufCMessage *message)
 {
     size_t size = protobuf_c_message_get_packed_size(message);
-    struct scenario_run_op *op = calloc(1, sizeof *op + size);
+    struct scenario_op *op = calloc(1, sizeof *op + size);
     ASSERT(op);
     protobuf_c_message_pack(message, op->request);
     op->scenario_run = s;
@@ -136,41 +136,39 @@ struct scenario_run_op *scenario_run_begin(struct scenario_run *s, uint32_t node
                                   .done = on_done,
                                   .owner = op };
     list_push_back(&s->ops, &op->link);
-    if (scenario_run_has_failed(s) || !sim_client_call(client_of(s, node), &op->call)) {
+    if (scenario_has_failed(s) || !sim_client_call(client_of(s, node), &op->call)) {
         op->is_done = true;
         op->ended_us = op->began_us;
     }
     return op;
 }
 
-struct scenario_run_op *scenario_run_begin_put(struct scenario_run *s, uint32_t node,
-                                               const char *key, const char *value)
+struct scenario_op *scenario_begin_put(struct scenario_run *s, uint32_t node, const char *key,
+                                       const char *value)
 {
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     put.key = bytes_of(key);
     put.value = bytes_of(value);
-    return scenario_run_begin(s, node, "/etcdserverpb.KV/Put", &put.base);
+    return scenario_begin(s, node, "/etcdserverpb.KV/Put", &put.base);
 }
 
-static struct scenario_run_op *begin_range(struct scenario_run *s, uint32_t node, const char *key,
-                                           int64_t revision, bool serializable)
+static struct scenario_op *begin_range(struct scenario_run *s, uint32_t node, const char *key,
+                                       int64_t revision, bool serializable)
 {
     Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
     get.key = bytes_of(key);
     get.revision = revision;
     get.serializable = serializable;
-    return scenario_run_begin(s, node, "/etcdserverpb.KV/Range", &get.base);
+    return scenario_begin(s, node, "/etcdserverpb.KV/Range", &get.base);
 }
 
-struct scenario_run_op *scenario_run_begin_get(struct scenario_run *s, uint32_t node,
-                                               const char *key)
+struct scenario_op *scenario_begin_get(struct scenario_run *s, uint32_t node, const char *key)
 {
     return begin_range(s, node, key, 0, false);
 }
 
-struct scenario_run_op *scenario_run_begin_txn(struct scenario_run *s, uint32_t node,
-                                               const char *get_key, int64_t get_revision,
-                                               const char *put_key, const char *value)
+struct scenario_op *scenario_begin_txn(struct scenario_run *s, uint32_t node, const char *get_key,
+                                       int64_t get_revision, const char *put_key, const char *value)
 {
     Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
     get.key = bytes_of(get_key);
@@ -188,115 +186,113 @@ struct scenario_run_op *scenario_run_begin_txn(struct scenario_run *s, uint32_t 
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
     txn.n_success = 2;
     txn.success = list;
-    return scenario_run_begin(s, node, "/etcdserverpb.KV/Txn", &txn.base);
+    return scenario_begin(s, node, "/etcdserverpb.KV/Txn", &txn.base);
 }
 
-struct scenario_run_op *scenario_run_begin_delete(struct scenario_run *s, uint32_t node,
-                                                  const char *key, const char *end)
+struct scenario_op *scenario_begin_delete(struct scenario_run *s, uint32_t node, const char *key,
+                                          const char *end)
 {
     Etcdserverpb__DeleteRangeRequest del = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     del.key = bytes_of(key);
     del.range_end = bytes_of(end);
-    return scenario_run_begin(s, node, "/etcdserverpb.KV/DeleteRange", &del.base);
+    return scenario_begin(s, node, "/etcdserverpb.KV/DeleteRange", &del.base);
 }
 
-struct scenario_run_op *scenario_run_begin_compact(struct scenario_run *s, uint32_t node,
-                                                   int64_t revision, bool physical)
+struct scenario_op *scenario_begin_compact(struct scenario_run *s, uint32_t node, int64_t revision,
+                                           bool physical)
 {
     Etcdserverpb__CompactionRequest compact = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     compact.revision = revision;
     compact.physical = physical;
-    return scenario_run_begin(s, node, "/etcdserverpb.KV/Compact", &compact.base);
+    return scenario_begin(s, node, "/etcdserverpb.KV/Compact", &compact.base);
 }
 
-void scenario_run_reconnect(struct scenario_run *s)
+void scenario_reconnect(struct scenario_run *s)
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        if (!s->clients[i] || scenario_run_has_failed(s))
+        if (!s->clients[i] || scenario_has_failed(s))
             continue;
         sim_client_move(s->clients[i]);
-        for (uint64_t ms = 0; !sim_client_is_up(s->clients[i]) && !scenario_run_has_failed(s);
-             ms++) {
-            scenario_run_expect(s, ms < RECONNECT_PATIENCE_MS, "%s takes no connection",
-                                scenario_run_host(s, i)->name);
-            scenario_run_run(s, 1);
+        for (uint64_t ms = 0; !sim_client_is_up(s->clients[i]) && !scenario_has_failed(s); ms++) {
+            scenario_expect(s, ms < RECONNECT_TIMEOUT_MS, "%s accepts no connections",
+                            scenario_host(s, i)->name);
+            scenario_advance(s, 1);
         }
     }
 }
 
-/* ---- to the end ---- */
+/* ---- synchronous calls ---- */
 
-const struct scenario_run_answer *scenario_run_end(struct scenario_run *s,
-                                                   struct scenario_run_op *op)
+const struct scenario_response *scenario_await(struct scenario_run *s, struct scenario_op *op)
 {
-    while (!op->is_done && !scenario_run_has_failed(s))
-        scenario_run_run_us(s, 200);
-    return &op->answer;
+    while (!op->is_done && !scenario_has_failed(s))
+        scenario_advance_us(s, 200);
+    return &op->response;
 }
 
-static struct scenario_run_answer end_well(struct scenario_run *s, struct scenario_run_op *op)
+static struct scenario_response await_ok(struct scenario_run *s, struct scenario_op *op)
 {
-    const struct scenario_run_answer *a = scenario_run_end(s, op);
-    scenario_run_expect(s, a->is_ok, "%s at %s: status %d, %s", op->call.path,
-                        scenario_run_host(s, op->node)->name, (int)a->status, a->text);
+    const struct scenario_response *a = scenario_await(s, op);
+    scenario_expect(s, a->is_ok, "%s at %s: status %d, %s", op->call.path,
+                    scenario_host(s, op->node)->name, (int)a->status, a->text);
     return *a;
 }
 
-int64_t scenario_run_put(struct scenario_run *s, uint32_t node, const char *key, const char *value)
+int64_t scenario_put(struct scenario_run *s, uint32_t node, const char *key, const char *value)
 {
-    return end_well(s, scenario_run_begin_put(s, node, key, value)).revision;
+    return await_ok(s, scenario_begin_put(s, node, key, value)).revision;
 }
 
-int64_t scenario_run_delete(struct scenario_run *s, uint32_t node, const char *key)
+int64_t scenario_delete(struct scenario_run *s, uint32_t node, const char *key)
 {
-    return end_well(s, scenario_run_begin_delete(s, node, key, "")).revision;
+    return await_ok(s, scenario_begin_delete(s, node, key, "")).revision;
 }
 
-struct scenario_run_answer scenario_run_get(struct scenario_run *s, uint32_t node, const char *key)
+struct scenario_response scenario_get(struct scenario_run *s, uint32_t node, const char *key)
 {
-    return end_well(s, begin_range(s, node, key, 0, false));
+    return await_ok(s, begin_range(s, node, key, 0, false));
 }
 
-struct scenario_run_answer scenario_run_get_at(struct scenario_run *s, uint32_t node,
-                                               const char *key, int64_t revision)
+struct scenario_response scenario_get_at(struct scenario_run *s, uint32_t node, const char *key,
+                                         int64_t revision)
 {
-    return end_well(s, begin_range(s, node, key, revision, false));
+    return await_ok(s, begin_range(s, node, key, revision, false));
 }
 
-struct scenario_run_answer scenario_run_get_serializable(struct scenario_run *s, uint32_t node,
-                                                         const char *key)
+struct scenario_response scenario_get_serializable(struct scenario_run *s, uint32_t node,
+                                                   const char *key)
 {
-    return end_well(s, begin_range(s, node, key, 0, true));
+    return await_ok(s, begin_range(s, node, key, 0, true));
 }
 
-struct scenario_run_answer scenario_run_get_streamed(struct scenario_run *s, uint32_t node,
-                                                     const char *key)
+struct scenario_response scenario_get_streamed(struct scenario_run *s, uint32_t node,
+                                               const char *key)
 {
     Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
     get.key = bytes_of(key);
-    return end_well(s, scenario_run_begin(s, node, "/etcdserverpb.KV/RangeStream", &get.base));
+    return await_ok(s, scenario_begin(s, node, "/etcdserverpb.KV/RangeStream", &get.base));
 }
 
-void scenario_run_compact(struct scenario_run *s, uint32_t node, int64_t revision)
+void scenario_compact(struct scenario_run *s, uint32_t node, int64_t revision)
 {
-    end_well(s, scenario_run_begin_compact(s, node, revision, true));
+    await_ok(s, scenario_begin_compact(s, node, revision, true));
 }
 
-void scenario_run_write_much(struct scenario_run *s, uint32_t node)
+void scenario_write_bulk(struct scenario_run *s, uint32_t node)
 {
     enum { WRITES = 800, VALUE_BYTES = 12 << 10, IN_FLIGHT = 20 };
     static char value[VALUE_BYTES + 1];
     memset(value, 'v', VALUE_BYTES);
-    struct scenario_run_op *ops[IN_FLIGHT] = { NULL };
-    for (uint32_t i = 0; i < WRITES && !scenario_run_has_failed(s); i++) {
+    struct scenario_op *ops[IN_FLIGHT] = { NULL };
+    for (uint32_t i = 0; i < WRITES && !scenario_has_failed(s); i++) {
         char key[16];
-        snprintf(key, sizeof key, "k%04u", (unsigned)prng_below(&s->chance, 1000));
-        struct scenario_run_op **op = &ops[i % IN_FLIGHT];
+        snprintf(key, sizeof key, "k%04u", (unsigned)prng_below(&s->rng, 1000));
+        struct scenario_op **op = &ops[i % IN_FLIGHT];
         if (*op)
-            scenario_run_expect(s, scenario_run_end(s, *op)->is_ok, "a write fails: %s",
-                                (*op)->answer.text);
-        *op = scenario_run_begin_put(s, node, key, value);
+            scenario_expect(s, scenario_await(s, *op)->is_ok, "a write failed: %s",
+                            (*op)->response.text);
+        *op = scenario_begin_put(s, node, key, value);
     }
     for (uint32_t i = 0; i < IN_FLIGHT; i++)
-        scenario_run_end(s, ops[i]);
+        scenario_await(s, ops[i]);
 }

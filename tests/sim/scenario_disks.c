@@ -1,4 +1,4 @@
-/* Disks that lose or change data, and members that must report it (I7, I7a). */
+/* Disks that lose or corrupt data, which members must detect (I7, I7a). */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,57 +12,58 @@
 
 enum { SEGMENTS_MAX = 16, PUTS = 30 };
 
-/* Makes a few writes that are only in the journal. */
+/* Starts the cluster and makes a few writes that are only in the journal. Returns the leader. */
 static uint32_t start_and_write(struct scenario_run *s)
 {
-    scenario_run_start(s);
-    uint32_t leader = scenario_run_leader(s);
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
     for (int i = 0; i < PUTS; i++)
-        scenario_run_put(s, leader, "key", "value");
-    scenario_run_run(s, 3 * SCENE_HEARTBEAT_MS);
+        scenario_put(s, leader, "key", "value");
+    scenario_advance(s, 3 * SCENARIO_HEARTBEAT_MS);
     return leader;
 }
 
-static void expect_others_go_on(struct scenario_run *s, uint32_t leader, uint64_t term)
+static void expect_others_unaffected(struct scenario_run *s, uint32_t leader, uint64_t term)
 {
-    scenario_run_put(s, leader, "key", "goes on");
-    scenario_run_expect(s, scenario_run_term(s) == term && scenario_run_leader(s) == leader,
-                        "there was an election");
+    scenario_put(s, leader, "key", "goes on");
+    scenario_expect(s, scenario_term(s) == term && scenario_leader(s) == leader,
+                    "unexpected election");
 }
 
-/* ---- a blank disk ---- */
+/* ---- blank disk ---- */
 
-/* A member that comes back without its log could vote against entries that it had acknowledged. So
- * it does not take part under its old name (I7a), and the others go on. */
-static void play_wiped(struct scenario_run *s)
+/* A member that returns without its log could vote against entries that it had acknowledged. It
+ * must not rejoin under its old name (I7a), and the others must be unaffected. */
+static void test_wiped(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
-    uint32_t lost = scenario_run_other(s, leader, leader);
-    uint64_t term = scenario_run_term(s);
-    if (scenario_run_has_failed(s))
+    uint32_t lost = scenario_other(s, leader, leader);
+    uint64_t term = scenario_term(s);
+    if (scenario_has_failed(s))
         return;
-    sim_host_kill(scenario_run_host(s, lost));
-    sim_host_wipe(scenario_run_host(s, lost));
-    scenario_run_host(s, lost)->excused_code = EXIT_CODE_BLANK_DISK;
-    scenario_run_start_node(s, lost);
-    scenario_run_run(s, 2);
-    scenario_run_wait_exit(s, lost, EXIT_CODE_BLANK_DISK);
-    expect_others_go_on(s, leader, term);
+    sim_host_kill(scenario_host(s, lost));
+    sim_host_wipe(scenario_host(s, lost));
+    scenario_host(s, lost)->expected_exit_code = EXIT_CODE_BLANK_DISK;
+    scenario_start_node(s, lost);
+    scenario_advance(s, 2);
+    scenario_wait_exit(s, lost, EXIT_CODE_BLANK_DISK);
+    expect_others_unaffected(s, leader, term);
 }
 
 /* ---- bit rot ---- */
 
-struct place {
+struct batch_location {
     char path[64];
     uint64_t offset;
     uint64_t number;
     uint64_t prev_index; /* of the entry before the batch's first */
 };
 
-/* Finds the batches of a member's journal by number; returns how many, up to max. */
-static size_t batches_find(struct scenario_run *s, uint32_t node, struct place *places, size_t max)
+/* Finds up to `max` batches in a member's journal, and returns their count. */
+static size_t batches_find(struct scenario_run *s, uint32_t node, struct batch_location *places,
+                           size_t max)
 {
-    struct fake_disk *disk = scenario_run_host(s, node)->disk;
+    struct fake_disk *disk = scenario_host(s, node)->disk;
     size_t count = 0;
     for (unsigned id = 0; id < SEGMENTS_MAX; id++) {
         char path[64];
@@ -73,7 +74,7 @@ static size_t batches_find(struct scenario_run *s, uint32_t node, struct place *
             fake_disk_peek(disk, path, (uint64_t)at, header, sizeof header);
             if (memcmp(header + 16, "HFJBATCH", 8) != 0 || count == max)
                 continue;
-            struct place *p = &places[count++];
+            struct batch_location *p = &places[count++];
             snprintf(p->path, sizeof p->path, "%s", path);
             p->offset = (uint64_t)at;
             p->number = get_le64(header + 32);
@@ -83,110 +84,111 @@ static size_t batches_find(struct scenario_run *s, uint32_t node, struct place *
     return count;
 }
 
-static const struct place *newest_but(const struct place *places, size_t count, uint64_t but)
+static const struct batch_location *newest_before(const struct batch_location *places, size_t count,
+                                                  uint64_t before_number)
 {
-    const struct place *found = NULL;
+    const struct batch_location *found = NULL;
     for (size_t i = 0; i < count; i++) {
-        if (places[i].number < but && (!found || places[i].number > found->number))
+        if (places[i].number < before_number && (!found || places[i].number > found->number))
             found = &places[i];
     }
     return found;
 }
 
-/* Kills the node when a few entries are only in its journal. Returns the index up to which the
- * store has the log. UINT64_MAX: with this seed's limits each entry is flushed at once, so the
- * scenario does not apply. */
+/* Kills the node when a few entries are only in its journal, and returns the last flushed index.
+ * Returns UINT64_MAX if this seed's limits flush every entry immediately, so the scenario does not
+ * apply. */
 static uint64_t kill_with_tail(struct scenario_run *s, uint32_t node, uint32_t leader)
 {
-    for (int i = 0; i < 200 && !scenario_run_has_failed(s); i++) {
-        const struct node_window *n = sim_host_window(scenario_run_host(s, node));
+    for (int i = 0; i < 200 && !scenario_has_failed(s); i++) {
+        const struct node_window *n = sim_host_window(scenario_host(s, node));
         uint64_t flushed = store_published(n->store)->applied.index;
         bool is_quiet = !n->is_flushing && !n->is_writing;
         if (is_quiet && raft_last_pos(n->raft).index >= flushed + 3) {
-            sim_host_kill(scenario_run_host(s, node));
+            sim_host_kill(scenario_host(s, node));
             return flushed;
         }
-        scenario_run_put(s, leader, "key", "value");
+        scenario_put(s, leader, "key", "value");
     }
     return UINT64_MAX;
 }
 
-/* Flips a bit of an acknowledged entry. Later writes knew the entry to be durable, so it is not a
- * torn tail. False: with this seed there is no such entry, and the scenario does not apply. */
+/* Flips a bit in an acknowledged entry. Later writes record the entry as durable, so it is not a
+ * torn tail. Returns false if this seed has no such entry, so the scenario does not apply. */
 static bool rot(struct scenario_run *s, uint32_t node, uint64_t flushed)
 {
     enum { PLACES_MAX = 512 };
-    struct place places[PLACES_MAX];
+    struct batch_location places[PLACES_MAX];
     size_t count = batches_find(s, node, places, PLACES_MAX);
-    const struct place *last = newest_but(places, count, UINT64_MAX);
-    const struct place *one = last ? newest_but(places, count, last->number) : NULL;
-    if (!scenario_run_expect(s, one && one->prev_index >= flushed,
-                             "no two batches after the store's"))
+    const struct batch_location *last = newest_before(places, count, UINT64_MAX);
+    const struct batch_location *one = last ? newest_before(places, count, last->number) : NULL;
+    if (!scenario_expect(s, one && one->prev_index >= flushed,
+                         "fewer than two batches follow the flushed index"))
         return false;
     if (one->prev_index == last->prev_index)
-        return false; /* it has no entry, so nothing would be lost */
-    scenario_run_host(s, node)->hurt = HURT_JOURNAL;
-    fake_disk_flip(scenario_run_host(s, node)->disk, one->path,
-                   one->offset + prng_below(&s->chance, JOURNAL_ALIGN_BYTES),
-                   (uint8_t)(1u << prng_below(&s->chance, 8)));
+        return false; /* the batch has no entry, so nothing would be lost */
+    scenario_host(s, node)->damage = DAMAGE_JOURNAL;
+    fake_disk_flip(scenario_host(s, node)->disk, one->path,
+                   one->offset + prng_below(&s->rng, JOURNAL_ALIGN_BYTES),
+                   (uint8_t)(1u << prng_below(&s->rng, 8)));
     return true;
 }
 
 static bool awaits_repair(struct scenario_run *s, uint32_t node)
 {
-    const struct node_window *n = sim_host_window(scenario_run_host(s, node));
+    const struct node_window *n = sim_host_window(scenario_host(s, node));
     return n && raft_awaits_repair(n->raft);
 }
 
-/* Without the others, the member knows that it lacks something, over any number of starts. */
-static bool stays_silent(struct scenario_run *s, uint32_t node)
+/* Checks that an isolated member remembers that it is damaged across repeated restarts. */
+static bool stays_damaged(struct scenario_run *s, uint32_t node)
 {
-    scenario_run_isolate(s, node);
+    scenario_isolate(s, node);
     for (int start = 1; start <= 3; start++) {
-        scenario_run_start_node(s, node);
-        scenario_run_run(s, 10 + prng_below(&s->chance, 3 * SCENE_HEARTBEAT_MS));
-        if (!scenario_run_expect(s, awaits_repair(s, node), "it passes for whole at start %d",
-                                 start))
+        scenario_start_node(s, node);
+        scenario_advance(s, 10 + prng_below(&s->rng, 3 * SCENARIO_HEARTBEAT_MS));
+        if (!scenario_expect(s, awaits_repair(s, node),
+                             "the member considers itself intact at start %d", start))
             return false;
-        if (prng_below(&s->chance, 2) == 0)
-            sim_host_kill(scenario_run_host(s, node));
+        if (prng_below(&s->rng, 2) == 0)
+            sim_host_kill(scenario_host(s, node));
         else
-            sim_host_cut_power(scenario_run_host(s, node));
+            sim_host_cut_power(scenario_host(s, node));
     }
-    scenario_run_join(s);
+    scenario_unblock_all(s);
     return true;
 }
 
-/* The member notices the damage at its start. It may not vote until it has everything that it ever
- * acknowledged from the leader. Then it goes on by itself (I7), without an election. */
-static void play_rot_below(struct scenario_run *s)
+/* The member detects the damage at startup. It may not vote until the leader has resent everything
+ * that it ever acknowledged. It then rejoins automatically (I7), without an election. */
+static void test_rot_below(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
-    uint32_t hurt = scenario_run_other(s, leader, leader);
-    uint64_t term = scenario_run_term(s);
-    if (scenario_run_has_failed(s))
+    uint32_t damaged = scenario_other(s, leader, leader);
+    uint64_t term = scenario_term(s);
+    if (scenario_has_failed(s))
         return;
-    uint64_t flushed = kill_with_tail(s, hurt, leader);
-    if (flushed == UINT64_MAX || !rot(s, hurt, flushed) || !stays_silent(s, hurt))
+    uint64_t flushed = kill_with_tail(s, damaged, leader);
+    if (flushed == UINT64_MAX || !rot(s, damaged, flushed) || !stays_damaged(s, damaged))
         return;
-    scenario_run_start_node(s, hurt);
-    scenario_run_heal(s);
-    expect_others_go_on(s, leader, term);
-    scenario_run_run(s, 3 * SCENE_HEARTBEAT_MS);
-    if (scenario_run_has_failed(s))
+    scenario_start_node(s, damaged);
+    scenario_heal(s);
+    expect_others_unaffected(s, leader, term);
+    scenario_advance(s, 3 * SCENARIO_HEARTBEAT_MS);
+    if (scenario_has_failed(s))
         return;
-    scenario_run_expect(
-        s, node_counters(sim_host_node(scenario_run_host(s, hurt))).repairs_finished == 1,
-        "%s goes on unrepaired", scenario_run_host(s, hurt)->name);
-    sim_host_kill(scenario_run_host(s, leader)); /* now the repaired member's vote counts again */
-    scenario_run_put(s, scenario_run_leader_but(s, leader), "key", "with the repaired one");
+    scenario_expect(s,
+                    node_counters(sim_host_node(scenario_host(s, damaged))).repairs_finished == 1,
+                    "%s rejoined without a repair", scenario_host(s, damaged)->name);
+    sim_host_kill(scenario_host(s, leader)); /* now the repaired member's vote counts again */
+    scenario_put(s, scenario_leader_except(s, leader), "key", "with the repaired one");
 }
 
-/* Makes a running member meet a row that fails verification. */
+/* Simulates a row that fails verification on a running member. */
 static void store_seems_damaged(struct scenario_run *s, uint32_t node)
 {
-    struct sim_host *h = scenario_run_host(s, node);
-    h->hurt = HURT_STORE;
+    struct sim_host *h = scenario_host(s, node);
+    h->damage = DAMAGE_STORE;
     h->was_repairing = false;
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_fail_store(sim_host_node(h), sim_host_window(h)->kv, KV_E_CORRUPT);
@@ -194,163 +196,166 @@ static void store_seems_damaged(struct scenario_run *s, uint32_t node)
     sim_proc_wake(h->proc, s->sim->now_us);
 }
 
-/* While the mark of a repair is being removed, another row of the store turns out to be damaged.
- * That is marked, too, and repaired. */
-static void play_damage_again(struct scenario_run *s)
+/* Another damaged row is found while the repair mark is being removed. The member must be marked
+ * and repaired again. */
+static void test_damage_again(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
-    uint32_t hurt = scenario_run_other(s, leader, leader);
-    if (scenario_run_has_failed(s))
+    uint32_t damaged = scenario_other(s, leader, leader);
+    if (scenario_has_failed(s))
         return;
-    uint64_t flushed = kill_with_tail(s, hurt, leader);
-    if (flushed == UINT64_MAX || !rot(s, hurt, flushed))
+    uint64_t flushed = kill_with_tail(s, damaged, leader);
+    if (flushed == UINT64_MAX || !rot(s, damaged, flushed))
         return;
-    scenario_run_start_node(s, hurt);
-    struct sim_host *h = scenario_run_host(s, hurt);
+    scenario_start_node(s, damaged);
+    struct sim_host *h = scenario_host(s, damaged);
     const struct node_window *n = NULL;
-    for (int i = 0; i < 200000 && !scenario_run_has_failed(s); i++) {
+    for (int i = 0; i < 200000 && !scenario_has_failed(s); i++) {
         n = sim_host_window(h);
         if (n && n->mark_is_changing)
             break;
-        scenario_run_run_us(s, 10);
+        scenario_advance_us(s, 10);
     }
-    if (!scenario_run_expect(s, n && n->mark_is_changing, "its mark is never removed"))
+    if (!scenario_expect(s, n && n->mark_is_changing, "the repair mark was never removed"))
         return;
-    uint32_t lives = h->lives;
-    store_seems_damaged(s, hurt);
-    scenario_run_run(s, 10 * SCENE_HEARTBEAT_MS);
-    scenario_run_heal(s);
-    scenario_run_wait_caught_up(s, hurt);
-    if (!scenario_run_has_failed(s) &&
-        scenario_run_expect(s, h->lives > lives, "%s has not begun anew", h->name))
-        scenario_run_expect(s, node_counters(sim_host_node(h)).repairs_finished == 1,
-                            "%s goes on unrepaired", h->name);
+    uint32_t start_count = h->start_count;
+    store_seems_damaged(s, damaged);
+    scenario_advance(s, 10 * SCENARIO_HEARTBEAT_MS);
+    scenario_heal(s);
+    scenario_wait_caught_up(s, damaged);
+    if (!scenario_has_failed(s) &&
+        scenario_expect(s, h->start_count > start_count, "%s did not restart", h->name))
+        scenario_expect(s, node_counters(sim_host_node(h)).repairs_finished == 1,
+                        "%s rejoined without a repair", h->name);
 }
 
-/* Removes the mark as an operator would (docs/node.md): there was no damage, and no member is left
- * to repair it from. */
+/* Removes the repair mark as an operator would (docs/node.md) if there was no real damage and no
+ * member is left to repair from. */
 static void mark_remove(struct scenario_run *s, uint32_t node)
 {
-    struct sim_host *h = scenario_run_host(s, node);
+    struct sim_host *h = scenario_host(s, node);
     sim_host_kill(h);
     int dir_fd = fake_disk_open_dir(h->disk, AT_FDCWD, "data", false);
-    scenario_run_expect(s, fake_disk_remove(h->disk, dir_fd, REPAIR_MARK_NAME) == 0,
-                        "%s has no mark", h->name);
+    scenario_expect(s, fake_disk_remove(h->disk, dir_fd, REPAIR_MARK_NAME) == 0,
+                    "%s has no repair mark", h->name);
     fake_disk_close(h->disk, dir_fd);
-    h->hurt = HURT_NOT;
+    h->damage = DAMAGE_NONE;
 }
 
-/* All members take their stores for damaged at once. Each sets its data aside, and no member is
- * left to restore it from. Nothing is lost: without their marks they go on with all that was
- * acknowledged. */
-static void play_set_aside(struct scenario_run *s)
+/* All members believe their stores to be damaged at the same time. Each sets its data aside,
+ * leaving no member to repair from. Once their marks are removed, they must recover every
+ * acknowledged write. */
+static void test_set_aside(struct scenario_run *s)
 {
-    scenario_run_start(s);
-    scenario_run_load(s);
-    scenario_run_run(s, 1000);
+    scenario_start(s);
+    scenario_load(s);
+    scenario_advance(s, 1000);
     uint32_t count = s->sim->options.node_count;
-    for (uint32_t i = 0; i < count && !scenario_run_has_failed(s); i++)
+    for (uint32_t i = 0; i < count && !scenario_has_failed(s); i++)
         store_seems_damaged(s, i);
-    scenario_run_run(s, 20 * SCENE_HEARTBEAT_MS);
-    for (uint32_t i = 0; i < count && !scenario_run_has_failed(s); i++)
-        if (scenario_run_expect(s, awaits_repair(s, i), "%s passes for whole",
-                                scenario_run_host(s, i)->name))
+    scenario_advance(s, 20 * SCENARIO_HEARTBEAT_MS);
+    for (uint32_t i = 0; i < count && !scenario_has_failed(s); i++)
+        if (scenario_expect(s, awaits_repair(s, i), "%s considers itself intact",
+                            scenario_host(s, i)->name))
             mark_remove(s, i);
-    scenario_run_heal(s);
-    scenario_run_load_end(s);
+    scenario_heal(s);
+    scenario_load_end(s);
 }
 
-/* There is no other member to repair it from, so the member reports the damage and stops. */
-static void play_rot_alone(struct scenario_run *s)
+/* With no other member to repair from, the member reports the damage and exits. */
+static void test_rot_alone(struct scenario_run *s)
 {
     start_and_write(s);
-    if (scenario_run_has_failed(s))
+    if (scenario_has_failed(s))
         return;
     uint64_t flushed = kill_with_tail(s, 0, 0);
     if (flushed == UINT64_MAX || !rot(s, 0, flushed))
         return;
-    scenario_run_host(s, 0)->excused_code = EXIT_CODE_CORRUPT;
-    scenario_run_start_node(s, 0);
-    scenario_run_run(s, 2);
-    scenario_run_wait_exit(s, 0, EXIT_CODE_CORRUPT);
+    scenario_host(s, 0)->expected_exit_code = EXIT_CODE_CORRUPT;
+    scenario_start_node(s, 0);
+    scenario_advance(s, 2);
+    scenario_wait_exit(s, 0, EXIT_CODE_CORRUPT);
 }
 
 /* The power fails during a write. The part that reached the disk is a torn tail that was never
- * acknowledged. It is dropped, and the member goes on. */
-static void play_torn(struct scenario_run *s)
+ * acknowledged, so the member discards it and continues. */
+static void test_torn(struct scenario_run *s)
 {
-    scenario_run_start(s);
-    scenario_run_load(s);
+    scenario_start(s);
+    scenario_load(s);
     for (int round = 0; round < 5; round++) {
-        uint32_t node = (uint32_t)prng_below(&s->chance, s->sim->options.node_count);
-        scenario_run_run_us(s, 100000 + prng_below(&s->chance, 300000));
-        for (int i = 0; i < 100000 && !scenario_run_has_failed(s); i++) {
-            const struct node_window *n = sim_host_window(scenario_run_host(s, node));
+        uint32_t node = (uint32_t)prng_below(&s->rng, s->sim->options.node_count);
+        scenario_advance_us(s, 100000 + prng_below(&s->rng, 300000));
+        for (int i = 0; i < 100000 && !scenario_has_failed(s); i++) {
+            const struct node_window *n = sim_host_window(scenario_host(s, node));
             if (n && n->is_writing)
                 break;
-            scenario_run_run_us(s, 10);
+            scenario_advance_us(s, 10);
         }
-        if (scenario_run_has_failed(s))
+        if (scenario_has_failed(s))
             return;
-        sim_host_cut_power(scenario_run_host(s, node));
-        scenario_run_heal(s);
+        sim_host_cut_power(scenario_host(s, node));
+        scenario_heal(s);
     }
-    scenario_run_load_end(s);
+    scenario_load_end(s);
 }
 
-/* Both records of term and vote are damaged. Each batch repeats them, so nothing is lost: the
- * member knows for whom it voted and goes on. */
-static void play_lost_vote(struct scenario_run *s)
+/* Both copies of the term and vote are damaged. Every batch repeats them, so the member still
+ * recovers its vote. */
+static void test_lost_vote(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
-    uint32_t hurt = scenario_run_other(s, leader, leader);
-    uint64_t term = scenario_run_term(s);
-    if (scenario_run_has_failed(s))
+    uint32_t damaged = scenario_other(s, leader, leader);
+    uint64_t term = scenario_term(s);
+    if (scenario_has_failed(s))
         return;
-    sim_host_kill(scenario_run_host(s, hurt));
+    sim_host_kill(scenario_host(s, damaged));
     for (uint64_t slot = 0; slot < 2; slot++)
-        fake_disk_flip(scenario_run_host(s, hurt)->disk, "data/journal/hard",
-                       slot * JOURNAL_ALIGN_BYTES + prng_below(&s->chance, JOURNAL_ALIGN_BYTES),
-                       (uint8_t)(1u << prng_below(&s->chance, 8)));
-    scenario_run_start_node(s, hurt);
-    scenario_run_wait_serving(s, hurt);
-    scenario_run_heal(s);
-    expect_others_go_on(s, leader, term);
+        fake_disk_flip(scenario_host(s, damaged)->disk, "data/journal/hard",
+                       slot * JOURNAL_ALIGN_BYTES + prng_below(&s->rng, JOURNAL_ALIGN_BYTES),
+                       (uint8_t)(1u << prng_below(&s->rng, 8)));
+    scenario_start_node(s, damaged);
+    scenario_wait_serving(s, damaged);
+    scenario_heal(s);
+    expect_others_unaffected(s, leader, term);
 }
 
-/* A leader without a quorum gets more large puts than a segment holds. Then each small put takes a
- * page of the journal. Only writing the tail again frees segments, and the member needs one to
- * follow the next leader. */
-static void play_long_tail(struct scenario_run *s)
+/* A leader without a quorum receives more large puts than a segment holds, followed by small puts
+ * that each take a journal page. Only rewriting the tail frees segments, and the member needs a
+ * free segment to follow the next leader. */
+static void test_long_tail(struct scenario_run *s)
 {
     static char large[50000];
     memset(large, 'v', sizeof large - 1);
     uint32_t leader = start_and_write(s);
-    scenario_run_isolate(s, leader);
+    scenario_isolate(s, leader);
     for (int i = 0; i < 800; i++) {
-        scenario_run_begin_put(s, leader, "key", i < 6 ? large : "small");
-        scenario_run_run(s, 1);
+        scenario_begin_put(s, leader, "key", i < 6 ? large : "small");
+        scenario_advance(s, 1);
     }
-    if (scenario_run_has_failed(s))
+    if (scenario_has_failed(s))
         return;
-    const struct node_window *n = sim_host_window(scenario_run_host(s, leader));
+    const struct node_window *n = sim_host_window(scenario_host(s, leader));
     uint64_t bytes = 0;
     for (uint64_t i = raft_last_pos(n->raft).index; i > n->state->applied.index; i--)
         bytes += raft_entry_at(n->raft, i)->bytes.size;
     bool fits = bytes <= journal_batch_bytes_max(n->journal);
-    scenario_run_put(s, scenario_run_leader_but(s, leader), "key", "of the next leader");
-    scenario_run_heal(s);
-    scenario_run_expect(s, fits, "no batch holds a tail of %llu bytes", (unsigned long long)bytes);
+    scenario_put(s, scenario_leader_except(s, leader), "key", "of the next leader");
+    scenario_heal(s);
+    scenario_expect(s, fits, "a tail of %llu bytes does not fit in one batch",
+                    (unsigned long long)bytes);
 }
 
 const struct scenario scenarios_of_disks[] = {
-    { "wiped-disk", "a blank disk under an old name does not vote", play_wiped, 0 },
-    { "rot-below", "bit rot in what was durable is repaired from the leader", play_rot_below, 0 },
-    { "damage-again", "so is what shows while the mark before is removed", play_damage_again, 0 },
-    { "set-aside", "and a majority that was set aside comes back", play_set_aside, 0 },
-    { "rot-alone", "or told, where there is none", play_rot_alone, 1 },
-    { "torn-tail", "a write that the power cut took in the midst is dropped", play_torn, 0 },
-    { "lost-vote", "term and vote survive the loss of both their slots", play_lost_vote, 0 },
-    { "long-tail", "entries without a quorum never fill the journal", play_long_tail, 0 },
+    { "wiped-disk", "a member with a blank disk does not vote under its old name", test_wiped, 0 },
+    { "rot-below", "bit rot in durable entries is repaired from the leader", test_rot_below, 0 },
+    { "damage-again", "damage found while the repair mark is being removed is repaired too",
+      test_damage_again, 0 },
+    { "set-aside", "a majority that has set its data aside can be brought back", test_set_aside,
+      0 },
+    { "rot-alone", "a single member reports bit rot and exits", test_rot_alone, 1 },
+    { "torn-tail", "a write torn by a power loss is discarded", test_torn, 0 },
+    { "lost-vote", "term and vote survive the loss of both their slots", test_lost_vote, 0 },
+    { "long-tail", "entries without a quorum never fill the journal", test_long_tail, 0 },
     { 0 },
 };

@@ -1,5 +1,4 @@
-/* One user's leases must not end those of another early, stall their renewals or delay their end.
- */
+/* One user's leases must not make another's expire early or late, or stall their renewals. */
 #include <stdio.h>
 
 #include "lease.pb-c.h"
@@ -8,13 +7,13 @@
 
 enum { LEASE = 1000000, LOAD_MS = 90 * 1000 };
 
-static struct scenario_run_op *grant_begin(struct scenario_run *s, uint32_t node, int64_t id,
-                                           int64_t ttl_s)
+static struct scenario_op *grant_begin(struct scenario_run *s, uint32_t node, int64_t id,
+                                       int64_t ttl_s)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     grant.id = id;
     grant.ttl = ttl_s;
-    return scenario_run_begin(s, node, "/etcdserverpb.Lease/LeaseGrant", &grant.base);
+    return scenario_begin(s, node, "/etcdserverpb.Lease/LeaseGrant", &grant.base);
 }
 
 static void lock_take(struct scenario_run *s, uint32_t node, int64_t id, int64_t ttl_s,
@@ -23,31 +22,32 @@ static void lock_take(struct scenario_run *s, uint32_t node, int64_t id, int64_t
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     put.key = (ProtobufCBinaryData){ strlen(key), (uint8_t *)(uintptr_t)key };
     put.lease = id;
-    scenario_run_expect(s, scenario_run_end(s, grant_begin(s, node, id, ttl_s))->is_ok,
-                        "the grant fails");
-    struct scenario_run_op *op = scenario_run_begin(s, node, "/etcdserverpb.KV/Put", &put.base);
-    scenario_run_expect(s, scenario_run_end(s, op)->is_ok, "the put fails");
+    scenario_expect(s, scenario_await(s, grant_begin(s, node, id, ttl_s))->is_ok,
+                    "the grant failed");
+    struct scenario_op *op = scenario_begin(s, node, "/etcdserverpb.KV/Put", &put.base);
+    scenario_expect(s, scenario_await(s, op)->is_ok, "the put failed");
 }
 
-static struct scenario_run_op *renewal_begin(struct scenario_run *s, uint32_t node, int64_t id)
+static struct scenario_op *renewal_begin(struct scenario_run *s, uint32_t node, int64_t id)
 {
     Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
     request.id = id;
-    return scenario_run_begin(s, node, "/etcdserverpb.Lease/LeaseKeepAlive", &request.base);
+    return scenario_begin(s, node, "/etcdserverpb.Lease/LeaseKeepAlive", &request.base);
 }
 
-static void renewal_expect(struct scenario_run *s, struct scenario_run_op *op, int64_t ttl_s)
+static void renewal_expect(struct scenario_run *s, struct scenario_op *op, int64_t ttl_s)
 {
-    if (!scenario_run_expect(s, scenario_run_end(s, op)->is_ok, "the renewal fails: %s",
-                             op->answer.text))
+    if (!scenario_expect(s, scenario_await(s, op)->is_ok, "the renewal failed: %s",
+                         op->response.text))
         return;
     Etcdserverpb__LeaseKeepAliveResponse *r = etcdserverpb__lease_keep_alive_response__unpack(
         NULL, op->call.response.size, op->call.response.data);
-    scenario_run_expect(s, r && r->ttl == ttl_s, "the renewal returns the wrong TTL");
+    scenario_expect(s, r && r->ttl == ttl_s, "the renewal returned the wrong TTL");
     etcdserverpb__lease_keep_alive_response__free_unpacked(r, NULL);
 }
 
-/* Makes the job that loads the leases as slow as millions of leases would. False: there is none. */
+/* Makes the job that loads the leases as slow as millions of leases would. Returns false if the
+ * host is not loading. */
 static bool load_delay(struct scenario_run *s, struct sim_host *h)
 {
     if (!h->proc || node_lease_clock_state(sim_host_node(h)) != LEASE_CLOCK_LOADING)
@@ -60,165 +60,161 @@ static bool load_delay(struct scenario_run *s, struct sim_host *h)
     return true;
 }
 
-/* Kills the leader, and returns the next one when it has begun a slow load. */
+/* Kills the leader, and returns its successor once that has started a slow load. */
 static uint32_t fail_over_slowly(struct scenario_run *s)
 {
-    uint32_t old = scenario_run_leader(s);
-    sim_host_kill(scenario_run_host(s, old));
-    for (int i = 0; i < 2000000 && !scenario_run_has_failed(s); i++) {
-        scenario_run_run_us(s, 10);
+    uint32_t old = scenario_leader(s);
+    sim_host_kill(scenario_host(s, old));
+    for (int i = 0; i < 2000000 && !scenario_has_failed(s); i++) {
+        scenario_advance_us(s, 10);
         for (uint32_t node = 0; node < s->sim->options.node_count; node++)
-            if (node != old && load_delay(s, scenario_run_host(s, node)))
+            if (node != old && load_delay(s, scenario_host(s, node)))
                 return node;
     }
-    scenario_run_expect(s, false, "no member loads the leases");
+    scenario_expect(s, false, "no member loads the leases");
     return 0;
 }
 
 /* The long lease has a checkpoint, which its renewal must clear during the load. */
-static void play_slow_load(struct scenario_run *s)
+static void test_slow_load(struct scenario_run *s)
 {
     enum { SHORT_S = 3, LONG_S = 100, AGE_MS = 70 * 1000 };
-    scenario_run_start(s);
-    lock_take(s, scenario_run_leader(s), LEASE, LONG_S, "long");
-    scenario_run_run(s, AGE_MS);
-    lock_take(s, scenario_run_leader(s), LEASE + 1, SHORT_S, "short");
+    scenario_start(s);
+    lock_take(s, scenario_leader(s), LEASE, LONG_S, "long");
+    scenario_advance(s, AGE_MS);
+    lock_take(s, scenario_leader(s), LEASE + 1, SHORT_S, "short");
     uint32_t leader = fail_over_slowly(s);
     uint64_t loaded_us = s->sim->now_us + LOAD_MS * UINT64_C(1000);
     renewal_expect(s, renewal_begin(s, leader, LEASE + 2), 0);
-    while (!scenario_run_has_failed(s) && s->sim->now_us + 2000000 < loaded_us) {
+    while (!scenario_has_failed(s) && s->sim->now_us + 2000000 < loaded_us) {
         renewal_expect(s, renewal_begin(s, leader, LEASE + 1), SHORT_S);
-        scenario_run_run(s, 1000);
+        scenario_advance(s, 1000);
     }
     renewal_expect(s, renewal_begin(s, leader, LEASE), LONG_S);
     for (int i = 0; i < 10; i++) {
         renewal_expect(s, renewal_begin(s, leader, LEASE + 1), SHORT_S);
-        scenario_run_run(s, 1000);
+        scenario_advance(s, 1000);
     }
-    scenario_run_expect(s, scenario_run_get(s, leader, "short").count == 1,
-                        "a renewed lease has ended");
-    scenario_run_run(s, AGE_MS);
-    scenario_run_expect(s, scenario_run_get(s, leader, "short").count == 0,
-                        "the lease does not end");
-    scenario_run_expect(s, scenario_run_get(s, leader, "long").count == 1,
-                        "the old checkpoint still counts");
-    scenario_run_heal(s);
+    scenario_expect(s, scenario_get(s, leader, "short").count == 1, "a renewed lease expired");
+    scenario_advance(s, AGE_MS);
+    scenario_expect(s, scenario_get(s, leader, "short").count == 0, "the lease did not expire");
+    scenario_expect(s, scenario_get(s, leader, "long").count == 1,
+                    "the old checkpoint was not cleared");
+    scenario_heal(s);
 }
 
 /* The renewal reaches the leader in time, but is confirmed only after the lease's deadline. */
-static void play_slow_renewal(struct scenario_run *s)
+static void test_slow_renewal(struct scenario_run *s)
 {
     enum { TTL_S = 3 };
-    scenario_run_start(s);
-    uint32_t leader = scenario_run_leader(s);
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
     lock_take(s, leader, LEASE, TTL_S, "lock");
     renewal_expect(s, renewal_begin(s, leader, LEASE), TTL_S);
-    scenario_run_run(s, TTL_S * 1000 - 200);
-    scenario_run_isolate(s, leader);
-    struct scenario_run_op *op = renewal_begin(s, leader, LEASE);
-    scenario_run_run(s, 400);
-    scenario_run_join(s);
+    scenario_advance(s, TTL_S * 1000 - 200);
+    scenario_isolate(s, leader);
+    struct scenario_op *op = renewal_begin(s, leader, LEASE);
+    scenario_advance(s, 400);
+    scenario_unblock_all(s);
     renewal_expect(s, op, TTL_S);
-    scenario_run_expect(s, scenario_run_get(s, leader, "lock").count == 1,
-                        "a renewed lease has ended");
-    scenario_run_heal(s);
+    scenario_expect(s, scenario_get(s, leader, "lock").count == 1, "a renewed lease expired");
+    scenario_heal(s);
 }
 
-/* A put waits for a long delete, and holds up the log for longer than a lease's TTL. Behind it
- * wait root's revocation of one lease, and the guest's of the other, which will be denied. */
-static void play_slow_apply(struct scenario_run *s)
+/* A put waits for a background delete, and blocks apply for longer than a lease's TTL. Queued after
+ * it are root's revocation of one lease and the guest's revocation of the other, which will be
+ * denied. */
+static void test_slow_apply(struct scenario_run *s)
 {
     enum { TTL_S = 3, KEYS = 44, APART_MS = 100 };
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        scenario_run_host(s, i)->memtable_bytes_max = 4 << 20;
-        scenario_run_host(s, i)->lease_checkpoint_ms =
+        scenario_host(s, i)->memtable_bytes_max = 4 << 20;
+        scenario_host(s, i)->lease_checkpoint_ms =
             60 * 1000; /* a renewal would wait to clear one */
-        scenario_run_host(s, i)->slices = (struct keyspace_slices){ .delete_keys = 1,
-                                                                    .background_keys_min = 10,
-                                                                    .pause_ms = APART_MS };
+        scenario_host(s, i)->slices = (struct keyspace_slices){ .delete_keys = 1,
+                                                                .background_keys_min = 10,
+                                                                .pause_ms = APART_MS };
     }
-    scenario_run_start(s);
+    scenario_start(s);
     scenario_enable_auth(s);
-    uint32_t leader = scenario_run_leader(s);
+    uint32_t leader = scenario_leader(s);
     char guest_token[512];
     scenario_login(s, leader, false);
     snprintf(guest_token, sizeof guest_token, "%s", s->token ? s->token : "");
     scenario_login(s, leader, true);
     const char *root_token = s->token;
     for (int i = 0; i < KEYS; i++)
-        scenario_run_put(s, leader, (char[]){ 'k', (char)('0' + i), '\0' }, "value");
+        scenario_put(s, leader, (char[]){ 'k', (char)('0' + i), '\0' }, "value");
     lock_take(s, leader, LEASE, TTL_S, "lock");
     lock_take(s, leader, LEASE + 1, 100 * TTL_S, "revoked");
-    struct scenario_run_op *background_delete = scenario_run_begin_delete(s, leader, "k", "l");
-    scenario_run_run(s, 3 * APART_MS);
-    struct scenario_run_op *held = scenario_run_begin_put(s, leader, "kP", "value");
+    struct scenario_op *background_delete = scenario_begin_delete(s, leader, "k", "l");
+    scenario_advance(s, 3 * APART_MS);
+    struct scenario_op *held = scenario_begin_put(s, leader, "kP", "value");
     Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     revoke.id = LEASE + 1;
-    scenario_run_run(s, APART_MS);
-    scenario_run_begin(s, leader, "/etcdserverpb.Lease/LeaseRevoke", &revoke.base);
+    scenario_advance(s, APART_MS);
+    scenario_begin(s, leader, "/etcdserverpb.Lease/LeaseRevoke", &revoke.base);
     revoke.id = LEASE;
     s->token = guest_token;
-    struct scenario_run_op *denied =
-        scenario_run_begin(s, leader, "/etcdserverpb.Lease/LeaseRevoke", &revoke.base);
+    struct scenario_op *denied =
+        scenario_begin(s, leader, "/etcdserverpb.Lease/LeaseRevoke", &revoke.base);
     s->token = root_token;
-    scenario_run_run(s, 10 * APART_MS);
+    scenario_advance(s, 10 * APART_MS);
     renewal_expect(s, renewal_begin(s, leader, LEASE), TTL_S);
-    scenario_run_run(s, 10 * APART_MS);
-    struct scenario_run_op *too_late = renewal_begin(s, leader, LEASE + 1);
-    scenario_run_expect(s, !held->is_done, "the renewal has waited for apply");
-    while (!background_delete->is_done && !scenario_run_has_failed(s)) {
+    scenario_advance(s, 10 * APART_MS);
+    struct scenario_op *too_late = renewal_begin(s, leader, LEASE + 1);
+    scenario_expect(s, !held->is_done, "the renewal waited for apply");
+    while (!background_delete->is_done && !scenario_has_failed(s)) {
         renewal_expect(s, renewal_begin(s, leader, LEASE), TTL_S);
-        scenario_run_run(s, 5 * APART_MS);
+        scenario_advance(s, 5 * APART_MS);
     }
     renewal_expect(s, too_late, 0);
-    scenario_run_expect(s, scenario_run_end(s, denied)->status == GRPC_PERMISSION_DENIED,
-                        "the guest: %s", denied->answer.text);
-    scenario_run_expect(s, scenario_run_get(s, leader, "lock").count == 1,
-                        "a renewed lease has ended");
-    scenario_run_heal(s);
+    scenario_expect(s, scenario_await(s, denied)->status == GRPC_PERMISSION_DENIED,
+                    "the guest's revocation was not denied: %s", denied->response.text);
+    scenario_expect(s, scenario_get(s, leader, "lock").count == 1, "a renewed lease expired");
+    scenario_heal(s);
 }
 
 /* After an election all leases have the same deadline, and root's is the last in the table. */
-static void play_mass_expiry(struct scenario_run *s)
+static void test_mass_expiry(struct scenario_run *s)
 {
     enum { TTL_S = 50, ROUNDS = 20, ROUND = 200 };
     for (uint32_t i = 0; i < s->sim->options.node_count; i++)
-        scenario_run_host(s, i)->lease_checkpoint_ms = 2 * TTL_S * 1000;
-    scenario_run_start(s);
+        scenario_host(s, i)->lease_checkpoint_ms = 2 * TTL_S * 1000;
+    scenario_start(s);
     scenario_enable_auth(s);
-    uint32_t leader = scenario_run_leader(s);
+    uint32_t leader = scenario_leader(s);
     scenario_login(s, leader, false);
-    for (int round = 0; round < ROUNDS && !scenario_run_has_failed(s); round++) {
-        struct scenario_run_op *ops[ROUND];
+    for (int round = 0; round < ROUNDS && !scenario_has_failed(s); round++) {
+        struct scenario_op *ops[ROUND];
         for (int i = 0; i < ROUND; i++)
             ops[i] = grant_begin(s, leader, 1 + round * ROUND + i, TTL_S);
         for (int i = 0; i < ROUND; i++)
-            scenario_run_expect(s, scenario_run_end(s, ops[i])->is_ok, "grant: %s",
-                                ops[i]->answer.text);
+            scenario_expect(s, scenario_await(s, ops[i])->is_ok, "grant: %s",
+                            ops[i]->response.text);
     }
     scenario_login(s, leader, true);
     lock_take(s, leader, LEASE, TTL_S, "lock");
-    sim_host_kill(scenario_run_host(s, leader));
-    const struct node *node =
-        sim_host_node(scenario_run_host(s, scenario_run_leader_but(s, leader)));
-    for (int i = 0; i < 1000000 && !scenario_run_has_failed(s); i++) {
+    sim_host_kill(scenario_host(s, leader));
+    const struct node *node = sim_host_node(scenario_host(s, scenario_leader_except(s, leader)));
+    for (int i = 0; i < 1000000 && !scenario_has_failed(s); i++) {
         if (node_lease_clock_state(node) == LEASE_CLOCK_RUNNING && !node_lease_find(node, LEASE))
             break;
-        scenario_run_run_us(s, 100);
+        scenario_advance_us(s, 100);
     }
-    scenario_run_expect(s, node_counters(node).leases_expired < ROUNDS * ROUND / 2,
-                        "root's lease waits for those of the guest");
-    scenario_run_heal(s);
+    scenario_expect(s, node_counters(node).leases_expired < ROUNDS * ROUND / 2,
+                    "root's lease expired only after the guest's");
+    scenario_heal(s);
 }
 
 const struct scenario scenarios_of_leases[] = {
     { "lease-slow-load", "leases are renewed, and do not age, while a leader loads them",
-      play_slow_load, 0 },
-    { "lease-slow-renewal", "a lease does not expire while its renewal waits", play_slow_renewal,
+      test_slow_load, 0 },
+    { "lease-slow-renewal", "a lease does not expire while its renewal waits", test_slow_renewal,
       0 },
     { "lease-slow-apply", "leases are renewed while apply lags, unless they are revoked",
-      play_slow_apply, 0 },
-    { "lease-mass-expiry", "one user's expired leases do not delay another's", play_mass_expiry,
+      test_slow_apply, 0 },
+    { "lease-mass-expiry", "one user's expired leases do not delay another's", test_mass_expiry,
       0 },
     { 0 },
 };

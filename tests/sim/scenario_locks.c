@@ -1,4 +1,4 @@
-/* Locks while members die and are cut off. */
+/* Locks during crashes and partitions. */
 #include "lease.pb-c.h"
 #include "operations.pb-c.h"
 #include "tests/sim/lockers.h"
@@ -9,43 +9,44 @@ static void on_closed(void *owner)
     *(bool *)owner = true;
 }
 
-/* etcd 11457: a client went on under a lock whose lease had ended, and nothing told its writes from
- * those of the next owner. The answer contains what does: the key and the revision. Here each owner
- * has the oldest key at the revision in its answer, whichever member leads. */
-static void play_11457(struct scenario_run *s)
+/* etcd 11457: a client kept working under a lock whose lease had expired, and nothing distinguished
+ * its writes from the next owner's. The response contains a fencing token: the key and the
+ * revision. Each owner must have the oldest key at that revision, whichever member leads. */
+static void test_11457(struct scenario_run *s)
 {
     enum { LOCKERS = 5, ROUNDS = 4, LEAST = 2 };
-    scenario_run_start(s);
+    scenario_start(s);
     struct lockers *lockers = lockers_open(s->sim, LOCKERS);
-    for (int round = 0; round < ROUNDS && !scenario_run_has_failed(s); round++) {
-        scenario_run_run(s, 500 + prng_below(&s->chance, 2000));
-        uint32_t node = round % 2 ? scenario_run_leader(s) : (uint32_t)prng_below(&s->chance, 3);
-        if (scenario_run_has_failed(s))
+    for (int round = 0; round < ROUNDS && !scenario_has_failed(s); round++) {
+        scenario_advance(s, 500 + prng_below(&s->rng, 2000));
+        uint32_t node = round % 2 ? scenario_leader(s) : (uint32_t)prng_below(&s->rng, 3);
+        if (scenario_has_failed(s))
             return;
-        if (prng_below(&s->chance, 2))
-            sim_host_kill(scenario_run_host(s, node));
+        if (prng_below(&s->rng, 2))
+            sim_host_kill(scenario_host(s, node));
         else
-            scenario_run_isolate(s, node);
-        scenario_run_run(s, 1000 + prng_below(&s->chance, 3000));
-        scenario_run_heal(s);
+            scenario_isolate(s, node);
+        scenario_advance(s, 1000 + prng_below(&s->rng, 3000));
+        scenario_heal(s);
     }
-    /* A client whose answer was lost keeps its place in the queue for as long as its lease
-     * lives. */
-    for (int i = 0; i < 200 && !scenario_run_has_failed(s) && lockers_least(lockers) < LEAST; i++)
-        scenario_run_run(s, 1000);
-    scenario_run_expect(s, lockers_least(lockers) >= LEAST, "somebody does not get the lock");
+    /* A client whose response was lost keeps its place in the queue until its lease expires. */
+    for (int i = 0; i < 200 && !scenario_has_failed(s) && lockers_min_acquisitions(lockers) < LEAST;
+         i++)
+        scenario_advance(s, 1000);
+    scenario_expect(s, lockers_min_acquisitions(lockers) >= LEAST,
+                    "a client was starved of the lock");
     bool is_closed = false;
-    if (scenario_run_has_failed(s))
+    if (scenario_has_failed(s))
         return;
     lockers_close(lockers, on_closed, &is_closed);
     while (!is_closed)
-        scenario_run_run(s, 10);
+        scenario_advance(s, 10);
 }
 
-/* Makes a change of another cluster: it puts the key, with this lease. */
+/* Replays a put with this lease, as a migration from another cluster would. */
 static void copy_put(struct scenario_run *s, const char *key, int64_t lease)
 {
-    uint32_t leader = scenario_run_leader(s);
+    uint32_t leader = scenario_leader(s);
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
@@ -58,43 +59,45 @@ static void copy_put(struct scenario_run *s, const char *key, int64_t lease)
     op.request_put = &put;
     txn.success = (Etcdserverpb__RequestOp *[]){ &op };
     txn.n_success = 1;
-    change.revision = scenario_run_get(s, leader, key).revision + 1;
+    change.revision = scenario_get(s, leader, key).revision + 1;
     change.txn = &txn;
     request.changes = (Holdfastpb__Replay *[]){ &change };
     request.n_changes = 1;
-    struct scenario_run_op *done =
-        scenario_run_begin(s, leader, "/holdfastpb.Operations/Replay", &request.base);
-    scenario_run_expect(s, scenario_run_end(s, done)->is_ok, "the copy: %s", done->answer.text);
+    struct scenario_op *done =
+        scenario_begin(s, leader, "/holdfastpb.Operations/Replay", &request.base);
+    scenario_expect(s, scenario_await(s, done)->is_ok, "the replay failed: %s",
+                    done->response.text);
 }
 
-/* `holdfastctl migrate` was killed. The copy must not lose keys that the other cluster still has.
- * Once clients write here, leases end as always. */
-static void play_copy(struct scenario_run *s)
+/* `holdfastctl migrate` was killed. The copy must not lose keys that the source cluster still has.
+ * Once clients write to it, leases expire normally. */
+static void test_copy(struct scenario_run *s)
 {
     enum { LEASE = 7, TTL_S = 3, PAUSE_MS = 60 * 1000 };
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     grant.id = LEASE;
     grant.ttl = TTL_S;
-    scenario_run_start(s);
-    scenario_run_end(s, scenario_run_begin(s, scenario_run_leader(s),
-                                           "/etcdserverpb.Lease/LeaseGrant", &grant.base));
+    scenario_start(s);
+    scenario_await(
+        s, scenario_begin(s, scenario_leader(s), "/etcdserverpb.Lease/LeaseGrant", &grant.base));
     copy_put(s, "leased", LEASE);
-    scenario_run_run(s, PAUSE_MS);
-    scenario_run_expect(s, scenario_run_get(s, scenario_run_leader(s), "leased").count == 1,
-                        "the copy lost a key");
-    sim_host_kill(scenario_run_host(s, scenario_run_leader(s)));
-    scenario_run_run(s, PAUSE_MS);
-    scenario_run_expect(s, scenario_run_get(s, scenario_run_leader(s), "leased").count == 1,
-                        "the copy lost a key under another leader");
-    scenario_run_put(s, scenario_run_leader(s), "other", "x");
-    scenario_run_run(s, PAUSE_MS);
-    scenario_run_expect(s, scenario_run_get(s, scenario_run_leader(s), "leased").count == 0,
-                        "the lease does not end");
-    scenario_run_heal(s);
+    scenario_advance(s, PAUSE_MS);
+    scenario_expect(s, scenario_get(s, scenario_leader(s), "leased").count == 1,
+                    "the copy lost a key");
+    sim_host_kill(scenario_host(s, scenario_leader(s)));
+    scenario_advance(s, PAUSE_MS);
+    scenario_expect(s, scenario_get(s, scenario_leader(s), "leased").count == 1,
+                    "the copy lost a key under another leader");
+    scenario_put(s, scenario_leader(s), "other", "x");
+    scenario_advance(s, PAUSE_MS);
+    scenario_expect(s, scenario_get(s, scenario_leader(s), "leased").count == 0,
+                    "the lease did not expire");
+    scenario_heal(s);
 }
 
 const struct scenario scenarios_of_locks[] = {
-    { "etcd-11457", "who is told that it has a lock has it, by a growing revision", play_11457, 0 },
-    { "copy", "the leases of a copied cluster wait for a copier that pauses", play_copy, 0 },
+    { "etcd-11457", "a client that is granted a lock holds it at the revision of the response",
+      test_11457, 0 },
+    { "copy", "leases do not expire while a migration is interrupted", test_copy, 0 },
     { 0 },
 };

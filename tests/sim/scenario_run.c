@@ -14,11 +14,11 @@
 
 enum {
     STEP_US = 1000,
-    PATIENCE_MS = 30000, /* of virtual time, to wait for an expected event */
+    TIMEOUT_MS = 30000, /* virtual time to wait for an expected event */
     START_APART_US = 200000,
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void scenario_run_open(struct scenario_run *s, const struct scenario_run_options *options)
 {
@@ -36,15 +36,15 @@ void scenario_run_open(struct scenario_run *s, const struct scenario_run_options
         .is_logged = options->is_logged,
         .is_plain = options->is_plain,
         .scratch = ".",
-        .heartbeat_ms = SCENE_HEARTBEAT_MS,
-        .election_ms = SCENE_ELECTION_MS,
+        .heartbeat_ms = SCENARIO_HEARTBEAT_MS,
+        .election_ms = SCENARIO_ELECTION_MS,
     });
-    s->chance = sim_chance(s->sim, SIM_CHANCE_PLAN, 0, 0);
+    s->rng = sim_rng(s->sim, SIM_RNG_PLAN, 0, 0);
 }
 
 void scenario_run_enter(struct scenario_run *s, struct sim *sim)
 {
-    *s = (struct scenario_run){ .sim = sim, .chance = sim_chance(sim, SIM_CHANCE_REGION, 0, 0) };
+    *s = (struct scenario_run){ .sim = sim, .rng = sim_rng(sim, SIM_RNG_REGION, 0, 0) };
     list_init(&s->ops);
 }
 
@@ -66,25 +66,25 @@ static uint32_t daemon_count(const struct scenario_run *s)
 static bool has_ended(struct scenario_run *s)
 {
     for (uint32_t i = 0; i < daemon_count(s); i++) {
-        if (scenario_run_host(s, i)->proc)
+        if (scenario_host(s, i)->proc)
             return false;
     }
     return true;
 }
 
-static void wait_until(struct scenario_run *s, bool (*is_so)(struct scenario_run *s),
+static void wait_until(struct scenario_run *s, bool (*condition)(struct scenario_run *s),
                        const char *what);
 
 static void calls_end(struct scenario_run *s)
 {
     struct list *node;
     for (size_t i = 0; i < SIM_DAEMONS_MAX; i++) {
-        if (s->clients[i] && !scenario_run_has_failed(s))
+        if (s->clients[i] && !scenario_has_failed(s))
             sim_client_close(s->clients[i], on_client_closed, s);
     }
-    wait_until(s, clients_are_closed, "clients do not close");
-    while (!scenario_run_has_failed(s) && (node = list_pop_front(&s->ops)) != NULL) {
-        struct scenario_run_op *op = LIST_ENTRY(node, struct scenario_run_op, link);
+    wait_until(s, clients_are_closed, "the clients did not close");
+    while (!scenario_has_failed(s) && (node = list_pop_front(&s->ops)) != NULL) {
+        struct scenario_op *op = LIST_ENTRY(node, struct scenario_op, link);
         sim_call_done(&op->call);
         free(op);
     }
@@ -99,10 +99,10 @@ bool scenario_run_close(struct scenario_run *s)
 {
     calls_end(s);
     s->sim->is_ending = true;
-    for (uint32_t i = 0; i < daemon_count(s) && !scenario_run_has_failed(s); i++)
-        sim_host_terminate(scenario_run_host(s, i));
-    wait_until(s, has_ended, "SIGTERM does not end all members");
-    bool is_good = !scenario_run_has_failed(s);
+    for (uint32_t i = 0; i < daemon_count(s) && !scenario_has_failed(s); i++)
+        sim_host_terminate(scenario_host(s, i));
+    wait_until(s, has_ended, "not all members exited after SIGTERM");
+    bool is_good = !scenario_has_failed(s);
     if (is_good)
         sim_free(s->sim);
     run_scratch_remove(getpid());
@@ -111,34 +111,34 @@ bool scenario_run_close(struct scenario_run *s)
 
 /* ---- time ---- */
 
-bool scenario_run_has_failed(const struct scenario_run *s)
+bool scenario_has_failed(const struct scenario_run *s)
 {
     return s->sim->has_failed;
 }
 
-void scenario_run_run_us(struct scenario_run *s, uint64_t for_us)
+void scenario_advance_us(struct scenario_run *s, uint64_t for_us)
 {
     sim_run_until(s->sim, s->sim->now_us + for_us);
 }
 
-void scenario_run_run(struct scenario_run *s, uint64_t for_ms)
+void scenario_advance(struct scenario_run *s, uint64_t for_ms)
 {
-    scenario_run_run_us(s, for_ms * 1000);
+    scenario_advance_us(s, for_ms * 1000);
 }
 
-static void wait_until(struct scenario_run *s, bool (*is_so)(struct scenario_run *s),
+static void wait_until(struct scenario_run *s, bool (*condition)(struct scenario_run *s),
                        const char *what)
 {
-    for (uint64_t ms = 0; !scenario_run_has_failed(s) && !is_so(s); ms++) {
-        if (ms == PATIENCE_MS)
-            sim_fail(s->sim, "%s, %d s long", what, PATIENCE_MS / 1000);
-        scenario_run_run_us(s, STEP_US);
+    for (uint64_t ms = 0; !scenario_has_failed(s) && !condition(s); ms++) {
+        if (ms == TIMEOUT_MS)
+            sim_fail(s->sim, "%s within %d s", what, TIMEOUT_MS / 1000);
+        scenario_advance_us(s, STEP_US);
     }
 }
 
-bool scenario_run_expect(struct scenario_run *s, bool holds, const char *format, ...)
+bool scenario_expect(struct scenario_run *s, bool holds, const char *format, ...)
 {
-    if (holds || scenario_run_has_failed(s))
+    if (holds || scenario_has_failed(s))
         return holds;
     char text[256];
     va_list args;
@@ -151,7 +151,7 @@ bool scenario_run_expect(struct scenario_run *s, bool holds, const char *format,
 
 /* ---- the cluster ---- */
 
-struct sim_host *scenario_run_host(struct scenario_run *s, uint32_t node)
+struct sim_host *scenario_host(struct scenario_run *s, uint32_t node)
 {
     const struct sim_options *o = &s->sim->options;
     ASSERT(node < daemon_count(s));
@@ -160,7 +160,7 @@ struct sim_host *scenario_run_host(struct scenario_run *s, uint32_t node)
 
 static bool node_serves(struct scenario_run *s, uint32_t i)
 {
-    const struct node_window *node = sim_host_window(scenario_run_host(s, i));
+    const struct node_window *node = sim_host_window(scenario_host(s, i));
     return node && node->is_serving && node->status.leader != 0;
 }
 
@@ -173,44 +173,44 @@ static bool all_serve(struct scenario_run *s)
     return true;
 }
 
-void scenario_run_start(struct scenario_run *s)
+void scenario_start(struct scenario_run *s)
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++)
-        sim_host_start_later(scenario_run_host(s, i), prng_below(&s->chance, START_APART_US));
-    wait_until(s, all_serve, "the members have no leader");
+        sim_host_start_later(scenario_host(s, i), prng_below(&s->rng, START_APART_US));
+    wait_until(s, all_serve, "no leader was elected");
 }
 
-/* Also starts the nodes that have ended in the meantime. */
+/* Also restarts any nodes that have exited in the meantime. */
 static bool has_converged(struct scenario_run *s)
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        if (!scenario_run_host(s, i)->proc && !event_is_set(&scenario_run_host(s, i)->restart))
-            scenario_run_start_node(s, i);
+        if (!scenario_host(s, i)->proc && !event_is_set(&scenario_host(s, i)->restart))
+            scenario_start_node(s, i);
     }
     return sim_check_has_converged(s->sim);
 }
 
-void scenario_run_heal(struct scenario_run *s)
+void scenario_heal(struct scenario_run *s)
 {
-    if (scenario_run_has_failed(s))
+    if (scenario_has_failed(s))
         return;
-    scenario_run_join(s);
+    scenario_unblock_all(s);
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        struct sim_host *h = scenario_run_host(s, i);
+        struct sim_host *h = scenario_host(s, i);
         h->disk_faults.stalled_until_us = 0;
         sim_host_resume(h);
-        sim_host_spare(h);
+        sim_host_cancel_kill(h);
     }
-    wait_until(s, has_converged, "the members do not become equal");
+    wait_until(s, has_converged, "the members did not converge");
 }
 
-/* SCENE_NOBODY: no node is followed by a majority. */
+/* Returns the leader that a majority follows, or SCENARIO_NO_NODE. */
 static uint32_t leader_now(struct scenario_run *s)
 {
-    uint32_t leader = SCENE_NOBODY;
+    uint32_t leader = SCENARIO_NO_NODE;
     uint64_t term = 0;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        const struct node_window *node = sim_host_window(scenario_run_host(s, i));
+        const struct node_window *node = sim_host_window(scenario_host(s, i));
         if (node && node->status.role == RAFT_LEADER && node->status.term > term) {
             leader = i;
             term = node->status.term;
@@ -218,94 +218,94 @@ static uint32_t leader_now(struct scenario_run *s)
     }
     uint32_t followers = 0;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        const struct node_window *node = sim_host_window(scenario_run_host(s, i));
+        const struct node_window *node = sim_host_window(scenario_host(s, i));
         followers += node && node->status.term == term && node->status.leader != 0;
     }
-    return 2 * followers > s->sim->options.node_count ? leader : SCENE_NOBODY;
+    return 2 * followers > s->sim->options.node_count ? leader : SCENARIO_NO_NODE;
 }
 
-uint32_t scenario_run_leader_but(struct scenario_run *s, uint32_t but)
+uint32_t scenario_leader_except(struct scenario_run *s, uint32_t but)
 {
-    for (uint64_t ms = 0; !scenario_run_has_failed(s); ms++) {
+    for (uint64_t ms = 0; !scenario_has_failed(s); ms++) {
         uint32_t leader = leader_now(s);
-        if (leader != SCENE_NOBODY && leader != but)
+        if (leader != SCENARIO_NO_NODE && leader != but)
             return leader;
-        if (ms == PATIENCE_MS)
-            sim_fail(s->sim, "no leader, %d s long", PATIENCE_MS / 1000);
-        scenario_run_run_us(s, STEP_US);
+        if (ms == TIMEOUT_MS)
+            sim_fail(s->sim, "no leader within %d s", TIMEOUT_MS / 1000);
+        scenario_advance_us(s, STEP_US);
     }
     return 0;
 }
 
-uint32_t scenario_run_leader(struct scenario_run *s)
+uint32_t scenario_leader(struct scenario_run *s)
 {
-    return scenario_run_leader_but(s, SCENE_NOBODY);
+    return scenario_leader_except(s, SCENARIO_NO_NODE);
 }
 
-uint32_t scenario_run_other(struct scenario_run *s, uint32_t a, uint32_t b)
+uint32_t scenario_other(struct scenario_run *s, uint32_t a, uint32_t b)
 {
     uint32_t n = s->sim->options.node_count;
-    uint32_t i = (uint32_t)prng_below(&s->chance, n);
+    uint32_t i = (uint32_t)prng_below(&s->rng, n);
     while (i == a || i == b)
         i = (i + 1) % n;
     return i;
 }
 
-uint64_t scenario_run_term(struct scenario_run *s)
+uint64_t scenario_term(struct scenario_run *s)
 {
     uint64_t term = 0;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        const struct node_window *node = sim_host_window(scenario_run_host(s, i));
+        const struct node_window *node = sim_host_window(scenario_host(s, i));
         if (node && node->status.term > term)
             term = node->status.term;
     }
     return term;
 }
 
-void scenario_run_wait_serving(struct scenario_run *s, uint32_t node)
+void scenario_wait_serving(struct scenario_run *s, uint32_t node)
 {
-    for (uint64_t ms = 0; !scenario_run_has_failed(s) && !node_serves(s, node); ms++) {
-        if (ms == PATIENCE_MS)
-            sim_fail(s->sim, "%s does not serve, %d s long", scenario_run_host(s, node)->name,
-                     PATIENCE_MS / 1000);
-        scenario_run_run_us(s, STEP_US);
+    for (uint64_t ms = 0; !scenario_has_failed(s) && !node_serves(s, node); ms++) {
+        if (ms == TIMEOUT_MS)
+            sim_fail(s->sim, "%s did not start serving within %d s", scenario_host(s, node)->name,
+                     TIMEOUT_MS / 1000);
+        scenario_advance_us(s, STEP_US);
     }
 }
 
-void scenario_run_wait_exit(struct scenario_run *s, uint32_t node, enum exit_code code)
+void scenario_wait_exit(struct scenario_run *s, uint32_t node, enum exit_code code)
 {
-    struct sim_host *h = scenario_run_host(s, node);
-    h->excused_code = code;
-    for (uint64_t ms = 0; !scenario_run_has_failed(s) && (h->proc || h->exit_code != code); ms++) {
-        if (ms == PATIENCE_MS)
-            sim_fail(s->sim, "%s does not end with code %d, %d s long", h->name, (int)code,
-                     PATIENCE_MS / 1000);
-        scenario_run_run_us(s, STEP_US);
+    struct sim_host *h = scenario_host(s, node);
+    h->expected_exit_code = code;
+    for (uint64_t ms = 0; !scenario_has_failed(s) && (h->proc || h->exit_code != code); ms++) {
+        if (ms == TIMEOUT_MS)
+            sim_fail(s->sim, "%s did not exit with code %d within %d s", h->name, (int)code,
+                     TIMEOUT_MS / 1000);
+        scenario_advance_us(s, STEP_US);
     }
 }
 
-void scenario_run_wait_caught_up(struct scenario_run *s, uint32_t i)
+void scenario_wait_caught_up(struct scenario_run *s, uint32_t i)
 {
-    for (uint64_t ms = 0; !scenario_run_has_failed(s); ms++) {
-        const struct node_window *node = sim_host_window(scenario_run_host(s, i));
+    for (uint64_t ms = 0; !scenario_has_failed(s); ms++) {
+        const struct node_window *node = sim_host_window(scenario_host(s, i));
         if (node && node->state->applied.index == sim_check_applied(s->sim))
             return;
-        if (ms == PATIENCE_MS)
-            sim_fail(s->sim, "%s does not catch up, %d s long", scenario_run_host(s, i)->name,
-                     PATIENCE_MS / 1000);
-        scenario_run_run_us(s, STEP_US);
+        if (ms == TIMEOUT_MS)
+            sim_fail(s->sim, "%s did not catch up within %d s", scenario_host(s, i)->name,
+                     TIMEOUT_MS / 1000);
+        scenario_advance_us(s, STEP_US);
     }
 }
 
-uint64_t scenario_run_snapshots_received(struct scenario_run *s, uint32_t node)
+uint64_t scenario_snapshots_received(struct scenario_run *s, uint32_t node)
 {
-    const struct node *n = sim_host_node(scenario_run_host(s, node));
+    const struct node *n = sim_host_node(scenario_host(s, node));
     return n ? node_counters(n).snapshots_received : 0;
 }
 
 /* ---- faults ---- */
 
-void scenario_run_block(struct scenario_run *s, uint32_t from, uint32_t to)
+void scenario_block(struct scenario_run *s, uint32_t from, uint32_t to)
 {
     uint64_t bit = (uint64_t)1 << to;
     if (from == to || (s->blocked[from] & bit))
@@ -316,15 +316,15 @@ void scenario_run_block(struct scenario_run *s, uint32_t from, uint32_t to)
                    s->sim->hosts[to].name);
 }
 
-void scenario_run_isolate(struct scenario_run *s, uint32_t node)
+void scenario_isolate(struct scenario_run *s, uint32_t node)
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        scenario_run_block(s, node, i);
-        scenario_run_block(s, i, node);
+        scenario_block(s, node, i);
+        scenario_block(s, i, node);
     }
 }
 
-void scenario_run_join(struct scenario_run *s)
+void scenario_unblock_all(struct scenario_run *s)
 {
     for (uint32_t from = 0; from < s->sim->host_count; from++) {
         for (uint32_t to = 0; to < s->sim->host_count; to++) {
@@ -333,49 +333,49 @@ void scenario_run_join(struct scenario_run *s)
         }
         s->blocked[from] = 0;
     }
-    sim_trace_line(s->sim, "all links work");
+    sim_trace_line(s->sim, "all links are restored");
 }
 
-void scenario_run_start_node(struct scenario_run *s, uint32_t node)
+void scenario_start_node(struct scenario_run *s, uint32_t node)
 {
-    if (scenario_run_has_failed(s))
+    if (scenario_has_failed(s))
         return;
-    sim_host_give_power(scenario_run_host(s, node));
-    sim_host_start_later(scenario_run_host(s, node), 1000);
+    sim_host_power_on(scenario_host(s, node));
+    sim_host_start_later(scenario_host(s, node), 1000);
 }
 
-void scenario_run_stall_disk(struct scenario_run *s, uint32_t node, uint64_t for_ms)
+void scenario_stall_disk(struct scenario_run *s, uint32_t node, uint64_t for_ms)
 {
-    sim_trace_line(s->sim, "the disk of %s stalls", scenario_run_host(s, node)->name);
-    scenario_run_host(s, node)->disk_faults.stalled_until_us = s->sim->now_us + for_ms * 1000;
+    sim_trace_line(s->sim, "the disk of %s stalls", scenario_host(s, node)->name);
+    scenario_host(s, node)->disk_faults.stalled_until_us = s->sim->now_us + for_ms * 1000;
 }
 
-/* ---- many clients ---- */
+/* ---- concurrent workload ---- */
 
 static void load_begin(struct scenario_run *s, struct workload_options o)
 {
-    if (scenario_run_has_failed(s))
+    if (scenario_has_failed(s))
         return;
     struct io_addr addrs[SIM_NODES_MAX];
     for (uint32_t i = 0; i < s->sim->options.node_count; i++)
-        addrs[i] = scenario_run_host(s, i)->client_addr;
+        addrs[i] = scenario_host(s, i)->client_addr;
     o.io = sim_host_io(&s->sim->hosts[s->sim->options.node_count]);
     o.endpoints = addrs;
     o.endpoint_count = s->sim->options.node_count;
-    o.seed = prng_next(&s->chance);
+    o.seed = prng_next(&s->rng);
     s->workload = workload_open(&o);
     ASSERT(s->workload);
     workload_start(s->workload);
 }
 
-void scenario_run_load(struct scenario_run *s)
+void scenario_load(struct scenario_run *s)
 {
-    load_begin(s, workload_options_usual());
+    load_begin(s, workload_options_default());
 }
 
-void scenario_run_load_uncompacted(struct scenario_run *s)
+void scenario_load_uncompacted(struct scenario_run *s)
 {
-    struct workload_options o = workload_options_usual();
+    struct workload_options o = workload_options_default();
     o.weights[WORKLOAD_COMPACT] = 0;
     load_begin(s, o);
 }
@@ -395,24 +395,24 @@ static bool load_is_closed(struct scenario_run *s)
     return !s->workload;
 }
 
-void scenario_run_load_end(struct scenario_run *s)
+void scenario_load_end(struct scenario_run *s)
 {
-    if (scenario_run_has_failed(s))
+    if (scenario_has_failed(s))
         return;
     workload_stop(s->workload);
-    wait_until(s, load_is_over, "clients' requests do not end");
-    if (scenario_run_has_failed(s))
+    wait_until(s, load_is_over, "client requests did not complete");
+    if (scenario_has_failed(s))
         return;
     struct check_report report;
     enum check_verdict verdict = check_revision(workload_history(s->workload), 1, &report);
-    scenario_run_expect(s, verdict == CHECK_VALID, "the history is not valid: %s: %s",
-                        report.rule ? report.rule : "?", report.text);
+    scenario_expect(s, verdict == CHECK_VALID, "invalid history: %s: %s",
+                    report.rule ? report.rule : "?", report.text);
     const struct workload_counters *counters = workload_counters(s->workload);
-    scenario_run_expect(s, counters->malformed == 0, "%" PRIu64 " malformed answers",
-                        counters->malformed);
-    scenario_run_expect(s, counters->ok > 0, "no operation went well");
-    if (scenario_run_has_failed(s))
+    scenario_expect(s, counters->malformed == 0, "%" PRIu64 " malformed responses",
+                    counters->malformed);
+    scenario_expect(s, counters->ok > 0, "no operation succeeded");
+    if (scenario_has_failed(s))
         return;
     workload_close(s->workload, on_load_closed, s);
-    wait_until(s, load_is_closed, "clients do not close");
+    wait_until(s, load_is_closed, "the clients did not close");
 }

@@ -1,4 +1,5 @@
-/* Spare members that take the place of lost ones (--replace-after), and when they must not. */
+/* Automatic replacement of failed members by spares (--replace-after), and when it must not
+ * happen. */
 #include "server/cluster/change.h"
 #include "server/cluster/spare.h"
 #include "server/members/membership_change.h"
@@ -7,31 +8,31 @@
 
 enum { REPLACE_AFTER_MS = 10000, OFFER_MS = 1000, LONG_MS = 4 * REPLACE_AFTER_MS };
 
-/* A spare is offered, but never started. So a replacement that has begun does not end. */
+/* A spare that is offered but never started, so a replacement never completes. */
 struct offered {
     uint64_t id;
     const char *zone;
     const char *url;
 };
 
-static const struct offered nobody[] = { { 0 } };
+static const struct offered no_spares[] = { { 0 } };
 
 static void start(struct scenario_run *s, const char *const zones[])
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        struct options *flags = &scenario_run_host(s, i)->flags;
+        struct options *flags = &scenario_host(s, i)->flags;
         flags->replace_after_ms = REPLACE_AFTER_MS;
         flags->zone = zones[i];
     }
-    scenario_run_start(s);
+    scenario_start(s);
 }
 
-/* Calls the leader's node, in its process. */
+/* Calls a function on the leader's node, in the context of its process. */
 static void with_leader(struct scenario_run *s, void (*run)(struct node *node, const void *what),
                         const void *what)
 {
-    struct sim_host *h = scenario_run_host(s, scenario_run_leader(s));
-    if (scenario_run_has_failed(s))
+    struct sim_host *h = scenario_host(s, scenario_leader(s));
+    if (scenario_has_failed(s))
         return;
     struct sim_proc *before = sim_proc_enter(h->proc);
     run(sim_host_node(h), what);
@@ -51,29 +52,30 @@ static void offer(struct node *node, const void *what)
     }
 }
 
-/* Who takes the place of the member on that host; 0: nobody. */
+/* Returns the ID of the member that replaces the one on host `lost`, or 0. */
 static uint64_t successor_of(struct scenario_run *s, uint32_t lost)
 {
-    const struct sim_host *h = scenario_run_host(s, scenario_run_leader(s));
-    if (scenario_run_has_failed(s))
+    const struct sim_host *h = scenario_host(s, scenario_leader(s));
+    if (scenario_has_failed(s))
         return 0;
     const struct membership *m = node_membership(sim_host_node(h));
     for (uint32_t i = 0; i < m->member_count; i++)
-        if (m->members[i].replaces == scenario_run_host(s, lost)->member_id)
+        if (m->members[i].replaces == scenario_host(s, lost)->member_id)
             return m->members[i].id;
     return 0;
 }
 
 static void run_with(struct scenario_run *s, const struct offered *spares, uint64_t for_ms)
 {
-    for (uint64_t ms = 0; ms < for_ms && !scenario_run_has_failed(s); ms += OFFER_MS) {
+    for (uint64_t ms = 0; ms < for_ms && !scenario_has_failed(s); ms += OFFER_MS) {
         with_leader(s, offer, spares);
-        scenario_run_run(s, OFFER_MS);
+        scenario_advance(s, OFFER_MS);
     }
 }
 
-/* Five members in three zones survive the loss of any zone, and have to do so afterwards. */
-static void play_zones(struct scenario_run *s)
+/* Five members in three zones tolerate the loss of any zone, and must still do so after a
+ * replacement. */
+static void test_zones(struct scenario_run *s)
 {
     static const char *const zones[] = { "a", "a", "b", "b", "c" };
     static const struct offered in_a[] = { { 7, "a", "http://10.0.0.201:1" }, { 0 } };
@@ -81,18 +83,18 @@ static void play_zones(struct scenario_run *s)
                                               { 9, "c", "http://10.0.0.202:1" },
                                               { 0 } };
     start(s, zones);
-    sim_host_kill(scenario_run_host(s, 4));
+    sim_host_kill(scenario_host(s, 4));
     run_with(s, in_a, LONG_MS);
-    scenario_run_expect(s, successor_of(s, 4) == 0,
-                        "a spare fills a zone that may not be lost any more");
+    scenario_expect(s, successor_of(s, 4) == 0,
+                    "a spare was added to a zone whose loss would then break the quorum");
     run_with(s, in_both, REPLACE_AFTER_MS);
-    scenario_run_expect(s, successor_of(s, 4) == 9, "no spare takes the lost member's place");
-    sim_host_kill(scenario_run_host(s, 0));
+    scenario_expect(s, successor_of(s, 4) == 9, "no spare replaced the failed member");
+    sim_host_kill(scenario_host(s, 0));
     run_with(s, in_a, LONG_MS);
-    scenario_run_expect(s, successor_of(s, 0) == 0, "two members are replaced at a time");
+    scenario_expect(s, successor_of(s, 0) == 0, "two members were replaced concurrently");
 }
 
-static void change_ask(struct node *node, const void *request)
+static void change_submit(struct node *node, const void *request)
 {
     node_change_members(node, (struct member_change_request *)(uintptr_t)request);
 }
@@ -104,72 +106,73 @@ static void on_set(struct member_change_request *request, enum etcd_error error)
 
 enum { HAND_OVER_MS = 2000 };
 
-/* Tries again, as a new leader refuses at first. */
+/* Sets maintenance mode, with retries because a new leader rejects changes at first. */
 static void maintenance(struct scenario_run *s, uint32_t node, bool is_on)
 {
     struct member_change change = { .type = MEMBER_SET_MAINTENANCE,
-                                    .id = scenario_run_host(s, node)->member_id,
+                                    .id = scenario_host(s, node)->member_id,
                                     .is_in_maintenance = is_on };
     struct member_change_request request = { .changes = &change, .change_count = 1 };
-    for (int i = 0; request.changes && !scenario_run_has_failed(s); i++) {
-        scenario_run_expect(s, i < 10, "maintenance cannot be set");
+    for (int i = 0; request.changes && !scenario_has_failed(s); i++) {
+        scenario_expect(s, i < 10, "could not set maintenance mode");
         request =
             (struct member_change_request){ .changes = &change, .change_count = 1, .done = on_set };
-        with_leader(s, change_ask, &request);
-        scenario_run_run(s, HAND_OVER_MS);
+        with_leader(s, change_submit, &request);
+        scenario_advance(s, HAND_OVER_MS);
         if (request.changes)
-            scenario_run_run(s, 10ull * SCENE_ELECTION_MS);
+            scenario_advance(s, 10ull * SCENARIO_ELECTION_MS);
     }
 }
 
-static void play_leader_in_maintenance(struct scenario_run *s)
+static void test_leader_in_maintenance(struct scenario_run *s)
 {
-    scenario_run_start(s);
-    uint32_t leader = scenario_run_leader(s);
-    scenario_run_put(s, leader, "key", "value");
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    scenario_put(s, leader, "key", "value");
     maintenance(s, leader, true);
-    scenario_run_expect(s, scenario_run_leader(s) != leader, "a member in maintenance still leads");
+    scenario_expect(s, scenario_leader(s) != leader, "a member in maintenance still leads");
 }
 
-/* An operator who works on a member does not want another one in its place. */
-static void play_maintenance(struct scenario_run *s)
+/* A member that an operator has put into maintenance must not be replaced. */
+static void test_maintenance(struct scenario_run *s)
 {
     static const char *const zones[] = { "", "", "" };
     static const struct offered one[] = { { 7, "", "http://10.0.0.201:1" }, { 0 } };
     start(s, zones);
-    uint32_t lost = scenario_run_other(s, SCENE_NOBODY, SCENE_NOBODY);
+    uint32_t lost = scenario_other(s, SCENARIO_NO_NODE, SCENARIO_NO_NODE);
     maintenance(s, lost, true);
-    sim_host_kill(scenario_run_host(s, lost));
+    sim_host_kill(scenario_host(s, lost));
     run_with(s, one, LONG_MS);
-    scenario_run_expect(s, successor_of(s, lost) == 0, "a member in maintenance is replaced");
+    scenario_expect(s, successor_of(s, lost) == 0, "a member in maintenance was replaced");
     maintenance(s, lost, false);
     run_with(s, one, 2 * REPLACE_AFTER_MS);
-    scenario_run_expect(s, successor_of(s, lost) == 7, "no spare takes the lost member's place");
+    scenario_expect(s, successor_of(s, lost) == 7, "no spare replaced the failed member");
 }
 
-/* A member that is away for less than that keeps its place. */
-static void play_short_absence(struct scenario_run *s)
+/* A member that is down for less than --replace-after is not replaced. */
+static void test_short_absence(struct scenario_run *s)
 {
     static const char *const zones[] = { "", "", "" };
     static const struct offered one[] = { { 7, "", "http://10.0.0.201:1" }, { 0 } };
     start(s, zones);
     for (int i = 0; i < 5; i++) {
-        uint32_t away = scenario_run_other(s, SCENE_NOBODY, SCENE_NOBODY);
-        sim_host_kill(scenario_run_host(s, away));
+        uint32_t absent = scenario_other(s, SCENARIO_NO_NODE, SCENARIO_NO_NODE);
+        sim_host_kill(scenario_host(s, absent));
         run_with(s, one, REPLACE_AFTER_MS / 2);
-        scenario_run_expect(s, successor_of(s, away) == 0, "it is replaced too early");
-        scenario_run_start_node(s, away);
-        scenario_run_wait_serving(s, away);
-        run_with(s, nobody, 2 * OFFER_MS);
+        scenario_expect(s, successor_of(s, absent) == 0, "the member was replaced too early");
+        scenario_start_node(s, absent);
+        scenario_wait_serving(s, absent);
+        run_with(s, no_spares, 2 * OFFER_MS);
     }
 }
 
 const struct scenario scenarios_of_spares[] = {
-    { "spare-zones", "a spare is used where every zone may still be lost, one at a time",
-      play_zones, 5 },
-    { "spare-maintenance", "no spare replaces a member that somebody works on", play_maintenance,
-      0 },
-    { "leader-in-maintenance", "it hands leadership over at once", play_leader_in_maintenance, 0 },
-    { "spare-patience", "nor one that is away for a moment", play_short_absence, 0 },
+    { "spare-zones", "spares are used one at a time, and preserve zone fault tolerance", test_zones,
+      5 },
+    { "spare-maintenance", "no spare replaces a member in maintenance", test_maintenance, 0 },
+    { "leader-in-maintenance", "a leader in maintenance transfers leadership immediately",
+      test_leader_in_maintenance, 0 },
+    { "spare-short-absence", "no spare replaces a member that is only briefly down",
+      test_short_absence, 0 },
     { 0 },
 };

@@ -1,304 +1,302 @@
-/* Standbys that become a cluster: there is one, and it has everything. */
+/* Timelines and promotions: exactly one cluster results, and it has all the data. */
 #include "operations.pb-c.h"
 #include "server/node/inspect.h"
 #include "storage/disk/role.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
 
-enum { FIRST_TERM = 1000000, PATIENCE_MS = 60000 };
+enum { FIRST_TERM = 1000000, TIMEOUT_MS = 60000 };
 
-/* What a promotion leaves in the data directory. */
-static void role_give(struct scenario_run *s, uint32_t node, const struct role *role)
+/* Writes a role to the data directory, as a promotion would. */
+static void role_set(struct scenario_run *s, uint32_t node, const struct role *role)
 {
-    struct sim_host *h = scenario_run_host(s, node);
-    if (scenario_run_has_failed(s))
+    struct sim_host *h = scenario_host(s, node);
+    if (scenario_has_failed(s))
         return;
     struct sim_proc *before = sim_proc_enter(h->proc);
     int err = role_save(&h->proc->io, h->flags.data_dir, role);
     sim_proc_enter(before);
-    scenario_run_expect(s, err == 0, "%s cannot write its role", h->name);
+    scenario_expect(s, err == 0, "%s could not save its role", h->name);
     h->changes_role = true;
 }
 
 static bool is_member(struct scenario_run *s, uint32_t node, uint32_t members)
 {
-    const struct node_window *w = sim_host_window(scenario_run_host(s, node));
+    const struct node_window *w = sim_host_window(scenario_host(s, node));
     return w && w->membership->member_count == members &&
            membership_by_id(w->membership, w->member_id) != NULL && w->status.term >= FIRST_TERM;
 }
 
 static void wait_members(struct scenario_run *s, uint32_t count)
 {
-    for (uint32_t ms = 0; !scenario_run_has_failed(s); ms += 10) {
+    for (uint32_t ms = 0; !scenario_has_failed(s); ms += 10) {
         uint32_t members = 0;
         for (uint32_t i = 0; i < count; i++)
             members += is_member(s, i, count);
         if (members == count)
             return;
-        scenario_run_expect(s, ms < PATIENCE_MS, "%u of %u are members of the new cluster", members,
-                            count);
-        scenario_run_run(s, 10);
+        scenario_expect(s, ms < TIMEOUT_MS, "%u of %u are members of the new cluster", members,
+                        count);
+        scenario_advance(s, 10);
     }
 }
 
 static void wait_archived(struct scenario_run *s)
 {
-    for (uint32_t ms = 0; !scenario_run_has_failed(s) && !fake_repository_is_level(s->sim);
+    for (uint32_t ms = 0; !scenario_has_failed(s) && !fake_repository_is_caught_up(s->sim);
          ms += 100) {
-        scenario_run_expect(s, ms < PATIENCE_MS, "the archive stays behind");
-        scenario_run_run(s, 100);
+        scenario_expect(s, ms < TIMEOUT_MS, "the archive did not catch up");
+        scenario_advance(s, 100);
     }
 }
 
-/* The cluster is lost. Its data is that of three standbys: two of them are promoted at the same
- * time, each by itself, and the third is away, so that it finds out from the archive. */
-static void play_two_are_promoted(struct scenario_run *s)
+/* The cluster is lost, and its data is reused for three standbys. Two are promoted independently at
+ * the same time. The third is down, and learns of the promotion from the archive. */
+static void test_two_are_promoted(struct scenario_run *s)
 {
     const struct role initial_member = { .kind = ROLE_INITIAL_MEMBER,
                                          .first_term = FIRST_TERM,
                                          .raises = true };
     const struct role standby = { .kind = ROLE_STANDBY };
     fake_repository_heal(s->sim->fake_repository);
-    scenario_run_start(s);
-    int64_t before = scenario_run_put(s, scenario_run_leader(s), "key", "before");
+    scenario_start(s);
+    int64_t before = scenario_put(s, scenario_leader(s), "key", "before");
     wait_archived(s);
-    uint32_t late = (uint32_t)prng_below(&s->chance, 3);
+    uint32_t late = (uint32_t)prng_below(&s->rng, 3);
     for (uint32_t i = 0; i < 3; i++)
-        role_give(s, i, i == late ? &standby : &initial_member);
-    for (uint32_t i = 0; i < 3 && !scenario_run_has_failed(s); i++)
-        sim_host_kill(scenario_run_host(s, i));
-    scenario_run_run(s, 100);
+        role_set(s, i, i == late ? &standby : &initial_member);
+    for (uint32_t i = 0; i < 3 && !scenario_has_failed(s); i++)
+        sim_host_kill(scenario_host(s, i));
+    scenario_advance(s, 100);
     for (uint32_t i = 0; i < 3; i++)
-        if (i != late && !scenario_run_has_failed(s) && !scenario_run_host(s, i)->proc)
-            scenario_run_start_node(s, i);
-    scenario_run_run(s, prng_below(&s->chance, 5000));
-    if (!scenario_run_has_failed(s) && !scenario_run_host(s, late)->proc)
-        scenario_run_start_node(s, late);
+        if (i != late && !scenario_has_failed(s) && !scenario_host(s, i)->proc)
+            scenario_start_node(s, i);
+    scenario_advance(s, prng_below(&s->rng, 5000));
+    if (!scenario_has_failed(s) && !scenario_host(s, late)->proc)
+        scenario_start_node(s, late);
     wait_members(s, 3);
-    scenario_run_heal(s);
-    scenario_run_reconnect(s);
-    struct scenario_run_answer answer = scenario_run_get(s, late, "key");
-    scenario_run_expect(s, strcmp(answer.value, "before") == 0,
-                        "the new cluster lacks what was written");
-    scenario_run_expect(s, answer.revision > before + 999999999, "revisions may come twice");
-    scenario_run_put(s, late, "key", "after");
+    scenario_heal(s);
+    scenario_reconnect(s);
+    struct scenario_response response = scenario_get(s, late, "key");
+    scenario_expect(s, strcmp(response.value, "before") == 0, "the new cluster lost a write");
+    scenario_expect(s, response.revision > before + 999999999, "revisions could be reused");
+    scenario_put(s, late, "key", "after");
 }
 
-/* The leader has signed the record of a new timeline, and cannot store it. Then the reason for that
- * timeline goes away. */
-static void play_record_is_not_stored(struct scenario_run *s)
+/* The leader has signed a new timeline record, but cannot store it. Then the reason for the new
+ * timeline disappears. */
+static void test_record_is_not_stored(struct scenario_run *s)
 {
     struct fake_repository *fake_repository = s->sim->fake_repository;
     fake_repository_heal(fake_repository);
-    scenario_run_start(s);
-    scenario_run_put(s, scenario_run_leader(s), "key", "before");
+    scenario_start(s);
+    scenario_put(s, scenario_leader(s), "key", "before");
     wait_archived(s);
     size_t objects = fake_repository_objects(fake_repository);
     fake_repository_plant_segments(s->sim);
     size_t planted = fake_repository_objects(fake_repository) - objects;
     fake_repository_trap(fake_repository, FAKE_REPOSITORY_TAKEN, "/timeline");
-    scenario_run_put(s, scenario_run_leader(s), "key", "after");
-    for (uint32_t ms = 0;
-         !scenario_run_has_failed(s) && fake_repository_trapped(fake_repository) == 0; ms++) {
-        scenario_run_expect(s, ms < PATIENCE_MS, "no new timeline begins");
-        scenario_run_run(s, 1);
+    scenario_put(s, scenario_leader(s), "key", "after");
+    for (uint32_t ms = 0; !scenario_has_failed(s) && fake_repository_trapped(fake_repository) == 0;
+         ms++) {
+        scenario_expect(s, ms < TIMEOUT_MS, "no new timeline was started");
+        scenario_advance(s, 1);
     }
     for (size_t i = 0; i < planted; i++)
         fake_repository_remove(fake_repository,
                                fake_repository_name(fake_repository, "/log/", 0).text);
-    fake_repository_trap(fake_repository, FAKE_REPOSITORY_WELL, "");
+    fake_repository_trap(fake_repository, FAKE_REPOSITORY_HEALTHY, "");
     wait_archived(s);
-    scenario_run_expect(s, fake_repository_timelines(fake_repository) == 2,
-                        "the leader has returned to the old timeline");
+    scenario_expect(s, fake_repository_timelines(fake_repository) == 2,
+                    "the leader returned to the old timeline");
 }
 
-/* A member that may also become a standby goes on alone, and begins a new line in the archive. It
- * dies before its state says so. Then it must not take that line for another cluster's. */
-static void play_own_timeline(struct scenario_run *s)
+/* A member that may also become a standby is forced into a new cluster, and starts a new timeline.
+ * It dies before its state records that, and must not mistake the timeline for another
+ * cluster's. */
+static void test_own_timeline(struct scenario_run *s)
 {
     fake_repository_heal(s->sim->fake_repository);
-    scenario_run_start(s);
-    scenario_run_put(s, 0, "key", "before"); /* a client of another member could not reconnect */
+    scenario_start(s);
+    scenario_put(s, 0, "key", "before"); /* a client of another member could not reconnect */
     wait_archived(s);
-    for (uint32_t i = 0; i < 3 && !scenario_run_has_failed(s); i++)
-        sim_host_kill(scenario_run_host(s, i));
+    for (uint32_t i = 0; i < 3 && !scenario_has_failed(s); i++)
+        sim_host_kill(scenario_host(s, i));
     for (uint32_t i = 1; i < 3; i++)
-        sim_host_retire(scenario_run_host(s, i));
-    scenario_run_run(s, 100);
-    scenario_run_host(s, 0)->flags.force_new_cluster = true;
-    scenario_run_start_node(s, 0);
+        sim_host_retire(scenario_host(s, i));
+    scenario_advance(s, 100);
+    scenario_host(s, 0)->flags.force_new_cluster = true;
+    scenario_start_node(s, 0);
     for (uint32_t n = 0;
-         !scenario_run_has_failed(s) && fake_repository_timelines(s->sim->fake_repository) == 1;
-         n++) {
-        scenario_run_expect(s, n < PATIENCE_MS * 10, "no new line begins");
-        scenario_run_run_us(s, 100);
+         !scenario_has_failed(s) && fake_repository_timelines(s->sim->fake_repository) == 1; n++) {
+        scenario_expect(s, n < TIMEOUT_MS * 10, "no new timeline was started");
+        scenario_advance_us(s, 100);
     }
-    sim_host_kill(scenario_run_host(s, 0));
-    scenario_run_run(s, 100);
-    scenario_run_start_node(s, 0);
-    scenario_run_wait_serving(s, 0);
-    scenario_run_run(s, PATIENCE_MS + 10000); /* it has looked for other clusters */
-    scenario_run_reconnect(s);
-    scenario_run_put(s, 0, "key", "after");
+    sim_host_kill(scenario_host(s, 0));
+    scenario_advance(s, 100);
+    scenario_start_node(s, 0);
+    scenario_wait_serving(s, 0);
+    scenario_advance(s, TIMEOUT_MS + 10000); /* long enough to poll for other clusters */
+    scenario_reconnect(s);
+    scenario_put(s, 0, "key", "after");
 }
 
-/* A leader begins the archive's line, and is cut off from the others, but not from the archive. The
- * next leader begins another line. Whoever reads the archive has to find that one, although the
- * name of the other may be later. */
-static void play_timeline_is_left(struct scenario_run *s)
+/* A leader starts the archive's timeline, and is then partitioned from its peers but not from the
+ * archive. The next leader starts another timeline. Readers must find that one, even if the
+ * abandoned timeline's name sorts later. */
+static void test_timeline_is_left(struct scenario_run *s)
 {
     fake_repository_heal(s->sim->fake_repository);
     for (uint32_t i = 0; i < 3; i++) {
-        scenario_run_host(s, i)->clock_offset_ms = (int64_t)prng_below(&s->chance, 3) * 3600000;
-        sim_host_start_later(scenario_run_host(s, i), 0);
+        scenario_host(s, i)->clock_offset_ms = (int64_t)prng_below(&s->rng, 3) * 3600000;
+        sim_host_start_later(scenario_host(s, i), 0);
     }
     for (uint32_t n = 0;
-         !scenario_run_has_failed(s) && fake_repository_timelines(s->sim->fake_repository) == 0;
-         n++) {
-        scenario_run_expect(s, n < PATIENCE_MS * 10, "no line begins");
-        scenario_run_run_us(s, 100);
+         !scenario_has_failed(s) && fake_repository_timelines(s->sim->fake_repository) == 0; n++) {
+        scenario_expect(s, n < TIMEOUT_MS * 10, "no timeline was started");
+        scenario_advance_us(s, 100);
     }
-    uint32_t left = scenario_run_leader(s);
-    scenario_run_isolate(s, left);
-    scenario_run_put(s, scenario_run_leader_but(s, left), "key", "value");
-    scenario_run_heal(s);
+    uint32_t left = scenario_leader(s);
+    scenario_isolate(s, left);
+    scenario_put(s, scenario_leader_except(s, left), "key", "value");
+    scenario_heal(s);
     wait_archived(s);
-    if (!scenario_run_has_failed(s))
+    if (!scenario_has_failed(s))
         fake_repository_check(s->sim);
 }
 
-/* The archive loses files that the members do not have any more either. Another complete state
- * closes the gap, and not one more every minute, although nobody writes. */
-static void play_gap_while_quiet(struct scenario_run *s)
+/* The archive loses segments whose entries the members have already discarded. One new base backup
+ * must close the gap. More must not follow every minute, even though there are no writes. */
+static void test_gap_while_quiet(struct scenario_run *s)
 {
     fake_repository_heal(s->sim->fake_repository);
-    scenario_run_start(s);
-    scenario_run_put(s, scenario_run_leader(s), "key", "value");
+    scenario_start(s);
+    scenario_put(s, scenario_leader(s), "key", "value");
     wait_archived(s);
     uint64_t puts = fake_repository_puts(s->sim->fake_repository);
-    scenario_run_write_much(s, scenario_run_leader(s));
+    scenario_write_bulk(s, scenario_leader(s));
     wait_archived(s);
     fake_repository_lose(s->sim->fake_repository, puts);
     for (uint32_t ms = 0;
-         !scenario_run_has_failed(s) && fake_repository_states(s->sim->fake_repository) == 1;
+         !scenario_has_failed(s) && fake_repository_bases(s->sim->fake_repository) == 1;
          ms += 100) {
-        scenario_run_expect(s, ms < 2 * PATIENCE_MS, "the loss is not noticed");
-        scenario_run_run(s, 100);
+        scenario_expect(s, ms < 2 * TIMEOUT_MS, "the loss was not detected");
+        scenario_advance(s, 100);
     }
-    scenario_run_run(s, PATIENCE_MS / 2);
-    size_t states = fake_repository_states(s->sim->fake_repository);
-    scenario_run_run(s, 5 * PATIENCE_MS);
-    scenario_run_expect(s, fake_repository_states(s->sim->fake_repository) == states,
-                        "%zu complete states follow",
-                        fake_repository_states(s->sim->fake_repository) - states);
+    scenario_advance(s, TIMEOUT_MS / 2);
+    size_t bases = fake_repository_bases(s->sim->fake_repository);
+    scenario_advance(s, 5 * TIMEOUT_MS);
+    scenario_expect(s, fake_repository_bases(s->sim->fake_repository) == bases,
+                    "%zu more base backups were taken",
+                    fake_repository_bases(s->sim->fake_repository) - bases);
 }
 
 /* ---- several groups ---- */
 
-/* Unless it already follows a cluster that has taken over. */
+/* Promotes the standby, unless it already follows a promoted cluster. */
 static void promote(struct scenario_run *s, uint32_t node)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
-    const struct node_window *w = sim_host_window(scenario_run_host(s, node));
+    const struct node_window *w = sim_host_window(scenario_host(s, node));
     if (!w || w->state->applied.term >= FIRST_TERM)
         return;
     request.promotes = true;
-    scenario_run_begin(s, node, "/holdfastpb.Operations/Standby", &request.base);
+    scenario_begin(s, node, "/holdfastpb.Operations/Standby", &request.base);
 }
 
-/* Returns the one that has become a cluster. */
+/* Waits until one standby has become a cluster, and returns it. */
 static uint32_t wait_for_one(struct scenario_run *s)
 {
-    for (uint32_t ms = 0; !scenario_run_has_failed(s); ms += 10) {
+    for (uint32_t ms = 0; !scenario_has_failed(s); ms += 10) {
         for (uint32_t i = 0; i < 3; i++)
             if (is_member(s, i, 1))
                 return i;
-        scenario_run_expect(s, ms < PATIENCE_MS, "no standby takes over");
-        scenario_run_run(s, 10);
+        scenario_expect(s, ms < TIMEOUT_MS, "no standby was promoted");
+        scenario_advance(s, 10);
     }
     return 0;
 }
 
-/* The cluster is lost. Its data is that of three standbys, each in a place of its own, which do not
+/* The cluster is lost, and its data is reused for three standbys in separate groups that do not
  * know of each other. All are promoted within seconds. */
-static void play_three_groups(struct scenario_run *s)
+static void test_three_groups(struct scenario_run *s)
 {
     static const char *const groups[] = { "n1=http://10.0.0.1:2380", "n2=http://10.0.0.2:2380",
                                           "n3=http://10.0.0.3:2380" };
     const struct role standby = { .kind = ROLE_STANDBY };
     fake_repository_heal(s->sim->fake_repository);
-    scenario_run_start(s);
-    scenario_run_put(s, scenario_run_leader(s), "key", "before");
+    scenario_start(s);
+    scenario_put(s, scenario_leader(s), "key", "before");
     wait_archived(s);
     for (uint32_t i = 0; i < 3; i++)
-        role_give(s, i, &standby);
-    for (uint32_t i = 0; i < 3 && !scenario_run_has_failed(s); i++) {
-        sim_host_kill(scenario_run_host(s, i));
-        scenario_run_host(s, i)->flags.initial_cluster = groups[i];
+        role_set(s, i, &standby);
+    for (uint32_t i = 0; i < 3 && !scenario_has_failed(s); i++) {
+        sim_host_kill(scenario_host(s, i));
+        scenario_host(s, i)->flags.initial_cluster = groups[i];
     }
-    scenario_run_run(s, 100);
+    scenario_advance(s, 100);
     for (uint32_t i = 0; i < 3; i++)
-        scenario_run_start_node(s, i);
-    scenario_run_run(s, 2000);
-    scenario_run_reconnect(s);
+        scenario_start_node(s, i);
+    scenario_advance(s, 2000);
+    scenario_reconnect(s);
     for (uint32_t i = 0; i < 3; i++) {
         promote(s, i);
-        scenario_run_run(s, prng_below(&s->chance, 3) * prng_below(&s->chance, 3000));
+        scenario_advance(s, prng_below(&s->rng, 3) * prng_below(&s->rng, 3000));
     }
     uint32_t winner = wait_for_one(s);
-    scenario_run_run(s, 30000);
-    scenario_run_reconnect(s);
-    scenario_run_put(s, winner, "key", "after");
-    scenario_run_run(s, 30000);
+    scenario_advance(s, 30000);
+    scenario_reconnect(s);
+    scenario_put(s, winner, "key", "after");
+    scenario_advance(s, 30000);
     for (uint32_t i = 0; i < 3; i++) {
-        scenario_run_expect(s, i == winner || !is_member(s, i, 1), "two clusters take writes");
-        scenario_run_expect(
-            s, strcmp(scenario_run_get_serializable(s, i, "key").value, "after") == 0,
-            "%s does not follow the cluster that has taken over", scenario_run_host(s, i)->name);
+        scenario_expect(s, i == winner || !is_member(s, i, 1), "two clusters accept writes");
+        scenario_expect(s, strcmp(scenario_get_serializable(s, i, "key").value, "after") == 0,
+                        "%s does not follow the promoted cluster", scenario_host(s, i)->name);
     }
-    scenario_run_expect(
-        s, scenario_run_has_failed(s) || fake_repository_timelines(s->sim->fake_repository) == 2,
-        "one takes over from the one that was promoted just before");
+    scenario_expect(
+        s, scenario_has_failed(s) || fake_repository_timelines(s->sim->fake_repository) == 2,
+        "a second promotion superseded the first");
 }
 
-/* A member stops when the archive has everything: then its next start need not replay the log. */
-static void play_stop(struct scenario_run *s)
+/* A member that shuts down while the archive is caught up flushes everything, so its next start
+ * need not replay the log. */
+static void test_stop(struct scenario_run *s)
 {
     fake_repository_heal(s->sim->fake_repository);
-    scenario_run_start(s);
-    uint32_t leader = scenario_run_leader(s);
-    uint32_t node = scenario_run_other(s, leader, leader);
-    scenario_run_put(s, leader, "key", "value");
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t node = scenario_other(s, leader, leader);
+    scenario_put(s, leader, "key", "value");
     wait_archived(s);
-    scenario_run_run(s, 1000); /* the others hear of it */
-    if (scenario_run_has_failed(s))
+    scenario_advance(s, 1000); /* let the followers learn of it */
+    if (scenario_has_failed(s))
         return;
-    uint64_t applied = sim_host_window(scenario_run_host(s, node))->state->applied.index;
-    sim_host_terminate(scenario_run_host(s, node));
-    scenario_run_wait_exit(s, node, EXIT_CODE_OK);
-    scenario_run_start_node(s, node);
-    scenario_run_wait_serving(s, node);
-    if (!scenario_run_has_failed(s))
-        scenario_run_expect(
+    uint64_t applied = sim_host_window(scenario_host(s, node))->state->applied.index;
+    sim_host_terminate(scenario_host(s, node));
+    scenario_wait_exit(s, node, EXIT_CODE_OK);
+    scenario_start_node(s, node);
+    scenario_wait_serving(s, node);
+    if (!scenario_has_failed(s))
+        scenario_expect(
             s,
-            store_published(sim_host_window(scenario_run_host(s, node))->store)->applied.index >=
+            store_published(sim_host_window(scenario_host(s, node))->store)->applied.index >=
                 applied,
-            "%s has not flushed before its end", scenario_run_host(s, node)->name);
+            "%s did not flush before it exited", scenario_host(s, node)->name);
 }
 
 const struct scenario scenarios_of_standbys[] = {
-    { "line-left-by-its-leader", "the archive is restored from the line in which the log goes on",
-      play_timeline_is_left, 0 },
+    { "timeline-abandoned", "a restore uses the timeline in which the log continues",
+      test_timeline_is_left, 0 },
     { "timeline-record-not-stored", "a leader does not return to a timeline that it has left",
-      play_record_is_not_stored, 0 },
-    { "gap-while-quiet", "one complete state closes a gap in the archive", play_gap_while_quiet,
+      test_record_is_not_stored, 0 },
+    { "gap-while-quiet", "one base backup closes a gap in the archive", test_gap_while_quiet, 0 },
+    { "own-timeline-after-a-crash",
+      "a member does not mistake its own timeline for another cluster's", test_own_timeline, 0 },
+    { "stop-with-an-archive", "the final flush includes everything that is archived", test_stop,
       0 },
-    { "own-line-after-a-crash", "a member does not take its own line for another cluster's",
-      play_own_timeline, 0 },
-    { "stop-with-an-archive", "the last flush takes what the archive has", play_stop, 0 },
-    { "three-groups-promoted", "one of them takes over, and the others follow it",
-      play_three_groups, 0 },
-    { "two-standbys-promoted", "they found one cluster, which the third one joins",
-      play_two_are_promoted, 0 },
+    { "three-groups-promoted", "one of three promotions wins, and the other groups follow it",
+      test_three_groups, 0 },
+    { "two-standbys-promoted", "two promoted standbys form one cluster, which the third joins",
+      test_two_are_promoted, 0 },
     { NULL, NULL, NULL, 0 },
 };

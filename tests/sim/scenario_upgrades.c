@@ -10,39 +10,39 @@ enum { HOUR_MS = 3600 * 1000 };
 /* Restarts the node with the other release, or with the same one. */
 static void install(struct scenario_run *s, uint32_t node, bool is_next)
 {
-    if (scenario_run_has_failed(s))
+    if (scenario_has_failed(s))
         return;
-    sim_host_kill(scenario_run_host(s, node));
-    scenario_run_host(s, node)->runs_next_release = is_next;
-    scenario_run_heal(s);
-    scenario_run_run(s, 2 * SCENE_ELECTION_MS); /* until all links are up again */
-    scenario_run_reconnect(s);
+    sim_host_kill(scenario_host(s, node));
+    scenario_host(s, node)->runs_next_release = is_next;
+    scenario_heal(s);
+    scenario_advance(s, 2 * SCENARIO_ELECTION_MS); /* until all links are up again */
+    scenario_reconnect(s);
 }
 
 /* Code outside a host runs the current release here, so machine_level_max is the old level. */
 static void expect_raised(struct scenario_run *s, bool is_raised)
 {
-    scenario_run_run(s, SCENE_ELECTION_MS);
-    scenario_run_heal(s);
-    for (uint32_t i = 0; i < s->sim->options.node_count && !scenario_run_has_failed(s); i++) {
-        uint32_t level = sim_host_window(scenario_run_host(s, i))->state->feature_level;
-        scenario_run_expect(s, level == machine_level_max() + is_raised,
-                            "node %u is at feature level %u", i, level);
+    scenario_advance(s, SCENARIO_ELECTION_MS);
+    scenario_heal(s);
+    for (uint32_t i = 0; i < s->sim->options.node_count && !scenario_has_failed(s); i++) {
+        uint32_t level = sim_host_window(scenario_host(s, i))->state->feature_level;
+        scenario_expect(s, level == machine_level_max() + is_raised,
+                        "node %u is at feature level %u", i, level);
     }
 }
 
-static void expect_answer(struct scenario_run *s, struct scenario_run_op *op, enum etcd_error want)
+static void expect_response(struct scenario_run *s, struct scenario_op *op, enum etcd_error want)
 {
-    const struct scenario_run_answer *got = scenario_run_end(s, op);
+    const struct scenario_response *got = scenario_await(s, op);
     bool holds = want == ETCD_OK ? got->is_ok : strcmp(got->text, etcd_error_text(want)) == 0;
-    scenario_run_expect(s, holds, "expected \"%s\", got \"%s\"", etcd_error_text(want), got->text);
+    scenario_expect(s, holds, "expected \"%s\", got \"%s\"", etcd_error_text(want), got->text);
 }
 
 static void finish(struct scenario_run *s, uint32_t node, enum etcd_error want)
 {
     Holdfastpb__FinishUpgradeRequest request = HOLDFASTPB__FINISH_UPGRADE_REQUEST__INIT;
     const char *path = "/holdfastpb.Operations/FinishUpgrade";
-    expect_answer(s, scenario_run_begin(s, node, path, &request.base), want);
+    expect_response(s, scenario_begin(s, node, path, &request.base), want);
 }
 
 /* Sends the command that needs the new level. */
@@ -58,74 +58,74 @@ static void replay(struct scenario_run *s, uint32_t node, enum etcd_error want)
     op.request_put = &put;
     txn.success = (Etcdserverpb__RequestOp *[]){ &op };
     txn.n_success = 1;
-    change.revision = scenario_run_get(s, node, "k").revision + 1;
+    change.revision = scenario_get(s, node, "k").revision + 1;
     change.txn = &txn;
     request.changes = (Holdfastpb__Replay *[]){ &change };
     request.n_changes = 1;
     const char *path = "/holdfastpb.Operations/Replay";
-    expect_answer(s, scenario_run_begin(s, node, path, &request.base), want);
+    expect_response(s, scenario_begin(s, node, path, &request.base), want);
 }
 
 static uint64_t applied_index(struct scenario_run *s, uint32_t node)
 {
-    const struct node_window *window = sim_host_window(scenario_run_host(s, node));
+    const struct node_window *window = sim_host_window(scenario_host(s, node));
     return window ? window->state->applied.index : 0;
 }
 
-/* Upgrades all members of a cluster that has keys, which leaves the level as it is. */
+/* Starts a cluster, writes keys and upgrades all members, which must not raise the level. */
 static void start_and_upgrade(struct scenario_run *s)
 {
-    scenario_run_start(s);
+    scenario_start(s);
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        scenario_run_put(s, scenario_run_leader(s), "k", "v");
+        scenario_put(s, scenario_leader(s), "k", "v");
         install(s, i, true);
     }
     expect_raised(s, false);
 }
 
-static void play_rolling_upgrade(struct scenario_run *s)
+static void test_rolling_upgrade(struct scenario_run *s)
 {
     start_and_upgrade(s);
-    uint32_t leader = scenario_run_leader(s);
-    uint32_t follower = scenario_run_other(s, leader, leader);
+    uint32_t leader = scenario_leader(s);
+    uint32_t follower = scenario_other(s, leader, leader);
     uint64_t index = applied_index(s, leader);
     replay(s, leader, ETCD_E_NOT_CAPABLE);
     replay(s, follower, ETCD_E_NOT_CAPABLE);
-    scenario_run_expect(s, applied_index(s, leader) == index, "the new command is in the log");
+    scenario_expect(s, applied_index(s, leader) == index, "the new command is in the log");
     finish(s, follower, ETCD_OK);
     expect_raised(s, true);
     replay(s, leader, ETCD_OK);
     replay(s, follower, ETCD_OK);
     install(s, leader, true);
     expect_raised(s, true);
-    if (scenario_run_has_failed(s))
+    if (scenario_has_failed(s))
         return;
-    struct sim_host *old = scenario_run_host(s, follower);
+    struct sim_host *old = scenario_host(s, follower);
     sim_host_kill(old);
     old->runs_next_release = false;
-    scenario_run_start_node(s, follower);
-    scenario_run_wait_exit(s, follower, EXIT_CODE_VERSION);
+    scenario_start_node(s, follower);
+    scenario_wait_exit(s, follower, EXIT_CODE_VERSION);
     old->runs_next_release = true;
-    old->excused_code = EXIT_CODE_OK;
-    scenario_run_start_node(s, follower);
+    old->expected_exit_code = EXIT_CODE_OK;
+    scenario_start_node(s, follower);
     expect_raised(s, true);
 }
 
-static void play_rollback(struct scenario_run *s)
+static void test_rollback(struct scenario_run *s)
 {
     start_and_upgrade(s);
-    uint32_t leader = scenario_run_leader(s);
-    uint32_t follower = scenario_run_other(s, leader, leader);
-    if (scenario_run_has_failed(s))
+    uint32_t leader = scenario_leader(s);
+    uint32_t follower = scenario_other(s, leader, leader);
+    if (scenario_has_failed(s))
         return;
-    sim_host_kill(scenario_run_host(s, follower));
-    scenario_run_run(s, SCENE_ELECTION_MS);
+    sim_host_kill(scenario_host(s, follower));
+    scenario_advance(s, SCENARIO_ELECTION_MS);
     finish(s, leader, ETCD_E_OLD_MEMBERS); /* it may come back with the old release */
     install(s, follower, false);
     finish(s, leader, ETCD_E_OLD_MEMBERS);
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
         install(s, i, false);
-        scenario_run_put(s, i, "k", "w");
+        scenario_put(s, i, "k", "w");
     }
     expect_raised(s, false);
 }
@@ -133,14 +133,14 @@ static void play_rollback(struct scenario_run *s)
 /* Simulating every heartbeat of a day would take too long, so the only member sleeps. */
 static void sleep_hours(struct scenario_run *s, uint64_t hours)
 {
-    if (scenario_run_has_failed(s))
+    if (scenario_has_failed(s))
         return;
-    sim_host_pause(scenario_run_host(s, 0));
-    scenario_run_run(s, hours * HOUR_MS);
-    scenario_run_heal(s);
+    sim_host_pause(scenario_host(s, 0));
+    scenario_advance(s, hours * HOUR_MS);
+    scenario_heal(s);
 }
 
-static void play_upgrade_after_a_day(struct scenario_run *s)
+static void test_upgrade_after_a_day(struct scenario_run *s)
 {
     start_and_upgrade(s);
     sleep_hours(s, 23);
@@ -158,7 +158,7 @@ static void on_early_put(struct request *request)
 static void submit_early_put(struct scenario_run *s, uint32_t node, struct request *request,
                              struct arena *arena)
 {
-    struct sim_host *h = scenario_run_host(s, node);
+    struct sim_host *h = scenario_host(s, node);
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     put.key = (ProtobufCBinaryData){ 1, (uint8_t[]){ 'k' } };
@@ -174,34 +174,34 @@ static void submit_early_put(struct scenario_run *s, uint32_t node, struct reque
 
 /* A write is already waiting at whichever member becomes the first leader. The level is raised
  * before it, unless there is an old member. */
-static void play_new_cluster(struct scenario_run *s)
+static void test_new_cluster(struct scenario_run *s)
 {
     static struct request puts[SIM_NODES_MAX];
     struct arena arena;
     arena_init(&arena, 1 << 20);
     const uint32_t count = s->sim->options.node_count;
-    bool has_old_member = prng_below(&s->chance, 2) == 0;
+    bool has_old_member = prng_below(&s->rng, 2) == 0;
     for (uint32_t i = 0; i < count; i++) {
-        scenario_run_host(s, i)->runs_next_release = i > 0 || !has_old_member;
-        ASSERT(sim_host_start(scenario_run_host(s, i)));
+        scenario_host(s, i)->runs_next_release = i > 0 || !has_old_member;
+        ASSERT(sim_host_start(scenario_host(s, i)));
         submit_early_put(s, i, &puts[i], &arena);
     }
-    scenario_run_heal(s);
+    scenario_heal(s);
     expect_raised(s, !has_old_member);
     for (uint32_t i = 0; i < count; i++)
-        scenario_run_expect(s, puts[i].state == REQUEST_IDLE && puts[i].reply.error == ETCD_OK,
-                            "the put of node %u has not succeeded", i);
+        scenario_expect(s, puts[i].state == REQUEST_IDLE && puts[i].reply.error == ETCD_OK,
+                        "the put on node %u did not succeed", i);
     arena_done(&arena);
 }
 
 const struct scenario scenarios_of_upgrades[] = {
     { "rolling-upgrade", "a new command needs the raised level, which the old release refuses",
-      play_rolling_upgrade, 0 },
+      test_rolling_upgrade, 0 },
     { "upgrade-rollback", "the level stays while a member is down or runs the old release",
-      play_rollback, 0 },
-    { "upgrade-after-a-day", "the level rises automatically after a day", play_upgrade_after_a_day,
+      test_rollback, 0 },
+    { "upgrade-after-a-day", "the level rises automatically after a day", test_upgrade_after_a_day,
       1 },
     { "new-cluster-level", "a new cluster starts at the highest level that all members support",
-      play_new_cluster, 0 },
+      test_new_cluster, 0 },
     { 0 },
 };

@@ -12,14 +12,14 @@
 #include "tests/sim/host.h"
 #include "tests/sim/lessee.h"
 
-struct prng sim_chance(const struct sim *sim, enum sim_chance purpose, uint64_t a, uint64_t b)
+struct prng sim_rng(const struct sim *sim, enum sim_rng purpose, uint64_t a, uint64_t b)
 {
     uint64_t seed = checksum_u64(sim->options.seed, (uint64_t)purpose);
     seed = checksum_u64(seed, a);
     return prng_seeded(checksum_u64(seed, b));
 }
 
-/* Log lines have the time of the process that writes them. */
+/* Timestamps log lines with the clock of the process that writes them. */
 static uint64_t log_wall_ms(void *owner)
 {
     struct sim *sim = owner;

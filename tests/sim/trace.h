@@ -1,8 +1,8 @@
-/* trace.h: records what happened: always as a hash, and as lines on request.
+/* trace.h: the event trace, which is always hashed and optionally printed.
  *
- * The hash covers every event with its time, place and numbers, so that two runs of one seed can be
- * compared across builds. A line shows one notable event, and beside it a column per node: its role
- * (L, F, C, p; '-' down, 'z' paused), term, commit/applied. */
+ * The hash covers every event with its time, host and arguments, so that runs of one seed can be
+ * compared across builds. Each printed line shows a notable event and one column per node: its role
+ * (L, F, C, p; '-' down, 'z' paused), term and commit/applied index. */
 #ifndef TESTS_SIM_TRACE_H
 #define TESTS_SIM_TRACE_H
 
@@ -34,7 +34,7 @@ struct sim;
 
 void sim_trace(struct sim *sim, enum sim_trace_kind kind, uint64_t host, uint64_t a, uint64_t b);
 
-/* Adds a line for human readers; its text is part of the hash, too. */
+/* Adds a human-readable line, whose text is also hashed. */
 void sim_trace_line(struct sim *sim, const char *format, ...) PRINTF_FORMAT(2, 3);
 
 #endif

@@ -16,12 +16,12 @@ enum {
     REQUEST_BYTES = 256,
     KEY_BYTES_MAX = 32,
     RESPONSE_BYTES_MAX = 16 << 20,
-    STREAM_MS_MIN = 200, /* then it asks again, often at another member */
+    STREAM_MS_MIN = 200, /* until it reopens the watch, often on another member */
     STREAM_MS_MAX = 15000,
     PAUSE_MS_MAX = 3000,
     PAST_REVISIONS = 200,
     SLOW_WINDOW_BYTES = 2000,
-    COMPLAINT_BYTES = 200,
+    MESSAGE_BYTES = 200,
 };
 
 struct sim_watcher {
@@ -34,10 +34,10 @@ struct sim_watcher {
     bool wants_deletes;
     bool wants_prev;
     bool is_created;
-    bool is_over;  /* this stream will send no more events */
-    int64_t next;  /* all earlier events have come; 0: nothing was asked for yet */
-    int64_t asked; /* the value of next when the stream began */
-    size_t at;     /* index into the changes: the first that may come */
+    bool is_over;      /* this stream will send no more events */
+    int64_t next;      /* all earlier events have arrived; 0: no revision yet */
+    int64_t opened_at; /* `next` when the stream was opened */
+    size_t at;         /* index of the first change that may still arrive */
 };
 
 struct watchers {
@@ -47,7 +47,7 @@ struct watchers {
     struct sim_watcher list[];
 };
 
-/* ---- what it must be told ---- */
+/* ---- expected events ---- */
 
 static bool wants(const struct sim_watcher *w, const struct sim_change *change)
 {
@@ -55,7 +55,7 @@ static bool wants(const struct sim_watcher *w, const struct sim_change *change)
            key_range_has(&w->range, change->key);
 }
 
-/* Returns the next change that the watcher must get; NULL: none. */
+/* Returns the next change that the watcher must receive, or NULL. */
 static const struct sim_change *due(struct sim_watcher *w)
 {
     const struct sim_changes *all = sim_check_changes(w->all->fleet.sim);
@@ -65,15 +65,15 @@ static const struct sim_change *due(struct sim_watcher *w)
     return w->at < all->count ? &all->all[w->at] : NULL;
 }
 
-PRINTF_FORMAT(2, 3) static void complain(struct sim_watcher *w, const char *format, ...)
+PRINTF_FORMAT(2, 3) static void watch_fail(struct sim_watcher *w, const char *format, ...)
 {
-    char text[COMPLAINT_BYTES];
+    char text[MESSAGE_BYTES];
     va_list args;
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    sim_fail(w->all->fleet.sim, "watch %u, next is %" PRId64 ", by %s: %s", w->base.number, w->next,
-             w->all->fleet.sim->hosts[sim_client_endpoint(w->base.client)].name, text);
+    sim_fail(w->all->fleet.sim, "watch %u, next revision %" PRId64 ", on %s: %s", w->base.number,
+             w->next, w->all->fleet.sim->hosts[sim_client_endpoint(w->base.client)].name, text);
 }
 
 static struct kv_record record_of(const Mvccpb__KeyValue *kv, struct kv_revision mod)
@@ -92,7 +92,7 @@ static bool is_change(const Mvccpb__KeyValue *kv, const struct sim_change *chang
     return kv->mod_revision == change->mod.main && kv_record_sum(&record) == change->sum;
 }
 
-/* Returns the key's previous state; NULL: it did not exist. */
+/* Returns the key's previous state, or NULL if it did not exist. */
 static const struct sim_change *state_before(const struct sim_watcher *w, size_t at)
 {
     const struct sim_change *all = sim_check_changes(w->all->fleet.sim)->all;
@@ -110,7 +110,7 @@ static void check_prev(struct sim_watcher *w, const Mvccpb__Event *event, size_t
         event->kv->mod_revision - 1 < sim_check_changes(w->all->fleet.sim)->compact_revision;
     if (event->prev_kv ? !before || !is_change(event->prev_kv, before)
                        : before && !may_be_compacted)
-        complain(w, "a wrong state before %" PRId64, event->kv->mod_revision);
+        watch_fail(w, "wrong prev_kv at revision %" PRId64 PRId64, event->kv->mod_revision);
 }
 
 static void take_event(struct sim_watcher *w, const Mvccpb__Event *event)
@@ -119,12 +119,12 @@ static void take_event(struct sim_watcher *w, const Mvccpb__Event *event)
     int64_t revision = event->kv->mod_revision;
     bool is_delete = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
     if (!change) {
-        complain(w, "an event at %" PRId64 ", and none is due", revision);
+        watch_fail(w, "unexpected event at revision %" PRId64, revision);
     } else if (revision != change->mod.main || is_delete != change->is_delete ||
                !slice_equal(slice_of_pb(event->kv->key), change->key) ||
                (!is_delete && !is_change(event->kv, change))) {
-        complain(w, "an event at %" PRId64 ", but %" PRId64 "/%u is due", revision,
-                 change->mod.main, change->mod.sub);
+        watch_fail(w, "event at revision %" PRId64 ", expected %" PRId64 "/%u", revision,
+                   change->mod.main, change->mod.sub);
     } else {
         check_prev(w, event, w->at);
         w->at++;
@@ -132,13 +132,13 @@ static void take_event(struct sim_watcher *w, const Mvccpb__Event *event)
     }
 }
 
-/* The server says that there are no other events up to this revision. */
+/* Checks the server's claim that there are no further events up to this revision. */
 static void take_revision(struct sim_watcher *w, int64_t revision)
 {
     const struct sim_change *change = due(w);
     if (change && change->mod.main <= revision)
-        complain(w, "told %" PRId64 " without %" PRId64 "/%u", revision, change->mod.main,
-                 change->mod.sub);
+        watch_fail(w, "progress to %" PRId64 " skips %" PRId64 "/%u", revision, change->mod.main,
+                   change->mod.sub);
     if (revision >= w->next)
         w->next = revision + 1;
 }
@@ -146,7 +146,7 @@ static void take_revision(struct sim_watcher *w, int64_t revision)
 static void take_compaction(struct sim_watcher *w, int64_t compact_revision)
 {
     if (compact_revision <= w->next)
-        complain(w, "cancelled for a compaction at %" PRId64, compact_revision);
+        watch_fail(w, "wrongly cancelled by a compaction at %" PRId64 PRId64, compact_revision);
     w->next = compact_revision;
 }
 
@@ -158,12 +158,12 @@ static void on_message(void *owner, struct slice message)
     bool is_refused =
         r && r->canceled && r->compact_revision == 0 && sim_token(w->all->fleet.sim) != NULL;
     bool is_of_stream = r && r->watch_id == -1 && r->n_events == 0 && w->is_created;
-    if (is_refused) { /* the token was too old, or there was none yet */
+    if (is_refused) { /* the token had expired, or there was none yet */
         w->is_over = true;
         sim_client_move(w->base.client);
     } else if (!r || !r->header || w->is_over || (r->watch_id != 0 && !is_of_stream) ||
                r->created == w->is_created) {
-        complain(w, "a response that makes no sense");
+        watch_fail(w, "invalid response");
     } else if (r->created) {
         w->is_created = true;
         if (w->next == 0)
@@ -188,9 +188,9 @@ static void on_done(void *owner, struct sim_call *call)
     struct sim_watcher *w = owner;
     (void)call;
     /* A member that sends nothing may have been removed. */
-    if (w->next == w->asked || prng_below(&w->base.chance, 2) == 0)
+    if (w->next == w->opened_at || prng_below(&w->base.rng, 2) == 0)
         sim_client_move(w->base.client);
-    fleet_pause(&w->base, prng_below(&w->base.chance, 3) == 0 ? PAUSE_MS_MAX : 20);
+    fleet_pause(&w->base, prng_below(&w->base.rng, 3) == 0 ? PAUSE_MS_MAX : 20);
 }
 
 static ProtobufCBinaryData pb_of(struct slice bytes)
@@ -227,7 +227,7 @@ static size_t request_pack(struct sim_watcher *w)
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
     request.create_request = &create;
     size_t size = message_put(&request, w->request);
-    if (prng_below(&w->base.chance, 2) == 0) /* asks for its progress before it can have made any */
+    if (prng_below(&w->base.rng, 2) == 0) /* otherwise, also request progress right away */
         return size;
     Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
@@ -240,11 +240,11 @@ static void begin(void *owner)
     struct sim_watcher *w = owner;
     w->is_created = false;
     w->is_over = false;
-    w->asked = w->next;
+    w->opened_at = w->next;
     w->base.call.path = "/etcdserverpb.Watch/Watch";
     w->base.call.request = slice_of(w->request, request_pack(w));
     w->base.call.is_framed = true;
-    w->base.call.timeout_ms = STREAM_MS_MIN + (uint32_t)prng_below(&w->base.chance, STREAM_MS_MAX);
+    w->base.call.timeout_ms = STREAM_MS_MIN + (uint32_t)prng_below(&w->base.rng, STREAM_MS_MAX);
     w->base.call.done = on_done;
     w->base.call.message = on_message;
     w->base.call.owner = w;
@@ -257,7 +257,7 @@ static void begin(void *owner)
 static struct slice any_key(struct sim_watcher *w, uint8_t to[KEY_BYTES_MAX])
 {
     const struct sim_changes *changes = sim_check_changes(w->all->fleet.sim);
-    struct slice key = changes->all[prng_below(&w->base.chance, changes->count)].key;
+    struct slice key = changes->all[prng_below(&w->base.rng, changes->count)].key;
     size_t size = key.size < KEY_BYTES_MAX ? key.size : KEY_BYTES_MAX;
     memcpy(to, key.data, size);
     return slice_of(to, size);
@@ -275,7 +275,7 @@ static void range_draw(struct sim_watcher *w)
         w->range = key_range_point(a);
 }
 
-/* Begins only when there is something to watch. */
+/* Opens the first stream, once there is a key to watch. */
 static void begin_first(void *owner)
 {
     struct sim_watcher *w = owner;
@@ -285,17 +285,17 @@ static void begin_first(void *owner)
         return;
     }
     range_draw(w);
-    if (prng_below(&w->base.chance, 2) == 0) {
-        int64_t past = (int64_t)prng_below(&w->base.chance, PAST_REVISIONS);
+    if (prng_below(&w->base.rng, 2) == 0) {
+        int64_t past = (int64_t)prng_below(&w->base.rng, PAST_REVISIONS);
         w->next = changes->revision > past ? changes->revision - past : 1;
     }
     timer_init(&w->base.timer, begin, w);
     begin(w);
 }
 
-/* ---- all of them ---- */
+/* ---- lifecycle ---- */
 
-/* Uses node_count members, beginning with the first one. */
+/* Adds a watcher that uses node_count members, starting at `first`. */
 static struct sim_watcher *watcher_add(struct watchers *all, uint32_t first, uint32_t node_count)
 {
     uint32_t number = all->count++;
@@ -308,9 +308,9 @@ static struct sim_watcher *watcher_add(struct watchers *all, uint32_t first, uin
                                        .response_bytes_max = RESPONSE_BYTES_MAX,
                                        .window_bytes = number % 4 == 3 ? SLOW_WINDOW_BYTES : 0,
                                        .begin = begin_first });
-    w->wants_puts = prng_below(&w->base.chance, 6) != 0;
-    w->wants_deletes = !w->wants_puts || prng_below(&w->base.chance, 6) != 0;
-    w->wants_prev = prng_below(&w->base.chance, 3) == 0;
+    w->wants_puts = prng_below(&w->base.rng, 6) != 0;
+    w->wants_deletes = !w->wants_puts || prng_below(&w->base.rng, 6) != 0;
+    w->wants_prev = prng_below(&w->base.rng, 3) == 0;
     return w;
 }
 
@@ -340,14 +340,15 @@ bool watchers_have_begun(const struct watchers *all)
     return all->list->is_created;
 }
 
-bool watchers_are_level(const struct watchers *all)
+bool watchers_are_caught_up(const struct watchers *all)
 {
     for (struct fleet_client *c = all->fleet.first; c; c = c->next) {
         struct sim_watcher *w = (struct sim_watcher *)c;
         const struct sim_change *change = w->next > 0 ? due(w) : NULL;
         if (!change)
             continue;
-        sim_trace_line(all->fleet.sim, "watch %u waits for %" PRId64, c->number, change->mod.main);
+        sim_trace_line(all->fleet.sim, "watch %u is waiting for revision %" PRId64 PRId64,
+                       c->number, change->mod.main);
         return false;
     }
     return true;

@@ -1,9 +1,9 @@
-/* watchers.h: clients that watch, and check what they are sent.
+/* watchers.h: clients that watch keys and check the events that they receive.
  *
- * Each watches a range, from now on or from the past, and goes on at another member when its stream
- * ends. The events are compared with what the members applied (sim_check_changes): every event
- * comes, once, in order, all events of one revision together, and none from before the revision
- * that was asked for. What the server says about its progress must be true. */
+ * Each watches a range, from the current or a past revision, and resumes on another member when its
+ * stream ends. Events are compared with the applied changes (sim_check_changes): each must arrive
+ * exactly once and in order, those of one revision together, and none from before the requested
+ * revision. Progress notifications must be accurate. */
 #ifndef TESTS_SIM_WATCHERS_H
 #define TESTS_SIM_WATCHERS_H
 
@@ -13,18 +13,18 @@ struct watchers;
 
 struct watchers *watchers_open(struct sim *sim, uint32_t count);
 
-/* Opens one that watches all keys at this member only, from a revision on; 0: from now on. */
+/* Opens one watcher for all keys on this member only, from `revision` (0: the current one). */
 struct watchers *watchers_open_at(struct sim *sim, uint32_t node, int64_t revision);
 
-/* Whether the watch of watchers_open_at has begun. */
+/* Returns true once the watch of watchers_open_at has been created. */
 bool watchers_have_begun(const struct watchers *all);
 
-/* Whether each has got all events. The first that has not gets a line in the trace. */
-bool watchers_are_level(const struct watchers *all);
+/* Returns true if every watcher has received all of its events. Traces the first that has not. */
+bool watchers_are_caught_up(const struct watchers *all);
 
-uint64_t watchers_events(const struct watchers *all); /* events sent to any of them */
+uint64_t watchers_events(const struct watchers *all); /* total events received */
 
-/* Ends the watchers; fn runs when they are gone. */
+/* Closes the watchers, then calls fn. */
 void watchers_close(struct watchers *all, void (*fn)(void *owner), void *owner);
 
 #endif

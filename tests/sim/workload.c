@@ -10,16 +10,16 @@ enum {
     CONNECT_TIMEOUT_MS = 500,
     PAUSE_MIN_MS = 10,
     PAUSE_MAX_MS = 400,
-    RETRY_MIN_MS = 2, /* up to twice as long for each further retry */
+    RETRY_MIN_MS = 2, /* the maximum doubles with each retry */
     RESPONSE_BYTES_MAX = 8 << 20,
-    STAY_OPS_MIN = 50, /* operations with one endpoint */
+    STAY_OPS_MIN = 50, /* operations before switching endpoints */
     STAY_OPS = 500,
     VALUE_BYTES_MAX = 64 * 1024,
 };
 
 static void process_next(struct workload_process *p);
 
-struct workload_options workload_options_usual(void)
+struct workload_options workload_options_default(void)
 {
     return (struct workload_options){
         .process_count = 10,
@@ -55,14 +55,14 @@ struct workload_options workload_options_usual(void)
     };
 }
 
-/* ---- the end of an operation ---- */
+/* ---- completing an operation ---- */
 
 static void endpoint_leave(struct workload_process *p)
 {
     uint32_t count = (uint32_t)p->workload->options.endpoint_count;
     if (count > 1)
-        p->endpoint = (p->endpoint + 1 + (uint32_t)prng_below(&p->chance, count - 1)) % count;
-    p->ops_until_move = STAY_OPS_MIN + (uint32_t)prng_below(&p->chance, STAY_OPS);
+        p->endpoint = (p->endpoint + 1 + (uint32_t)prng_below(&p->rng, count - 1)) % count;
+    p->ops_until_move = STAY_OPS_MIN + (uint32_t)prng_below(&p->rng, STAY_OPS);
 }
 
 static void process_pause(struct workload_process *p, uint64_t pause_ms)
@@ -71,19 +71,19 @@ static void process_pause(struct workload_process *p, uint64_t pause_ms)
     ASSERT(io_timer_set(io, &p->timer, io_now_ms(io) + pause_ms));
 }
 
-/* Waits at least a moment after an error, so that endpoints which all refuse are not asked in a
- * tight loop. */
-static void process_think(struct workload_process *p, bool is_well)
+/* Schedules the next operation. Always pauses after an error, to avoid a busy loop when every
+ * endpoint rejects requests. */
+static void process_think(struct workload_process *p, bool is_ok)
 {
     const struct workload_options *o = &p->workload->options;
     if (!p->workload->running)
         return;
     uint64_t think_ms =
-        o->think_min_ms + prng_below(&p->chance, o->think_max_ms - o->think_min_ms + 1);
+        o->think_min_ms + prng_below(&p->rng, o->think_max_ms - o->think_min_ms + 1);
     if (--p->ops_until_move == 0)
         endpoint_leave(p);
-    if (think_ms > 0 || !is_well)
-        process_pause(p, think_ms + (is_well ? 0 : 1));
+    if (think_ms > 0 || !is_ok)
+        process_pause(p, think_ms + (is_ok ? 0 : 1));
     else
         process_next(p);
 }
@@ -109,7 +109,7 @@ static void op_end(struct workload_process *p, enum check_end end)
     process_think(p, end == CHECK_OK);
 }
 
-/* ---- what an answer means ---- */
+/* ---- classifying responses ---- */
 
 static bool writes(const struct workload *w, const struct check_op *op)
 {
@@ -117,19 +117,19 @@ static bool writes(const struct workload *w, const struct check_op *op)
            check_history_branch_writes(&w->history, op, true);
 }
 
-/* The request was refused before anything was proposed, so it may be sent again. */
+/* Returns true if the request was rejected before it was proposed, so it is safe to retry. */
 static bool is_refusal(const struct sim_call *call)
 {
     return call->outcome == SIM_NOT_SENT ||
-           (call->outcome == SIM_ANSWERED &&
+           (call->outcome == SIM_RESPONDED &&
             (strcmp(call->text, "etcdserver: no leader") == 0 ||
              strcmp(call->text, "etcdserver: too many requests") == 0));
 }
 
-/* The request itself is invalid, so nothing was done. */
+/* Returns true if the request itself was invalid, so it had no effect. */
 static bool is_rejection(const struct sim_call *call)
 {
-    return call->outcome == SIM_ANSWERED &&
+    return call->outcome == SIM_RESPONDED &&
            (call->status == GRPC_INVALID_ARGUMENT || call->status == GRPC_OUT_OF_RANGE ||
             call->status == GRPC_NOT_FOUND || call->status == GRPC_FAILED_PRECONDITION ||
             call->status == GRPC_UNAUTHENTICATED || call->status == GRPC_PERMISSION_DENIED);
@@ -152,8 +152,8 @@ static void op_failed(struct workload_process *p, struct sim_call *call)
         p->retries++;
         w->counters.retries++;
         p->is_retry = true;
-        process_pause(p, RETRY_MIN_MS +
-                             prng_below(&p->chance, (uint64_t)RETRY_MIN_MS << p->retries % 8));
+        process_pause(p,
+                      RETRY_MIN_MS + prng_below(&p->rng, (uint64_t)RETRY_MIN_MS << p->retries % 8));
     }
 }
 
@@ -168,7 +168,7 @@ static void on_call_done(void *owner, struct sim_call *call)
 {
     struct workload_process *p = owner;
     struct workload *w = p->workload;
-    if (call->outcome != SIM_ANSWERED || call->status != GRPC_OK) {
+    if (call->outcome != SIM_RESPONDED || call->status != GRPC_OK) {
         op_failed(p, call);
         return;
     }
@@ -184,7 +184,7 @@ static void on_call_done(void *owner, struct sim_call *call)
     op_end(p, writes(w, op) ? CHECK_INFO : CHECK_FAIL);
 }
 
-/* ---- its beginning ---- */
+/* ---- starting an operation ---- */
 
 static void op_send(struct workload_process *p)
 {
@@ -229,9 +229,9 @@ static void on_process_timer(void *owner)
         process_next(p);
 }
 
-/* ---- all of them ---- */
+/* ---- lifecycle ---- */
 
-static bool options_are_sound(const struct workload_options *o)
+static bool options_are_valid(const struct workload_options *o)
 {
     uint64_t keys = (uint64_t)o->accounts + o->counters + o->lists + o->registers;
     uint64_t weights = 0;
@@ -298,9 +298,9 @@ static bool processes_open(struct workload *w)
         struct workload_process *p = &w->processes[i];
         p->workload = w;
         p->slot = p->number = i;
-        p->chance = prng_seeded(prng_next(&seeds));
+        p->rng = prng_seeded(prng_next(&seeds));
         p->endpoint = i % (uint32_t)o->endpoint_count;
-        p->ops_until_move = STAY_OPS_MIN + (uint32_t)prng_below(&p->chance, STAY_OPS);
+        p->ops_until_move = STAY_OPS_MIN + (uint32_t)prng_below(&p->rng, STAY_OPS);
         timer_init(&p->timer, on_process_timer, p);
     }
     return w->processes != NULL;
@@ -341,7 +341,7 @@ static void clients_close(struct workload *w)
 
 struct workload *workload_open(const struct workload_options *o)
 {
-    if (!options_are_sound(o))
+    if (!options_are_valid(o))
         return NULL;
     struct workload *w = calloc(1, sizeof *w);
     if (!w)
@@ -370,7 +370,7 @@ void workload_start(struct workload *w)
     for (uint32_t i = 0; i < w->options.process_count; i++) {
         if (!w->processes[i].in_flight)
             process_pause(&w->processes[i],
-                          prng_below(&w->processes[i].chance, w->options.think_max_ms + 1));
+                          prng_below(&w->processes[i].rng, w->options.think_max_ms + 1));
     }
 }
 
@@ -399,8 +399,8 @@ const uint8_t *workload_classes(const struct workload *w)
     return w->classes;
 }
 
-/* An operation that waits for a retry ends as never sent; calls in flight end with their
- * clients. */
+/* An operation that is waiting for a retry is recorded as never sent. Calls in flight finish when
+ * their clients close. */
 void workload_close(struct workload *w, void (*fn)(void *owner), void *owner)
 {
     ASSERT(fn && !w->closed);

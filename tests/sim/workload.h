@@ -1,20 +1,19 @@
-/* workload.h: clients that read and write a few keys of a cluster, and the history of what they
- * did.
+/* workload.h: clients that read and write a few keys and record their history.
  *
- * Processes, each with one operation at a time, work on registers, lists, counters and accounts
- * through struct io. Every value written is unique. A process stays with an endpoint for a while
- * and leaves it after an error. Reads are sent again; a write only when no server can have acted on
- * it. So one recorded operation takes effect at most once, whatever the servers do. After an
- * unknown outcome the process goes on under a new number, as Jepsen's do.
+ * Logical processes, each with one operation in flight, work on registers, lists, counters and
+ * accounts through struct io. Every value written is unique. A process uses one endpoint for a
+ * while, and switches after an error. Reads are retried, but a write is retried only if no server
+ * can have executed it, so a recorded operation takes effect at most once. After an unknown outcome
+ * the process continues under a new number, as in Jepsen.
  *
- * Keys are numbered in this order: accounts, counters, lists, registers. An account that is absent
- * holds WORKLOAD_BALANCE; the sum over all accounts never changes.
+ * Keys are numbered in this order: accounts, counters, lists, registers. A missing account holds
+ * WORKLOAD_BALANCE, and the sum over all accounts never changes.
  *
- * Owner:    open .. the `fn` of close. The history lives as long.
- * Thread:   the loop's. Random choices depend only on the seed, so equal answers at equal times
- *           give equal operations.
- * Bounds:   ops_max recorded operations; after that no new ones begin. Two timers per process, one
- *           per connection; group_count times endpoint_count connections. */
+ * Owner:    open .. the `fn` of close. The history has the same lifetime.
+ * Thread:   the event loop. Random choices depend only on the seed, so the same responses at the
+ *           same times produce the same operations.
+ * Bounds:   ops_max recorded operations, after which no more are started. Two timers per process
+ *           and one per connection; group_count * endpoint_count connections. */
 #ifndef TESTS_SIM_WORKLOAD_H
 #define TESTS_SIM_WORKLOAD_H
 
@@ -31,12 +30,12 @@ enum workload_kind {
     WORKLOAD_CAS_MOD,
     WORKLOAD_COMPARE, /* the same with any other kind of compare */
     WORKLOAD_DELETE,
-    WORKLOAD_DELETE_RANGE, /* a few neighbouring registers */
+    WORKLOAD_DELETE_RANGE, /* a few adjacent registers */
     WORKLOAD_MULTI,        /* gets and puts of several registers, without compares */
     WORKLOAD_RANGE,        /* all keys */
     WORKLOAD_RANGE_LIMIT,
     WORKLOAD_RANGE_SERIALIZABLE,
-    WORKLOAD_PAST,      /* all keys at a revision of the past */
+    WORKLOAD_PAST,      /* all keys at a past revision */
     WORKLOAD_APPEND,    /* to a list: a read, then a transaction */
     WORKLOAD_TRANSFER,  /* between accounts: a read, then a transaction */
     WORKLOAD_INCREMENT, /* of a counter: a read, then a transaction */
@@ -56,49 +55,48 @@ struct workload_options {
     uint32_t call_timeout_ms;         /* > 0, per attempt */
     uint32_t retries_max;             /* per operation */
     uint32_t accounts;                /* 0, or at least 2 */
-    uint32_t counters;                /* the kinds of operations need enough keys of each class */
+    uint32_t counters;                /* each kind of operation needs enough keys of its class */
     uint32_t lists;                   /* 0, or at least 2 */
     uint32_t registers;               /* 0, or at least 2 */
     uint32_t list_max;                /* a list with this many elements is deleted */
     uint32_t value_bytes;             /* minimum size of a register's value; up to 64 KiB */
     uint32_t weights[WORKLOAD_KINDS]; /* relative frequency of each kind */
     size_t ops_max;
-    const char *token; /* borrowed; it may change, and is "" while nobody has to log in */
+    const char *token; /* borrowed, and may change; "" while authentication is disabled */
 };
 
-/* Few keys, much contention, all kinds of operations. The caller fills in io, endpoints and
- * seed. */
-struct workload_options workload_options_usual(void);
+/* Returns options for few keys, high contention and all kinds of operations. The caller fills in
+ * io, endpoints and seed. */
+struct workload_options workload_options_default(void);
 
 struct workload_counters {
     uint64_t began;
     uint64_t ok, failed, unknown;
     uint64_t retries;
-    uint64_t malformed;      /* answers that do not decode: a bug in the server */
+    uint64_t malformed;      /* undecodable responses, which are server bugs */
     uint64_t last_ok_ms;     /* when an operation last succeeded */
-    int64_t newest_revision; /* the newest one in any answer */
+    int64_t newest_revision; /* the highest in any response */
 };
 
 struct workload;
 
-/* NULL: out of memory, or options out of bounds. */
+/* Returns NULL if memory runs out or the options are out of bounds. */
 struct workload *workload_open(const struct workload_options *options);
 
-/* New operations begin from now on. May be called again after workload_stop. */
+/* Starts issuing operations. May be called again after workload_stop. */
 void workload_start(struct workload *w);
-/* No new operation begins; those in flight end by themselves, after their time-outs at the
- * latest. */
+/* Stops issuing operations. Those in flight complete or time out. */
 void workload_stop(struct workload *w);
 bool workload_is_drained(const struct workload *w);
 
 const struct check_history *workload_history(const struct workload *w);
 const struct workload_counters *workload_counters(const struct workload *w);
 
-/* The history_class of each key in the history. */
+/* Returns the history_class of each key in the history. */
 const uint8_t *workload_classes(const struct workload *w);
 
-/* Ends the operations in flight, as unknown if they may have happened. Then `fn` runs and the
- * workload is freed. */
+/* Finishes the operations in flight, as unknown if they may have taken effect. Then frees the
+ * workload and runs `fn`. */
 void workload_close(struct workload *w, void (*fn)(void *owner), void *owner);
 
 #endif

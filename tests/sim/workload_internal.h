@@ -15,7 +15,7 @@ enum {
     WORKLOAD_ARENA_BYTES = 4 << 20,
 };
 
-/* The transaction that follows a read. It concerns at most two keys. */
+/* The transaction that follows a read. It involves at most two keys. */
 struct workload_follow {
     enum workload_kind kind;
     bool is_due;
@@ -31,10 +31,10 @@ struct workload_process {
     uint32_t endpoint;
     uint32_t ops_until_move;
     uint32_t retries;
-    size_t op; /* the operation in flight: its index in the history */
+    size_t op; /* history index of the operation in flight */
     bool in_flight;
-    bool is_retry; /* when the timer runs, op is sent again */
-    struct prng chance;
+    bool is_retry; /* resend op when the timer fires */
+    struct prng rng;
     struct timer timer;
     struct workload_follow follow;
     struct sim_call call;
@@ -46,7 +46,7 @@ struct workload {
     struct workload_options options;
     struct io_addr endpoints[SIM_ENDPOINTS_MAX];
     uint32_t key_count;
-    uint32_t first_counter, first_list, first_register; /* accounts begin at 0 */
+    uint32_t first_counter, first_list, first_register; /* accounts start at 0 */
     uint32_t weight_sum;
     uint8_t classes[WORKLOAD_KEYS_MAX];
     struct check_seen known[WORKLOAD_KEYS_MAX]; /* last known states, for compares */
@@ -58,23 +58,23 @@ struct workload {
     size_t client_count;
     struct arena arena; /* for one message */
     bool running;
-    bool full; /* there is no room for more history */
+    bool full; /* the history is full */
     size_t in_flight_count;
     void (*closed)(void *owner);
     void *closed_owner;
 };
 
-/* Adds the next operation of p to the history. False: no room. */
+/* Adds p's next operation to the history. Returns false if the history is full. */
 bool workload_make(struct workload_process *p);
 
-/* Learns from p's operation, which has succeeded, and prepares a transaction that has to follow
- * it. */
+/* Updates the known key states from p's successful operation, and prepares any follow-up
+ * transaction. */
 void workload_learn(struct workload_process *p);
 
-/* Fills in path and request of p->call for its operation. False: out of memory. */
+/* Fills in the path and request of p->call. Returns false if memory runs out. */
 bool workload_encode(struct workload_process *p);
 
-/* Writes the answer into the history. False: it is not an answer to this request. */
+/* Records the response in the history. Returns false if it does not match the request. */
 bool workload_decode(struct workload_process *p);
 
 #endif

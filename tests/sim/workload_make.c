@@ -11,13 +11,13 @@ enum {
     MULTI_STEPS_MAX = 4,
     DELETED_KEYS_MAX = 3,
     PAST_REVISIONS = 64,  /* how far back reads of old revisions go */
-    KEPT_REVISIONS = 256, /* how many revisions a compaction leaves, at most */
+    KEPT_REVISIONS = 256, /* the most revisions that a compaction keeps */
     TRANSFER_MAX = 10,
 };
 
 static uint32_t below(struct workload_process *p, uint32_t bound)
 {
-    return (uint32_t)prng_below(&p->chance, bound);
+    return (uint32_t)prng_below(&p->rng, bound);
 }
 
 static bool one_in(struct workload_process *p, uint32_t count)
@@ -33,7 +33,7 @@ static uint32_t text_value(struct workload *w, const char *text, int size)
     return check_history_value(&w->history, slice_of(text, (size_t)size));
 }
 
-/* Makes "17", or "17...." padded to the required length. */
+/* Returns "17", or "17...." padded to the required length. */
 static uint32_t register_value(struct workload *w)
 {
     char text[NUMBER_BYTES];
@@ -50,7 +50,7 @@ static uint32_t register_value(struct workload *w)
     return value;
 }
 
-/* Makes "90@17": a sum, and a unique number that shows which operation wrote it. */
+/* Returns "90@17": a sum, and a unique number that identifies the write. */
 static uint32_t sum_value(struct workload *w, int64_t sum)
 {
     char text[NUMBER_BYTES];
@@ -79,7 +79,7 @@ static uint32_t list_length(struct slice list)
     return length;
 }
 
-/* Makes "3 7 17": the elements so far, and a new one. */
+/* Returns "3 7 17": the existing elements plus a new one. */
 static uint32_t list_value(struct workload *w, struct slice list)
 {
     char *text = malloc(list.size + NUMBER_BYTES);
@@ -147,8 +147,8 @@ static bool make_cas(struct workload_process *p, enum check_target target)
            add_get(w, false, key, key + 1, 0);
 }
 
-/* Compares with the known value of the key, or with one more, so that each kind of compare holds
- * sometimes. */
+/* Compares with the key's known state, or with that plus one, so that each kind of compare
+ * sometimes succeeds. */
 static bool make_compare(struct workload_process *p)
 {
     struct workload *w = p->workload;
@@ -166,7 +166,7 @@ static bool make_compare(struct workload_process *p)
            add_get(w, false, key, key + 1, 0);
 }
 
-/* Uses each register at most once: etcd refuses two writes of a key in one transaction. */
+/* Writes each register at most once: etcd rejects two writes to a key in one transaction. */
 static bool make_multi(struct workload_process *p)
 {
     struct workload *w = p->workload;
@@ -208,7 +208,7 @@ static bool make_compact(struct workload_process *p, struct check_op *op)
     return true;
 }
 
-/* Makes the read that a transaction will follow. */
+/* Builds the read that precedes a transaction. */
 static bool make_first_read(struct workload_process *p, enum workload_kind kind)
 {
     struct workload *w = p->workload;
@@ -227,7 +227,7 @@ static bool make_first_read(struct workload_process *p, enum workload_kind kind)
     return add_get(w, true, f->keys[0], f->keys[0] + 1, 0);
 }
 
-/* ---- the transactions that follow ---- */
+/* ---- follow-up transactions ---- */
 
 static bool make_append(struct workload_process *p)
 {
@@ -282,7 +282,7 @@ static bool make_follow(struct workload_process *p, struct check_op *op)
     return make_transfer(p);
 }
 
-/* ---- which one ---- */
+/* ---- choosing an operation ---- */
 
 static enum workload_kind kind_choose(struct workload_process *p)
 {
@@ -369,7 +369,7 @@ bool workload_make(struct workload_process *p)
     return make_kind(p, op, kind_choose(p));
 }
 
-/* ---- what an answer teaches ---- */
+/* ---- tracking known state ---- */
 
 static void learn_key(struct workload_process *p, const struct check_seen *seen)
 {
@@ -387,7 +387,7 @@ static void learn_step(struct workload_process *p, const struct check_op *op,
     bool is_absent = s->kind == CHECK_DELETE || s->seen_count == 0;
     for (uint32_t i = 0; i < s->seen_count; i++)
         learn_key(p, &w->history.seen[s->seen_first + i]);
-    if (s->kind == CHECK_PUT) /* create revision and version are as good as known */
+    if (s->kind == CHECK_PUT) /* create revision and version are a best guess */
         learn_key(p, &(struct check_seen){ .key = s->key,
                                            .value = s->value,
                                            .create_revision = w->known[s->key].create_revision,

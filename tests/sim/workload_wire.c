@@ -8,16 +8,16 @@
 
 /* ---- requests ---- */
 
-/* Key 7 is "k007", so that the order of numbers is that of bytes. The end of all keys is the next
- * number. */
-static ProtobufCBinaryData key_of(uint32_t key, uint8_t room[WORKLOAD_KEY_BYTES])
+/* Formats key 7 as "k007", so that numeric order matches byte order. The next number serves as a
+ * range end. */
+static ProtobufCBinaryData key_of(uint32_t key, uint8_t buffer[WORKLOAD_KEY_BYTES])
 {
     ASSERT(key <= WORKLOAD_KEYS_MAX);
-    room[0] = 'k';
-    room[1] = (uint8_t)('0' + key / 100);
-    room[2] = (uint8_t)('0' + key / 10 % 10);
-    room[3] = (uint8_t)('0' + key % 10);
-    return (ProtobufCBinaryData){ .data = room, .len = WORKLOAD_KEY_BYTES };
+    buffer[0] = 'k';
+    buffer[1] = (uint8_t)('0' + key / 100);
+    buffer[2] = (uint8_t)('0' + key / 10 % 10);
+    buffer[3] = (uint8_t)('0' + key % 10);
+    return (ProtobufCBinaryData){ .data = buffer, .len = WORKLOAD_KEY_BYTES };
 }
 
 static ProtobufCBinaryData value_of(const struct check_history *h, uint32_t value)
@@ -26,7 +26,7 @@ static ProtobufCBinaryData value_of(const struct check_history *h, uint32_t valu
     return (ProtobufCBinaryData){ .data = (uint8_t *)(uintptr_t)bytes.data, .len = bytes.size };
 }
 
-/* Any of the three requests that a single step may be. */
+/* The request for a single step: a range, put or delete. */
 struct step_message {
     uint8_t key[WORKLOAD_KEY_BYTES], key_end[WORKLOAD_KEY_BYTES];
     Etcdserverpb__RequestOp op;
@@ -75,7 +75,7 @@ static void step_make(struct step_message *m, const struct check_history *h,
         m->op.request_delete_range = &m->del;
         break;
     case CHECK_STEP_KINDS:
-        ASSERT(false && "a kind");
+        ASSERT(false && "invalid step kind");
     }
 }
 
@@ -162,7 +162,7 @@ static bool txn_encode(struct workload_process *p, const struct check_op *op)
     return request_pack(p, "/etcdserverpb.KV/Txn", &txn.base);
 }
 
-/* Whether the operation is sent as a request of its own, not in a transaction. */
+/* Returns true if the operation is sent as a plain request rather than a transaction. */
 static bool is_plain(const struct check_op *op)
 {
     return op->compares.count == 0 && op->branches[1].count == 1;
@@ -195,7 +195,7 @@ bool workload_encode(struct workload_process *p)
     return false;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static bool key_parse(const struct workload *w, ProtobufCBinaryData bytes, uint32_t *ret_key)
 {

@@ -5,9 +5,9 @@
 #include "tests/support/grpc_fixture.h"
 #include "tests/support/loop_fixture.h"
 
-/* An io that hands on to a real one and refuses the nth operation. */
+/* An io that delegates to a real one, but rejects the nth operation. */
 struct refusing_io {
-    struct io io; /* first */
+    struct io io; /* must be the first field */
     struct io_ops ops;
     struct io *real;
     unsigned refuse_at; /* 0: none */
@@ -91,9 +91,9 @@ static void refusing_init(struct refusing_io *r, struct io *real, unsigned refus
     r->io.ops = &r->ops;
 }
 
-/* ---- a server that does one thing to whoever comes ---- */
+/* ---- a misbehaving server ---- */
 
-enum behaviour { CLOSES, TALKS_NONSENSE, SAYS_NOTHING, BEHAVIOURS };
+enum behaviour { CLOSES, SENDS_GARBAGE, STAYS_SILENT, BEHAVIOURS };
 
 struct server {
     struct io *io;
@@ -117,11 +117,12 @@ static void on_accept(void *owner, int fd)
     if (fd < 0)
         return;
     s->accepted_count++;
-    cr_assert_lt(s->accepted_count, sizeof s->accepted / sizeof s->accepted[0], "no pauses");
+    cr_assert_lt(s->accepted_count, sizeof s->accepted / sizeof s->accepted[0],
+                 "the client reconnects without backoff");
     s->accepted[s->accepted_count - 1] = fd;
     if (s->behaviour == CLOSES)
         s->io->ops->shutdown(s->io, fd);
-    else if (s->behaviour == TALKS_NONSENSE)
+    else if (s->behaviour == SENDS_GARBAGE)
         cr_assert_eq(s->io->ops->send(s->io, fd, slice_of(nonsense, sizeof nonsense),
                                       on_nonsense_sent, NULL, NULL),
                      0);
@@ -144,16 +145,16 @@ static void server_close(struct server *s)
     s->io->ops->close(s->io, s->fd);
 }
 
-/* ---- the tests ---- */
+/* ---- tests ---- */
 
 static struct loop *loop;
-static unsigned told, told_until, closed;
+static unsigned finished, finished_target, closed;
 
 static void on_done(void *owner, struct sim_call *call)
 {
     (void)owner;
     (void)call;
-    if (++told == told_until)
+    if (++finished == finished_target)
         loop_stop(loop);
 }
 
@@ -188,10 +189,10 @@ static void call_and_wait(struct sim_client *c, struct sim_call *call, const cha
     call->request = slice_of_text("hello");
     call->timeout_ms = timeout_ms;
     call->done = on_done;
-    told_until = told + 1;
+    finished_target = finished + 1;
     cr_assert(sim_client_call(c, call));
     loop_fixture_run(loop);
-    cr_assert_eq(told, told_until);
+    cr_assert_eq(finished, finished_target);
 }
 
 static void client_close(struct sim_client *c)
@@ -202,7 +203,7 @@ static void client_close(struct sim_client *c)
         loop_fixture_run(loop);
 }
 
-Test(sim_client_fault, servers_that_are_none)
+Test(sim_client_fault, misbehaving_servers)
 {
     for (enum behaviour behaviour = 0; behaviour < BEHAVIOURS; behaviour++) {
         struct server server;
@@ -212,9 +213,9 @@ Test(sim_client_fault, servers_that_are_none)
         struct sim_client *c = client_open(loop_io(loop), &addr);
         for (int i = 0; i < 4; i++) {
             call_and_wait(c, &call, "/test.Echo/Unary", 30);
-            cr_assert_neq(call.outcome, SIM_ANSWERED);
+            cr_assert_neq(call.outcome, SIM_RESPONDED);
         }
-        /* Silence for a whole call's time, and the connection is given up. */
+        /* The client drops a connection that is silent for the entire duration of a call. */
         cr_assert_geq(server.accepted_count, 2, "behaviour %d", behaviour);
         client_close(c);
         sim_call_done(&call);
@@ -225,36 +226,36 @@ Test(sim_client_fault, servers_that_are_none)
     }
 }
 
-/* Each operation refused in turn: all calls end, and it can be closed. */
+/* Whichever operation is rejected, all calls finish and the client can be closed. */
 Test(sim_client_fault, nth_operation_is_refused)
 {
     struct grpc_fixture *server = grpc_fixture_open(NULL);
-    unsigned answered_all = 0;
+    unsigned all_responded = 0;
     for (unsigned nth = 1; nth <= 12; nth++) {
         struct refusing_io io;
         struct sim_call call = { 0 }, other = { 0 };
-        unsigned answered = 0;
+        unsigned responses = 0;
         loop = loop_fixture_open(NULL);
         refusing_init(&io, loop_io(loop), nth);
         struct sim_client *c = client_open(&io.io, grpc_fixture_addr(server));
         for (int i = 0; i < 4; i++) {
             call_and_wait(c, &call, "/test.Echo/Unary", 2000);
-            answered += call.outcome == SIM_ANSWERED;
-            if (call.outcome == SIM_ANSWERED)
+            responses += call.outcome == SIM_RESPONDED;
+            if (call.outcome == SIM_RESPONDED)
                 cr_assert(slice_equal(call.response, slice_of_text("hello")));
         }
-        cr_assert_geq(answered, 3, "one refusal costs one call: nth %u", nth);
-        answered_all += answered == 4;
+        cr_assert_geq(responses, 3, "one rejection fails at most one call: nth %u", nth);
+        all_responded += responses == 4;
         other =
             (struct sim_call){ .path = "/test.Echo/Hold", .timeout_ms = 60000, .done = on_done };
         cr_assert(sim_client_call(c, &other));
         client_close(c);
-        cr_assert_neq(other.outcome, SIM_ANSWERED);
+        cr_assert_neq(other.outcome, SIM_RESPONDED);
         cr_assert_gt(io.operations, 5);
         sim_call_done(&call);
         sim_call_done(&other);
         loop_close(loop);
     }
-    cr_assert_gt(answered_all, 0, "12 is past the last operation");
+    cr_assert_gt(all_responded, 0, "12 is past the last operation");
     grpc_fixture_close(server, NULL);
 }

@@ -9,14 +9,14 @@ enum { CALLS_MAX = 256 };
 
 static struct loop *loop;
 static struct sim_client *client;
-static size_t told;
-static size_t told_until;
+static size_t finished;
+static size_t finished_target;
 
 static void on_done(void *owner, struct sim_call *call)
 {
     (void)owner;
     (void)call;
-    if (++told == told_until)
+    if (++finished == finished_target)
         loop_stop(loop);
 }
 
@@ -32,7 +32,7 @@ static void setup_loop(void)
     struct loop_options options = loop_fixture_options();
     options.timer_count_max = 2 * CALLS_MAX;
     loop = loop_fixture_open(&options);
-    told = told_until = 0;
+    finished = finished_target = 0;
 }
 
 static struct sim_client_options options_for(const struct io_addr *addrs, size_t count)
@@ -77,13 +77,13 @@ static void begin(struct sim_call *call, const char *path, struct slice request,
 
 static void await(size_t count)
 {
-    told_until = count;
-    if (told < count)
+    finished_target = count;
+    if (finished < count)
         loop_fixture_run(loop);
-    cr_assert_eq(told, count);
+    cr_assert_eq(finished, count);
 }
 
-/* A port that nobody listens on any more. */
+/* Returns an address with no listener. */
 static struct io_addr dead_addr(void)
 {
     struct io *io = loop_io(loop);
@@ -94,23 +94,23 @@ static struct io_addr dead_addr(void)
     return bound;
 }
 
-Test(sim_client, answers_come_back)
+Test(sim_client, responses_are_delivered)
 {
     setup_loop();
     struct grpc_fixture *server = grpc_fixture_open(NULL);
     struct sim_client_options options = options_for(grpc_fixture_addr(server), 1);
     client_open(&options);
     struct sim_call call = { 0 };
-    for (size_t i = 1; i <= 3; i++) { /* one call object, again and again */
+    for (size_t i = 1; i <= 3; i++) { /* reuses one call object */
         begin(&call, "/test.Echo/Unary", slice_of_text("hello"), 5000);
         await(i);
-        cr_assert_eq(call.outcome, SIM_ANSWERED);
+        cr_assert_eq(call.outcome, SIM_RESPONDED);
         cr_assert_eq(call.status, GRPC_OK);
         cr_assert(slice_equal(call.response, slice_of_text("hello")));
     }
     begin(&call, "/test.Echo/Fail", slice_of_text("x"), 5000);
     await(4);
-    cr_assert_eq(call.outcome, SIM_ANSWERED);
+    cr_assert_eq(call.outcome, SIM_RESPONDED);
     cr_assert_eq(call.status, GRPC_NOT_FOUND);
     cr_assert_eq(call.response.size, 0);
     cr_assert_str_eq(call.text, "no %01 100%25 %C3%A9");
@@ -136,7 +136,7 @@ Test(sim_client, many_calls_share_a_connection)
     cr_assert_not(sim_client_call(client, &extra), "past calls_max");
     await(CALLS_MAX);
     for (size_t i = 0; i < CALLS_MAX; i++) {
-        cr_assert_eq(calls[i].outcome, SIM_ANSWERED);
+        cr_assert_eq(calls[i].outcome, SIM_RESPONDED);
         cr_assert(slice_equal(calls[i].response, calls[i].request), "call %zu", i);
         sim_call_done(&calls[i]);
     }
@@ -180,7 +180,7 @@ Test(sim_client, deadline_is_an_unknown_outcome)
     cr_assert_neq(call.outcome, SIM_NOT_SENT);
     begin(&call, "/test.Echo/Unary", slice_of_text("y"), 5000);
     await(2);
-    cr_assert_eq(call.outcome, SIM_ANSWERED);
+    cr_assert_eq(call.outcome, SIM_RESPONDED);
     finish();
     sim_call_done(&call);
     uint64_t gone = 0;
@@ -188,7 +188,7 @@ Test(sim_client, deadline_is_an_unknown_outcome)
     cr_assert_eq(gone, 1);
 }
 
-Test(sim_client, closing_ends_what_is_in_flight)
+Test(sim_client, close_finishes_calls_in_flight)
 {
     setup_loop();
     struct grpc_fixture *server = grpc_fixture_open(NULL);
@@ -203,7 +203,7 @@ Test(sim_client, closing_ends_what_is_in_flight)
     cr_assert_not(sim_client_call(client, &late));
     loop_fixture_run(loop);
     cr_assert_null(client);
-    cr_assert_eq(told, 2);
+    cr_assert_eq(finished, 2);
     cr_assert_eq(held.outcome, SIM_UNKNOWN);
     sim_call_done(&held);
     sim_call_done(&unary);
@@ -224,19 +224,19 @@ Test(sim_client, next_endpoint_after_a_dead_one)
     cr_assert_eq(call.outcome, SIM_NOT_SENT);
     begin(&call, "/test.Echo/Unary", slice_of_text("x"), 5000);
     await(2);
-    cr_assert_eq(call.outcome, SIM_ANSWERED);
+    cr_assert_eq(call.outcome, SIM_RESPONDED);
     cr_assert(sim_client_is_up(client));
     cr_assert_eq(sim_client_endpoint(client), 1);
     sim_client_move(client);
     begin(&call, "/test.Echo/Unary", slice_of_text("x"), 5000);
     await(3);
-    cr_assert_eq(call.outcome, SIM_NOT_SENT, "the dead one again");
+    cr_assert_eq(call.outcome, SIM_NOT_SENT, "back at the dead endpoint");
     finish();
     sim_call_done(&call);
     grpc_fixture_close(server, NULL);
 }
 
-Test(sim_client, server_that_goes_away)
+Test(sim_client, server_shutdown)
 {
     setup_loop();
     struct grpc_fixture *server = grpc_fixture_open(NULL);

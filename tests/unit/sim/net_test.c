@@ -1,4 +1,4 @@
-/* Streams between two hosts without disks: what TCP promises, and how it fails. */
+/* Connections between two diskless hosts: TCP's guarantees and failure modes. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -11,8 +11,8 @@ enum { SERVER = 1, CLIENT = 2, MS = 1000, BYTES = 300000 };
 struct end {
     struct io *io;
     int fd;
-    int32_t connected; /* or why not; 1: nothing yet */
-    int32_t sent;      /* 1: nothing yet */
+    int32_t connected; /* the connect result; 1: pending */
+    int32_t sent;      /* 1: pending */
     uint8_t *got;
     size_t got_bytes;
     bool is_over;
@@ -90,7 +90,7 @@ static void teardown(void)
 
 TestSuite(net, .init = setup, .fini = teardown);
 
-static void pass(uint64_t ms)
+static void advance(uint64_t ms)
 {
     sim_run_until(sim, sim->now_us + ms * MS);
 }
@@ -108,7 +108,7 @@ static void listen_and_connect(void)
     cr_assert_geq(fd, 0);
     cr_assert_eq(server.io->ops->accept(server.io, fd, on_accept, &server, NULL), 0);
     begin_connect();
-    pass(10);
+    advance(10);
     cr_assert_geq(client.connected, 0);
     cr_assert_geq(server.fd, 0);
 }
@@ -118,14 +118,14 @@ static void begin_send(struct end *e, struct slice bytes)
     cr_assert_eq(e->io->ops->send(e->io, e->fd, bytes, on_sent, e, NULL), 0);
 }
 
-Test(net, bytes_come_whole_and_in_order)
+Test(net, bytes_arrive_intact_and_in_order)
 {
     listen_and_connect();
     static uint8_t bytes[BYTES];
     for (size_t i = 0; i < BYTES; i++)
         bytes[i] = (uint8_t)(i * 31 + i / 251);
     begin_send(&client, slice_of(bytes, BYTES));
-    pass(100);
+    advance(100);
     cr_assert_eq(client.sent, BYTES);
     cr_assert_eq(server.got_bytes, BYTES);
     cr_assert_arr_eq(server.got, bytes, BYTES);
@@ -134,26 +134,26 @@ Test(net, bytes_come_whole_and_in_order)
 Test(net, a_host_without_a_listener_refuses)
 {
     begin_connect();
-    pass(10);
+    advance(10);
     cr_assert_eq(client.connected, -ECONNREFUSED);
 }
 
-Test(net, a_host_without_power_says_nothing)
+Test(net, connect_to_a_powered_off_host_times_out)
 {
     sim->hosts[SERVER].has_power = false;
     begin_connect();
-    pass(10000);
-    cr_assert_eq(client.connected, 1, "no answer at all");
-    pass(200000);
+    advance(10000);
+    cr_assert_eq(client.connected, 1, "the connect is still pending");
+    advance(200000);
     cr_assert_eq(client.connected, -ETIMEDOUT);
 }
 
-Test(net, a_close_is_the_end_of_the_stream_behind_all_bytes)
+Test(net, eof_arrives_after_all_bytes)
 {
     listen_and_connect();
     begin_send(&client, slice_of_text("bye"));
     client.io->ops->shutdown(client.io, client.fd);
-    pass(20);
+    advance(20);
     cr_assert_eq(server.got_bytes, 3);
     cr_assert(server.is_over && server.over == 0);
 }
@@ -163,20 +163,20 @@ Test(net, a_partition_holds_bytes_back_until_it_ends)
     listen_and_connect();
     sim_net_link(&sim->net, CLIENT, SERVER)->blocked = 1;
     begin_send(&client, slice_of_text("later"));
-    pass(3000);
+    advance(3000);
     cr_assert_eq(server.got_bytes, 0);
     sim_net_link(&sim->net, CLIENT, SERVER)->blocked = 0;
-    pass(7000);
+    advance(7000);
     cr_assert_eq(server.got_bytes, 5);
 }
 
-Test(net, one_way_may_be_cut_alone)
+Test(net, one_way_partition)
 {
     listen_and_connect();
     sim_net_link(&sim->net, SERVER, CLIENT)->blocked = 1;
     begin_send(&client, slice_of_text("there"));
     begin_send(&server, slice_of_text("back"));
-    pass(1000);
+    advance(1000);
     cr_assert_eq(server.got_bytes, 5);
     cr_assert_eq(client.got_bytes, 0);
 }
@@ -185,29 +185,30 @@ Test(net, a_reset_is_seen_by_both)
 {
     listen_and_connect();
     sim_net_reset(&sim->net, CLIENT, SERVER);
-    pass(10);
+    advance(10);
     cr_assert(client.is_over && client.over == -ECONNRESET);
     cr_assert(server.is_over && server.over == -ECONNRESET);
 }
 
-Test(net, a_process_that_is_gone_ends_its_connections_a_host_without_power_does_not)
+Test(net, power_loss_is_noticed_only_on_the_next_send)
 {
     listen_and_connect();
     sim_net_proc_gone(sim->hosts[SERVER].proc, false);
-    pass(1000);
+    advance(1000);
     cr_assert_not(client.is_over);
     begin_send(&client, slice_of_text("anybody?"));
-    pass(1000);
-    cr_assert(client.is_over && client.over == -ECONNRESET, "the host is back, and knows it not");
+    advance(1000);
+    cr_assert(client.is_over && client.over == -ECONNRESET,
+              "the rebooted host resets the connection");
 }
 
-Test(net, a_kernel_says_goodbye_for_its_process)
+Test(net, kernel_closes_the_sockets_of_a_dead_process)
 {
     listen_and_connect();
     sim_net_proc_gone(sim->hosts[SERVER].proc, true);
-    pass(1000);
+    advance(1000);
     cr_assert(client.is_over && client.over == 0);
     begin_connect();
-    pass(10);
+    advance(10);
     cr_assert_eq(client.connected, -ECONNREFUSED);
 }

@@ -1,4 +1,4 @@
-/* Whole runs: what makes them worth something. */
+/* Whole runs: determinism, independence of faults, and every profile. */
 #include <criterion/criterion.h>
 #include <string.h>
 
@@ -14,7 +14,7 @@ static struct run_options options_of(uint64_t seed, const char *profile)
                                  .profile = sim_profile_find(profile) };
 }
 
-Test(run, slow_one_seed_is_one_run)
+Test(run, slow_same_seed_gives_the_same_run)
 {
     struct run_options options = options_of(7, "usual");
     struct run_result first = run(&options);
@@ -23,12 +23,12 @@ Test(run, slow_one_seed_is_one_run)
     cr_assert_eq(first.hash, second.hash);
     cr_assert_eq(first.event_count, second.event_count);
     cr_assert_gt(first.op_count, 100);
-    cr_assert_gt(first.told_count, 100);
+    cr_assert_gt(first.watch_event_count, 100);
     options.seed = 8;
     cr_assert_neq(run(&options).hash, first.hash);
 }
 
-Test(run, slow_what_is_looked_at_changes_nothing)
+Test(run, slow_tracing_does_not_change_the_run)
 {
     struct run_options options = options_of(7, "crash");
     uint64_t hash = run(&options).hash;
@@ -37,7 +37,7 @@ Test(run, slow_what_is_looked_at_changes_nothing)
     cr_assert_eq(run(&options).hash, hash);
 }
 
-Test(run, a_plan_without_one_fault_has_the_others)
+Test(run, omitting_a_fault_keeps_the_others)
 {
     struct run_options options = options_of(3, "usual");
     static struct sim_plan whole, less;
@@ -67,7 +67,7 @@ Test(run, slow_every_profile_runs)
     }
 }
 
-Test(run, slow_members_come_and_go)
+Test(run, slow_membership_changes_are_deterministic)
 {
     struct run_options options = options_of(3, "members");
     options.seconds = 30;

@@ -11,7 +11,7 @@
 
 enum { ENDPOINTS = 3, TURN_MS = 2 };
 
-/* A workload against a fake, until it has done so many operations. */
+/* Runs a workload against a fake etcd for a fixed number of operations. */
 struct run {
     struct loop *loop;
     struct etcd_fake *fake;
@@ -66,7 +66,7 @@ static void run_open(struct run *r, struct etcd_fake_options fake, size_t ops_ma
     struct io_addr endpoints[ENDPOINTS];
     for (int i = 0; i < ENDPOINTS; i++)
         endpoints[i] = etcd_fake_listen(r->fake);
-    struct workload_options w = workload_options_usual();
+    struct workload_options w = workload_options_default();
     w.io = loop_io(r->loop);
     w.endpoints = endpoints;
     w.endpoint_count = ENDPOINTS;
@@ -90,13 +90,13 @@ static void run_close(struct run *r)
     loop_close(r->loop);
 }
 
-static enum check_verdict judge(const struct run *r, struct check_report *report)
+static enum check_verdict check_recorded(const struct run *r, struct check_report *report)
 {
     struct check_wgl_budget budget = check_wgl_budget_usual();
     return check_judge(workload_history(r->workload), 1, &budget, report);
 }
 
-static enum check_verdict judge_written(const struct run *r, struct check_report *report)
+static enum check_verdict check_written(const struct run *r, struct check_report *report)
 {
     char *text = NULL;
     size_t size = 0;
@@ -119,11 +119,11 @@ static enum check_verdict judge_written(const struct run *r, struct check_report
 static void expect_valid(const struct run *r)
 {
     struct check_report report;
-    cr_assert_eq(judge(r, &report), CHECK_VALID, "%s: %s", report.rule, report.text);
-    cr_assert_eq(judge_written(r, &report), CHECK_VALID, "%s: %s", report.rule, report.text);
+    cr_assert_eq(check_recorded(r, &report), CHECK_VALID, "%s: %s", report.rule, report.text);
+    cr_assert_eq(check_written(r, &report), CHECK_VALID, "%s: %s", report.rule, report.text);
 }
 
-Test(workload, slow_sound_store)
+Test(workload, slow_correct_store)
 {
     struct run r;
     run_open(&r, (struct etcd_fake_options){ .seed = 1 }, 3000);
@@ -131,13 +131,13 @@ Test(workload, slow_sound_store)
     const struct workload_counters *c = workload_counters(r.workload);
     cr_assert_eq(c->began, 3000);
     cr_assert_eq(c->unknown + c->malformed + c->retries, 0);
-    cr_assert_gt(c->ok, 2800, "the others ask for what is compacted");
+    cr_assert_gt(c->ok, 2800, "the rest request compacted revisions");
     cr_assert_leq(c->newest_revision, etcd_fake_revision(r.fake));
     expect_valid(&r);
     run_close(&r);
 }
 
-Test(workload, slow_store_with_trouble)
+Test(workload, slow_store_with_errors)
 {
     for (uint64_t seed = 1; seed <= 3; seed++) {
         struct run r;
@@ -154,7 +154,7 @@ Test(workload, slow_store_with_trouble)
     }
 }
 
-Test(workload, slow_every_bug_is_seen)
+Test(workload, slow_every_bug_is_detected)
 {
     for (enum etcd_fake_bug bug = ETCD_FAKE_SOUND + 1; bug < ETCD_FAKE_BUGS; bug++) {
         struct run r;
@@ -162,7 +162,7 @@ Test(workload, slow_every_bug_is_seen)
         run_open(&r, (struct etcd_fake_options){ .seed = 7, .bug = bug }, 1500);
         loop_fixture_run(r.loop);
         cr_assert_gt(etcd_fake_bugs_shown(r.fake), 0, "bug %d", bug);
-        cr_assert_eq(judge(&r, &report), CHECK_INVALID, "bug %d", bug);
+        cr_assert_eq(check_recorded(&r, &report), CHECK_INVALID, "bug %d", bug);
         run_close(&r);
     }
 }
@@ -173,7 +173,7 @@ static void on_stop_timer(void *owner)
     loop_stop(r->loop);
 }
 
-/* Closing in the middle of things: all is given back, which the sanitizers see. */
+/* Closes with operations in flight. The sanitizers verify that everything is freed. */
 Test(workload, closed_in_flight)
 {
     struct run r;
@@ -187,7 +187,7 @@ Test(workload, closed_in_flight)
     run_close(&r);
 }
 
-Test(workload, slow_stops_and_goes_on)
+Test(workload, slow_stop_and_restart)
 {
     struct run r;
     run_open(&r, (struct etcd_fake_options){ .seed = 4 }, 1000);
@@ -205,7 +205,7 @@ Test(workload, slow_stops_and_goes_on)
 Test(workload, options_out_of_bounds)
 {
     struct io_addr endpoint = { 0 };
-    struct workload_options good = workload_options_usual(), o;
+    struct workload_options good = workload_options_default(), o;
     good.endpoints = &endpoint;
     good.endpoint_count = 1;
     o = good;

@@ -1,0 +1,141 @@
+#include "tests/sim/standby_copy.h"
+
+#include <stdio.h>
+
+#include "base/assert.h"
+#include "server/members/formation.h"
+#include "storage/disk/identity.h"
+#include "storage/disk/keyring.h"
+#include "storage/disk/role.h"
+#include "storage/disk/timeline_file.h"
+#include "storage/journal/journal.h"
+#include "tests/sim/fake_repository.h"
+
+enum { SEGMENT_BYTES = 256 << 10, SEGMENTS_MAX = 8, STEP_US = 100 };
+
+struct copy {
+    struct sim_host *host;
+    struct io *io;
+    int dir_fd;
+    struct cipher_keys made_keys;
+    const struct cipher_keys *keys; /* NULL: not encrypted */
+    struct identity identity;
+    struct base base;
+    bool is_done; /* the last operation has completed */
+};
+
+static void on_done(void *owner)
+{
+    ((struct copy *)owner)->is_done = true;
+}
+
+static void on_written(void *owner, enum journal_err err)
+{
+    ASSERT(err == JOURNAL_OK);
+    on_done(owner);
+}
+
+static void await(struct copy *c)
+{
+    struct sim *sim = c->host->sim;
+    sim_proc_enter(NULL);
+    while (!c->is_done && !sim->has_failed)
+        sim_run_until(sim, sim->now_us + STEP_US);
+    sim_proc_enter(c->host->proc);
+    c->is_done = false;
+}
+
+static void identity_begin(struct copy *c)
+{
+    struct identity *is = &c->identity;
+    for (size_t i = 0; i < INCARNATION_BYTES; i += sizeof(uint64_t)) {
+        uint64_t random = c->io->ops->random(c->io);
+        memcpy(is->incarnation + i, &random, sizeof random);
+    }
+    is->member_id = identity_copy_id(is->incarnation);
+    is->formed = is->joined = true;
+    is->formation_bytes = formation_of_one(is->member_id, is->incarnation, is->formation).size;
+}
+
+static void keys_make(struct copy *c)
+{
+    const struct keyring_owner *owner = sim_host_encryption(c->host);
+    if (!owner)
+        return;
+    ASSERT(keyring_create(c->io, c->dir_fd, owner, &c->made_keys) == KEYRING_OK);
+    c->identity.keys_id = keyring_id(&c->made_keys);
+    c->keys = &c->made_keys;
+}
+
+/* Creates a journal that records a snapshot at the base backup's position. */
+static void journal_make(struct copy *c)
+{
+    const struct journal_options options = {
+        .io = c->io,
+        .dir_fd = c->dir_fd,
+        .segment_bytes = SEGMENT_BYTES,
+        .segment_count_max = SEGMENTS_MAX,
+        .cluster_id = c->base.timeline.cluster_id,
+        .incarnation = slice_of(c->identity.incarnation, INCARNATION_BYTES),
+        .keys = c->keys,
+    };
+    const struct journal_batch batch = {
+        .reset = JOURNAL_RESET_DROP,
+        .reset_pos = c->base.pos,
+        .hard = { .term = c->base.pos.term, .commit = c->base.pos.index },
+        .prev = c->base.pos,
+    };
+    struct journal *journal;
+    struct journal_recovery recovery = { 0 };
+    ASSERT(journal_open(&journal, &options, (struct raft_pos){ 0 }, &recovery) == JOURNAL_OK);
+    journal_recovery_done(&recovery);
+    ASSERT(journal_write(journal, &batch, on_written, c) == JOURNAL_OK);
+    await(c);
+    journal_close(journal, on_done, c);
+    await(c);
+}
+
+static bool directory_make(struct copy *c)
+{
+    const struct role role = { .kind = ROLE_STANDBY };
+    char dir[SIM_PATH_BYTES];
+    snprintf(dir, sizeof dir, "%s/%s", c->host->sim->options.scratch, c->host->name);
+    identity_begin(c);
+    keys_make(c);
+    sim_proc_enter(NULL); /* the restore runs its own event loop */
+    bool ok = fake_repository_store_make(c->host->sim->fake_repository, dir, c->keys, &c->base);
+    sim_proc_enter(c->host->proc);
+    if (!ok)
+        return false;
+    journal_make(c);
+    c->identity.cluster_id = c->base.timeline.cluster_id;
+    ASSERT(identity_save(c->io, c->dir_fd, &c->identity) == IDENTITY_OK);
+    ASSERT(timeline_file_save(c->io, c->dir_fd, timeline_id_text(&c->base.timeline).text) == 0);
+    ASSERT(role_save_at(c->io, c->dir_fd, &role) == 0);
+    return true;
+}
+
+bool standby_copy_create(struct sim_host *h)
+{
+    static struct copy c; /* 64 KiB */
+    sim_host_wipe(h);
+    h->start_count++;
+    h->proc = sim_proc_new(h, NULL, NULL);
+    c = (struct copy){ .host = h, .io = &h->proc->io };
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    c.dir_fd = identity_dir_open(c.io, h->flags.data_dir);
+    ASSERT(c.dir_fd >= 0);
+    bool ok = directory_make(&c);
+    c.io->ops->file_close(c.io, c.dir_fd);
+    sim_proc_enter(before);
+    sim_proc_free(h->proc);
+    h->proc = NULL;
+    if (ok) {
+        sim_trace_line(h->sim, "%s is bootstrapped up to index %lu", h->name,
+                       (unsigned long)c.base.pos.index);
+        h->damage = DAMAGE_NONE;
+        h->was_repairing = false;
+        h->lacks_copy = false;
+    }
+    return ok;
+}
