@@ -8,7 +8,7 @@ import re
 from harness.cluster import HOLDFASTCTL, run, wait_until
 from lab import HELD_S, Host
 
-ARCHIVED = "a complete state is in the archive"
+ARCHIVED = "base backup complete"
 
 
 class Copies:

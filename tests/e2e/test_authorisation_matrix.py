@@ -343,7 +343,7 @@ def repairing(world):
 def archived(world):
     """The base backup is older than the users."""
     node, = world.start(1, "--backup-repository", world.repository)
-    node.wait_for("a complete state is in the archive")
+    node.wait_for("base backup complete")
     world.secure()
     wait_until(lambda: metric(node, "holdfast_archive_behind_seconds") == 0, "the archive stays behind")
     return node
@@ -361,7 +361,7 @@ def standby_making_its_first_copy(world):
         if path.is_file() and "log" in path.relative_to(world.archive).parts:
             path.write_bytes(b"unreadable")
     node = listening(world.another("standby", "--standby-of", world.repository))
-    return node.wait_for("this standby cannot follow the archive")
+    return node.wait_for("cannot follow the archive; retrying")
 
 
 def fork(world):
@@ -376,7 +376,7 @@ def copy_without_auth(world, flag):
          "--standby-keys", standbys, "--recipient", RECIPIENT])
     node, = world.start(1, "--backup-repository", world.repository, "--backup-keys", members)
     control(node, "put", "secret/leader", "for Election/Observe")
-    node.wait_for("a complete state is in the archive")
+    node.wait_for("base backup complete")
     wait_archived(world.cluster)
     return listening(world.another("copy", flag, world.repository, "--backup-keys", standbys)).wait_for(NO_AUTH)
 
@@ -564,7 +564,7 @@ def test_a_superseded_standby_stays_closed_after_a_restart(world):
     node = superseded_standby(world)
     node.stop()
     world.crash()
-    node.start().wait_for("is not of a later history")
+    node.start().wait_for("does not belong to a later history")
     method = next(m for m in METHODS if m.name == "KV/Range")
     assert CLOSED in send_json(node, world.tokens["root"], method, {"key": SECRET, "serializable": True})()
 
@@ -574,4 +574,4 @@ def test_nobody_promotes_a_standby_that_makes_its_first_copy(world):
     method = next(m for m in METHODS if m.name == "Operations/Standby")
     assert CLOSED in send_json(node, None, method, {"promotes": True, "without_archive": True})()
     assert pathlib.Path(node.data_dir, "role").read_text() == "follows\n"
-    assert "becomes a cluster" not in node.log
+    assert "restarting to form a cluster" not in node.log

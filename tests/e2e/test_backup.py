@@ -35,7 +35,7 @@ def test_only_the_recovery_key_opens_the_backup(saved, backup):
     else:
         pytest.fail("no file has the change")
     assert "8 bytes  request " in backup.ctl("history", "app/name")
-    assert "none of the given keys opens it" in backup.ctl("history", "app/name", check=False,
+    assert "none of the given keys decrypts it" in backup.ctl("history", "app/name", check=False,
                                                            keys=backup.members)
 
 
@@ -89,7 +89,7 @@ def test_a_check_finds_what_is_missing(saved, backup):
     assert "Latest restore point: " in backup.ctl("backup", "status")
     next(backup.root.glob("*/*/base/*/rows-*")).unlink()
     assert "Nothing can be restored" in backup.ctl("backup", "status")
-    assert "-000000: it is missing" in backup.ctl("backup", "check", check=False)
+    assert "-000000: the file is missing" in backup.ctl("backup", "check", check=False)
 
 
 def test_members_know_when_the_backup_was_opened_last(saved, backup):
@@ -111,7 +111,7 @@ def test_a_marked_moment_without_the_log_behind_it(saved, backup, tmp_path):
     wait_archived(saved)
     backup.segments()[0].unlink()  # as pruning does it when the complete state itself is marked
     restore = ["restore", "--data-dir", tmp_path / "restored", "--revision"]
-    assert "it is missing" in backup.ctl(*restore, "2", check=False)
+    assert "the file is missing" in backup.ctl(*restore, "2", check=False)
     assert "Restored  revision 1\n" in backup.ctl(*restore, "1")
 
 
@@ -157,7 +157,7 @@ def test_marks_and_pruning(saved, backup):
          backup.url, "--keys", backup.members])
     assert "Named     restore point deploy-7: revision 2, created " in backup.ctl("backup", "status")
     assert "Target    revision 2\n" in backup.ctl("backup", "drill", "--mark", "deploy-7")
-    assert "there is no mark deploy-8" in backup.ctl("backup", "drill", "--mark", "deploy-8",
+    assert "there is no restore point deploy-8" in backup.ctl("backup", "drill", "--mark", "deploy-8",
                                                      check=False)
     assert "choose another name" in backup.ctl("backup", "mark", "deploy-7", "--revision", "2",
                                                check=False)
@@ -199,7 +199,7 @@ def test_a_standby_writes_the_backup_as_the_members_did(saved, backup, tmp_path)
     saved.nodes[0].kill()
     holdfastctl(node.endpoint, "standby", "promote")
     holdfastctl(node.endpoint, "put", "app/name", "a secret, too")
-    node.wait_for("a complete state is in the archive")
+    node.wait_for("base backup complete")
     wait_until(lambda: metric(node, "holdfast_archive_behind_seconds") == 0, "it stays behind")
     assert "Passed    revision 1000000003" in backup.ctl("backup", "drill")
     assert all(b"a secret" not in path.read_bytes() for path in backup.root.rglob("*.seg"))
@@ -261,7 +261,7 @@ def test_a_restore_does_only_what_was_asked(saved, backup, tmp_path):
     assert "Restored  revision 2" in backup.ctl(*target, "--name", "default", "--time", "latest")
     into = ["restore", "--prefix", "app/", "--into", saved.endpoints, "--name"]
     assert "Target    revision 1\n" in backup.ctl(*into, "default")
-    assert "there is no mark other" in backup.ctl(*into, "other", check=False)
+    assert "there is no restore point other" in backup.ctl(*into, "other", check=False)
 
 
 def test_a_mass_deletion_raises_an_alarm(saved, backup):

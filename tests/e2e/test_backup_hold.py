@@ -38,7 +38,7 @@ def obstructed(backup):
         shutil.rmtree(obstacle)
         obstacle.touch()
         node.start().wait_ready()
-        wait_until(lambda: '"what":"a complete state"' in node.log, "a failing upload")
+        wait_until(lambda: '"what":"a base backup"' in node.log, "a failing upload")
         yield node, obstacle
 
 

@@ -52,7 +52,7 @@ def test_a_synthetic_backup_fails_if_its_manifest_is_taken(saved, backup):
     folder.mkdir()
     (folder / "manifest").write_text("junk")
     said = backup.ctl("backup", "roll", keys=backup.all_keys(), check=False)
-    assert "manifest: it exists with other content" in said
+    assert "manifest: it already exists with different content" in said
 
 
 def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(saved, backup):
@@ -80,7 +80,7 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     manifest.unlink()
     for words in (["backup", "mark", "m", "--revision", "2"], ["history", "k"], ["diff", "2", "latest"],
                   ["restore", "--before-delete-of", "k", *into]):
-        assert "goes on in another line" in backup.ctl(*words, check=False)
+        assert "started a new timeline" in backup.ctl(*words, check=False)
 
 
 def test_a_base_backup_whose_manifest_is_taken_is_made_again(saved, backup):
@@ -94,4 +94,4 @@ def test_a_base_backup_whose_manifest_is_taken_is_made_again(saved, backup):
         (bases / f"{index:020}" / "manifest").touch()
     node = saved.nodes[0].start()
     wait_until(lambda: any(m.stat().st_size for m in bases.glob("*/manifest")), "a base backup")
-    assert "manifest: it exists with other content" in node.log
+    assert "manifest: it already exists with different content" in node.log

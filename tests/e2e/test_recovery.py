@@ -139,7 +139,7 @@ def test_a_new_line_without_a_complete_state(archived, repository):
     max(root.glob("*/*/base/*/manifest"), key=lambda path: path.parts[-4]).unlink()
     target = ["--data-dir", str(root / "new")]
     refused = ctl("restore", "--repository", repository, *target, check=False)
-    assert "the cluster goes on in another line" in refused
+    assert "the cluster started a new timeline" in refused
     line = refused.split("--timeline ")[1].split()[0]
     assert "Restored" in ctl("restore", "--repository", repository, *target, "--timeline", line)
 
@@ -157,7 +157,7 @@ def test_the_log_waits_for_the_archive(tmp_path):
         for part in "abc":
             fill(node, part, 100)
             holdfastctl(node.endpoint, "snapshot", "save", str(away))  # a flush trims the log
-        node.wait_for("the backup repository fails; this is tried again")
+        node.wait_for("backup repository operation failed; retrying")
         node.kill()  # what it had in memory is gone
         node.start().wait_ready()
         away.unlink()
@@ -186,7 +186,7 @@ def test_two_repositories(tmp_path):
         flags += ["--backup-repository", f"file://{root}"]
     with Cluster(1, flags=flags) as made:
         node = made.start().nodes[0]
-        node.wait_for("a complete state is in the archive", count=2)
+        node.wait_for("base backup complete", count=2)
         node.stop()
         roots[1].rename(tmp_path / "away")
         node.start().wait_ready()

@@ -259,7 +259,7 @@ def test_damaged_and_unsuitable_files_are_refused(etcd_snapshot, tmp_path):
     cases = {
         "flipped": (bytes(flipped), "is damaged"),
         "cut": (whole[:len(whole) // 2], "it is truncated"),
-        "unhashed": (whole[:-32], "for a copy use --skip-hash-check"),
+        "unhashed": (whole[:-32], "for a copy, use --skip-hash-check"),
         "text": (b"not a database" * 1000, "not an etcd snapshot or database file"),
         "empty": (b"", "not an etcd snapshot or database file"),
     }

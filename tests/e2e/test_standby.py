@@ -53,7 +53,7 @@ def test_a_standby_takes_over(archived, standby):
     assert stale(standby, "", "--from-key") == keys.replace(b"newer", b"here")
     assert lease.encode() in holdfastctl(standby.endpoint, "lease", "list").stdout
 
-    standby.wait_for("a complete state is in the archive")
+    standby.wait_for("base backup complete")
     standby.stop()  # the flag --standby-of has no effect any more
     standby.start().wait_ready()
     # Only a member answers this. A serializable read could come before the log is applied again.
@@ -98,7 +98,7 @@ def test_a_standby_of_three_takes_over(archived, standbys):
         node.kill()
         node.start().wait_ready()
         wait_until(lambda n=node: takes_writes(n.endpoint), "it takes no writes")
-        assert "restarts as its standby" not in node.log
+        assert "restarting as a standby" not in node.log
 
 
 def promote(*nodes):
@@ -193,7 +193,7 @@ def test_a_promotion_does_not_wait_until_the_old_cluster_pauses(archived, standb
                "--connections", 1):
         wait_until(lambda: status(standby)["header"]["revision"] > 40, "it does not follow")
         urllib.request.urlopen(f"{standby.client_url}/v3/holdfast/standby", b'{"promotes": true}').close()
-        standby.wait_for("this standby becomes a cluster")
+        standby.wait_for("restarting to form a cluster")
 
 
 def test_another_standby_goes_on(archived, standby, other):
@@ -243,7 +243,7 @@ def test_one_of_the_group_is_ahead(archived, standbys, repository):
         node.start()
     command = subprocess.Popen([HOLDFASTCTL, "--endpoints", first.endpoint, "standby", "promote",
                                 "--without-archive"])
-    ahead.wait_for("another standby founds a cluster")
+    ahead.wait_for("joining the cluster that another promoted standby")
     ahead.signal(signal.SIGSTOP)
     wait_until(lambda: takes_writes(second.endpoint), "it takes no writes")
     ahead.signal(signal.SIGCONT)
@@ -260,7 +260,7 @@ def test_the_first_one_is_lost_right_after_its_promotion(archived, standbys):
     for node in [*archived.nodes, second, third]:
         node.kill()
     command = subprocess.Popen([HOLDFASTCTL, "--endpoints", first.endpoint, "standby", "promote"])
-    first.wait_for("this standby becomes a cluster")
+    first.wait_for("restarting to form a cluster")
     wait_until(lambda: b"is waiting for a majority of its group" in holdfastctl(
         f"unix://{first.data_dir}/control.sock", "standby", "status", check=False).stdout,
         "it does not say what it waits for")
@@ -286,10 +286,10 @@ def test_two_places_are_told_to_take_over(archived, standby, other):
     said = promote(standby, other)
     winner, loser = (standby, other) if "Promotion complete" in said[0] else (other, standby)
     assert "Promotion complete" in said[winner is other]
-    assert f"{winner.name} ({winner.peer_url}) was promoted before" in said[winner is standby]
+    assert f"{winner.name} ({winner.peer_url}) was promoted first" in said[winner is standby]
     holdfastctl(winner.endpoint, "put", "key001", "new")
     wait_until(lambda: has_value(loser, "key001", "new"), "it does not follow the new cluster")
-    assert b"was promoted before" in holdfastctl(loser.endpoint, "standby", "status").stdout
+    assert b"was promoted first" in holdfastctl(loser.endpoint, "standby", "status").stdout
 
 
 def test_one_that_took_over_without_the_archive(archived, standby, other, repository):
@@ -309,10 +309,10 @@ def test_one_that_took_over_without_the_archive(archived, standby, other, reposi
     away.rename(root)
     holdfastctl(other.endpoint, "standby", "promote")
     holdfastctl(other.endpoint, "put", "key002", "new")
-    other.wait_for("a complete state is in the archive")  # only its timeline record fences a rival
+    other.wait_for("base backup complete")  # only its timeline record fences a rival
     follows = standby.flags[:2]
     standby.flags = standby.flags[2:]
-    standby.start().wait_for("this cluster gives way to it")
+    standby.start().wait_for("was also promoted and takes precedence")
     wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
         standby.endpoint, "put", "key001", "late", check=False).stderr, "it takes writes")
 
@@ -349,7 +349,7 @@ def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_p
     standby.start().wait_ready()
     standby.stop()
     link.unlink()
-    standby.start().wait_for("this standby cannot follow")
+    standby.start().wait_for("cannot follow the archive; retrying")
     wait_until(lambda: metric(standby, "holdfast_standby_behind_seconds") > 0, "it shows no lag")
     said = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
     assert b"switchover not started" in said.stderr and takes_writes(archived.endpoints)
@@ -384,7 +384,7 @@ def test_both_took_over_without_the_archive(archived, standby, other, repository
         holdfastctl(node.endpoint, "put", "key001", node.name)
     away.rename(root)
 
-    ends = ["this cluster gives way to it", "this member restarts as its standby"]
+    ends = ["was also promoted and takes precedence", "restarting as a standby"]
     wait_until(lambda: any(end in node.log for node in both for end in ends), "both go on")
     [loser] = [node for node in both if any(end in node.log for end in ends)]
     [winner] = [node for node in both if node is not loser]
@@ -408,7 +408,7 @@ def test_roles_change_and_change_back(archived, standby, repository):
         node.start()
     for node in archived.nodes:
         wait_until(lambda n=node: has_value(n, "key001", "here"), "it does not follow")
-        assert "another cluster has taken over: this member restarts as its standby" in node.log
+        assert "this member's cluster has been superseded; restarting as a standby" in node.log
         assert "with a new copy" not in node.log
 
     revision = revision_of(standby.endpoint)
@@ -424,7 +424,7 @@ def test_the_old_cluster_does_not_hide_the_new_one(archived, standby):
     standby.start().wait_ready()
     holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints)
     holdfastctl(standby.endpoint, "put", "key001", "after the switch")
-    standby.wait_for("a complete state is in the archive")
+    standby.wait_for("base backup complete")
     wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "it stays behind")
     holdfastctl(archived.endpoints, "alarm", "disarm")
     holdfastctl(archived.endpoints, "del", "key002", check=False)  # the alarm is back within seconds
@@ -440,7 +440,7 @@ def test_an_old_cluster_that_comes_back(archived, standby, repository):
     for node in archived.nodes:
         node.kill()
     holdfastctl(standby.endpoint, "standby", "promote")
-    standby.wait_for("a complete state is in the archive")
+    standby.wait_for("base backup complete")
     assert " put " in ctl("history", "key019", "--repository", repository)
     assert "Nothing was written" in ctl("standby", "lost", "--repository", repository)
 
@@ -482,14 +482,14 @@ def test_a_restart_before_the_first_complete_state(archived, standby, repository
     for node in archived.nodes:
         node.kill()
     command = subprocess.Popen([HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote"])
-    standby.wait_for("this standby becomes a cluster")
+    standby.wait_for("restarting to form a cluster")
     root = pathlib.Path(repository[7:])
     away = root.rename(root.with_name("away"))
     standby.wait_for("this member is now the only member")
     command.wait()
     standby.stop()
     away.rename(root)
-    standby.start().wait_for("a complete state is in the archive")
+    standby.start().wait_for("base backup complete")
     holdfastctl(standby.endpoint, "put", "key001", "here")
     wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "it stays behind")
     assert "Passed" in ctl("backup", "drill", "--repository", repository)
@@ -532,7 +532,7 @@ def test_the_log_that_it_needs_is_gone(archived, standby, repository):
         segment.unlink()
     standby.start()
     wait_until(lambda: has_value(standby, "key001", "newer"), "it does not follow")
-    assert "it begins again with a new copy" in standby.log
+    assert "restarting with a new copy" in standby.log
     wait_until(lambda: metric(standby, "holdfast_old_data_bytes") > 0, "it forgets the old data")
     assert "old data is using disk space" in standby.log
 
@@ -572,7 +572,7 @@ def test_other_clusters_in_the_repository(archived, standby, repository):
     standby.start().wait_ready()
     standby.stop()
     with Cluster(1, flags=["--backup-repository", repository], token="another") as other:
-        other.start().nodes[0].wait_for("a complete state is in the archive")
+        other.start().nodes[0].wait_for("base backup complete")
     standby.start().wait_ready()
     holdfastctl(archived.endpoints, "put", "key001", "newer")
     wait_until(lambda: has_value(standby, "key001", "newer"), "it does not follow")
@@ -596,7 +596,7 @@ def test_its_cluster_is_restored_under_another_id(archived, standby, repository)
         node.kill()
     with Cluster(1, flags=["--backup-repository", repository], token="restored") as restored:
         restore_member(restored.nodes[0], repository)
-        restored.start().nodes[0].wait_for("a complete state is in the archive")
+        restored.start().nodes[0].wait_for("base backup complete")
         restored_id = f"{status(restored.nodes[0])['header']['cluster_id']:016x}"
         said = holdfastctl(standby.endpoint, "standby", "switch", "--from", restored.endpoints, check=False)
         assert b"switchover not started" in said.stderr and takes_writes(restored.endpoints)

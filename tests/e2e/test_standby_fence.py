@@ -82,7 +82,7 @@ def test_lost_users_and_leases_are_reported(archived, standby, repository):
     for path in late:
         path.unlink()
     holdfastctl(standby.start().wait_ready().endpoint, "standby", "promote")
-    standby.wait_for("a complete state is in the archive")
+    standby.wait_for("base backup complete")
     for path, content in late.items():
         path.write_bytes(content)
     said = ctl("standby", "lost", "--repository", repository)

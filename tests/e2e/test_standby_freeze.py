@@ -168,8 +168,8 @@ def test_a_deleted_user_cannot_complete_a_promotion(site, tmp_path):
     control(member, "user", "delete", "eve")
     junk.unlink()
     post(standby, "/v3/holdfast/standby", {"promotes": True, "without_archive": True}, token)
-    wait_until(lambda: "is not promoted" in standby.log or "becomes a cluster" in standby.log, "it is still pending")
-    assert "becomes a cluster" not in standby.log
+    wait_until(lambda: "promotion refused" in standby.log or "restarting to form a cluster" in standby.log, "it is still pending")
+    assert "restarting to form a cluster" not in standby.log
     wait_until(lambda: is_open(standby), "it does not follow its member again")
 
 
@@ -243,7 +243,7 @@ def test_a_base_backup_does_not_replace_a_longer_log(site):
     for segment in deleted:
         segment.unlink()
     standby.start()
-    wait_until(lambda: "does not have the log" in status(standby), "it has found another source")
+    wait_until(lambda: "is missing the log" in status(standby), "it has found another source")
     assert "creating a new copy" not in standby.log
     control(standby, "standby", "promote", "--without-archive")
     wait_until(lambda: b"kept" in control(standby, "get", "key", check=False).stdout, "its log is lost")

@@ -74,7 +74,7 @@ def test_a_standby_with_another_history_sets_its_data_aside(source, repository, 
         if verb == "promote":
             member.kill()
         holdfastctl(first.endpoint, "standby", verb, *["--from", source.endpoints] * (verb == "switch"))
-        assert "another history than the promoted standby" in sibling.log
+        assert "history differs from the promoted standby" in sibling.log
         for node in first, sibling:
             wait_until(lambda n=node: has_value(n, "key", "current"), "the histories are mixed")
         sibling.wait_for("repaired: the lost data has been restored")
@@ -108,7 +108,7 @@ def test_a_late_standby_does_not_join_with_a_sibling_promotion(source, repositor
         shutil.rmtree((timelines(repository) - {origin}).pop())
         shutil.rmtree(origin / "claim")
         promote("current", 1)
-        late.start().wait_for("restarts as a member")
+        late.start().wait_for("restarting as a member")
         wait_until(lambda: has_value(late, "key", "current"), "the histories are mixed")
         late.wait_for("repaired: the lost data has been restored")
         late.kill()
@@ -139,9 +139,9 @@ def test_only_a_running_member_confirms_a_place(source, repository):
         shutil.rmtree(second.data_dir)
         second.start().wait_ready()
         late.start()
-        wait_until(lambda: "no running member confirms" in late.log or "restarts as a member" in late.log,
+        wait_until(lambda: "no running member confirms" in late.log or "restarting as a member" in late.log,
                    "it does not find its place")
-        assert "restarts as a member" not in late.log
+        assert "restarting as a member" not in late.log
         wait_until(lambda: "caught up with" in state(late), "it does not follow")
 
 

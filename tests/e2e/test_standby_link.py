@@ -59,7 +59,7 @@ def test_a_wrong_url_is_named(archived, repository):
             assert not any(url in state(group.nodes[0]) for url in wrong)
             for node in archived.nodes:
                 node.kill()
-            group.nodes[0].wait_for("no member gives this standby its log")
+            group.nodes[0].wait_for("cannot stream the log from any member")
             assert f"{wrong[0]}: it belongs to another cluster" in state(group.nodes[0])
 
 
@@ -71,7 +71,7 @@ def test_a_standby_that_was_given_https_does_not_fall_back_to_plaintext(archived
              "--peer-key-file", key, "--peer-trusted-ca-file", authority.cert]
     with Cluster(1, flags, token="standbys") as group:
         standby = group.nodes[0].start()
-        gave_up, follows = "no member gives this standby its log", "this standby follows a member"
+        gave_up, follows = "cannot stream the log from any member", "streaming the log from a member"
         wait_until(lambda: gave_up in standby.log or follows in standby.log, "it asks no member")
         holdfastctl(archived.endpoints, "put", "key", "through the archive")
         local = f"unix://{standby.data_dir}/control.sock"  # no member has confirmed its first copy
@@ -94,14 +94,14 @@ def test_the_log_travels_as_it_is_archived(backup, tmp_path):
     with Cluster(1, flags(authority, backup.members), node_class=TlsMember) as first:
         of_first = ["--standby-of", first.start().peer_urls, "--standby-allow-no-auth"]
         with Cluster(1, flags(stranger, keys, "unknown") + of_first, token="a", node_class=TlsMember) as refused:
-            refused.nodes[0].start().wait_for("no member gives this standby its log")
+            refused.nodes[0].start().wait_for("cannot stream the log from any member")
         of_a_client = flags(authority, keys, "client", "DNS:elsewhere")
         with Cluster(1, of_a_client + of_first, token="c", node_class=TlsMember) as client:
             client.nodes[0].start().wait_for("is not valid for the host of its peer URL")
         with Cluster(1, flags(authority, keys, "standby") + of_first, token="b", node_class=TlsMember) as second:
             [standby] = second.start().nodes
-            standby.wait_for("this standby follows a member")
+            standby.wait_for("streaming the log from a member")
             holdfastctl(f"unix://{first.nodes[0].data_dir}/control.sock", "put", "key", "a secret")
             local = f"unix://{standby.data_dir}/control.sock"
             wait_until(lambda: b"a secret" in holdfastctl(local, "get", "key", "--consistency=s").stdout)
-            assert "no member gives" not in standby.log
+            assert "cannot stream the log" not in standby.log

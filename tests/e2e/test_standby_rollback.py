@@ -18,8 +18,8 @@ from harness.metrics import metric
 from harness.standby import ALLOW, restore, timelines
 
 ROLLED_BACK = "ends before this standby's minimum recovery point"
-NOT_LATER = "is not of a later history"
-AWAITS_MEMBER = "serves clients once a member confirms"
+NOT_LATER = "does not belong to a later history"
+AWAITS_MEMBER = "will serve clients once a member confirms"
 NO_AUTH = "serves no clients, because authentication is disabled"
 
 
@@ -29,7 +29,7 @@ def test_a_damaged_segment_does_not_discard_data(site):
     intact = gap.read_bytes()
     gap.write_bytes(b"junk")
     site.cluster.nodes[0].kill()
-    site.standby.start().wait_for("this standby cannot follow the archive")
+    site.standby.start().wait_for("cannot follow the archive; retrying")
     gap.write_bytes(intact)
     wait_until(lambda: site.read() == "new", "it does not follow")
     assert not site.copies()
@@ -150,7 +150,7 @@ def test_an_absent_segment_is_not_the_end_of_the_archive(site):
     site.put("new")
     site.cluster.nodes[0].kill()
     gap.unlink()
-    site.standby.start().wait_for("the archive does not have the log")
+    site.standby.start().wait_for("the archive is missing the log")
     assert "caught-up" not in site.standby.log
     assert metric(site.standby, "holdfast_auth_state_known") == 0
 
@@ -247,7 +247,7 @@ def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, t
     site.standby.start().wait_ready()
     member.kill()
     control(site.standby, "standby", "promote")
-    site.standby.wait_for("a complete state is in the archive").kill()
+    site.standby.wait_for("base backup complete").kill()
     [new] = {line.parent for line in old.parent.glob("*/timeline")} - {old}
     hidden = new.rename(tmp_path / "hidden")
 
@@ -256,7 +256,7 @@ def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, t
     member.start().wait_ready()
     keys = site.keys.rename(tmp_path / "away")
     hidden.rename(new)
-    member.wait_for("restarts as its standby").wait_exit()
+    member.wait_for("restarting as a standby").wait_exit()
     keys.rename(site.keys)
     new.rename(hidden)
 
@@ -290,7 +290,7 @@ def test_a_failing_fence_check_is_reported(site):
     member.start().wait_for("the fence check is failing")
     assert metric(member, name) == 1
     planted.unlink()
-    member.wait_for("the fence check works again")
+    member.wait_for("the fence check has recovered")
     assert metric(member, name) == 0
 
 
@@ -315,7 +315,7 @@ def test_an_undone_promotion_is_left_and_never_comes_back(site, tmp_path):
         member.kill()
         control(promoted, "standby", "promote")
         holdfastctl(promoted.endpoint, "put", "key", "undone")
-        promoted.wait_for("a complete state is in the archive")
+        promoted.wait_for("base backup complete")
         wait_until(lambda: site.read() == "undone", "it does not follow the promotion")
     finally:
         promoted.kill()
@@ -348,10 +348,10 @@ def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site):
     holdfastctl(member.endpoint, "put", "--command-timeout=1s", "key", "uncommitted", check=False)
     member.kill()
     control(site.standby, "standby", "promote")
-    site.standby.wait_for("a complete state is in the archive").kill()
+    site.standby.wait_for("base backup complete").kill()
     member.flags += ["--backup-keys", str(site.keys), "--standby-of", site.url, ALLOW]
     committed = set(site.segments())
-    member.start().wait_for("restarts as its standby").kill()
+    member.start().wait_for("restarting as a standby").kill()
     assert {path for path in site.segments() if first in path.parents} <= committed
     assert "  key\nuncommitted\n" in ctl("standby", "lost", "--repository", site.url, "--keys", site.keys, "--values")
 
@@ -364,7 +364,7 @@ def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site):
     assert "uncommitted" not in ctl("history", "key", "--repository", site.url, "--keys", site.keys, "--values",
                                     check=False)
     try:
-        other.start().wait_for("this standby cannot follow the archive")
+        other.start().wait_for("cannot follow the archive; retrying")
         assert b"old" in control(other, "get", "--consistency=s", "key").stdout
     finally:
         other.kill()
@@ -400,12 +400,12 @@ def test_conflicting_tails_are_not_spliced(tmp_path):
         standby.flags += ["--initial-cluster", f"standby={standby.peer_url}"]
         try:
             control(standby.start().wait_ready(), "standby", "promote")
-            standby.wait_for("a complete state is in the archive")
+            standby.wait_for("base backup complete")
         finally:
             standby.kill()
         for node in deposed, others[0]:
             node.flags += ["--standby-of", url, ALLOW]
-            node.start().wait_for("restarts as its standby").kill()
+            node.start().wait_for("restarting as a standby").kill()
     lost = ctl("standby", "lost", "--repository", url)
     assert all(f"acknowledged{i}" in lost for i in range(8)) and "replaced" not in lost
     assert "Warning: changes are missing" not in lost
@@ -413,7 +413,7 @@ def test_conflicting_tails_are_not_spliced(tmp_path):
     # A tail counts only under its own name, and a planted one is not read beyond its header.
     first, second = sorted(root.glob("*/*/tail/*"))
     shutil.copy(first, second)
-    assert "it is not what its name says" in ctl("standby", "lost", "--repository", url)
+    assert "the content does not match the file name" in ctl("standby", "lost", "--repository", url)
     with open(second, "wb") as planted:
         planted.truncate(1 << 30)
     assert "Warning: changes are missing" in subprocess.run(
@@ -448,7 +448,7 @@ def test_the_log_of_another_restore_is_not_applied(site, source):
         node.start().wait_ready()
     site.standby.start().wait_for("does not continue this standby's data")
     if source == "member":
-        wait_until(lambda: "not known to continue" in site.standby.log or "another history" in site.standby.log,
+        wait_until(lambda: "not known to continue" in site.standby.log or "history differs" in site.standby.log,
                    "it does not refuse the member")
     wait_until(lambda: site.read() == "current", "it does not keep its data")
     assert not site.copies()

@@ -88,7 +88,7 @@ struct fake_repository_restored fake_repository_restore(struct sim *sim)
             sim_fail(sim, "archive: the suggested revision cannot be restored: %s; but: %s",
                      r.messages, rest.messages);
     } else if (!r.is_ok && !strstr(r.messages, "nothing can be restored") &&
-               !strstr(r.messages, "the repository has no archive")) {
+               !strstr(r.messages, "the repository contains no archive")) {
         sim_fail(sim, "archive: the error does not report what can be restored: %s", r.messages);
     }
     return r;
@@ -100,7 +100,7 @@ static bool names(const char *messages, const char *name, bool is_removed)
 {
     if (!is_removed || strstr(name, "/rows-"))
         return strstr(messages, name);
-    return strstr(messages, ".seg: it is missing") ||
+    return strstr(messages, ".seg: the file is missing") ||
            (strstr(name, "/manifest") && strstr(messages, "has no manifest"));
 }
 

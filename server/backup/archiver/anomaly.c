@@ -10,7 +10,7 @@
 #include "storage/snapshot/format.h"
 #include "storage/tree/rev.h"
 
-#define RESTORE_POINT_PREFIX "before-" /* and the revision of the suspicious state */
+#define RESTORE_POINT_PREFIX "before-" /* followed by the revision of the anomalous base backup */
 
 void anomaly_begin(struct anomaly *g)
 {
@@ -30,7 +30,7 @@ void anomaly_done(struct anomaly *g)
 
 /* ---- rows ---- */
 
-/* Reads the row at the beginning, and returns how long it is. 0: there is only a part of it. */
+/* Reads the first row and returns its size, or 0 if it is incomplete. */
 static size_t row_read(struct anomaly *g, struct slice rows)
 {
     struct kv_record record;
@@ -46,7 +46,7 @@ static size_t row_read(struct anomaly *g, struct slice rows)
                                                slice_of(key + record.key.size, record.value.size),
                                            .is_deletion = record.tombstone,
                                            .is_leased = record.lease != 0 };
-    if (record.mod.main > 0) /* others are no keys of clients */
+    if (record.mod.main > 0) /* other rows are not client keys */
         profile_add(g->profile, &change);
     return size;
 }
@@ -76,10 +76,10 @@ void anomaly_read(struct anomaly *g, struct slice chunks)
         chunks = slice_of(chunks.data + size, chunks.size - size);
     }
     if (!ok)
-        anomaly_done(g); /* half a profile would look like a disaster */
+        anomaly_done(g); /* a partial profile would look like mass deletion */
 }
 
-/* ---- in the repository ---- */
+/* ---- stored profiles ---- */
 
 static struct object_path profile_name(const struct timeline_id *timeline, uint64_t index)
 {
@@ -112,7 +112,7 @@ static bool profile_get(struct repository *r, const struct backup_keys *keys,
     return ok;
 }
 
-/* False: something other than a valid profile has the name. */
+/* Returns false if the name is occupied by something other than a valid profile. */
 static bool profile_put(const struct profile *profile, struct repository *r,
                         const struct backup_keys *keys, const struct base *base)
 {
@@ -174,7 +174,7 @@ static bool is_alarm(const struct restore_point *restore_point)
     return restore_point->is_genuine && restore_point->reason[0] != '\0';
 }
 
-/* A name that is occupied by anything but an alarm is passed over for the next one. */
+/* If a name is occupied by anything other than an alarm, tries the next one. */
 static void restore_point_before(struct anomaly *g, struct repository *r, const struct base *base,
                                  int64_t revision, uint64_t index)
 {
@@ -268,8 +268,8 @@ bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline
         (found.count > 0 && note_read(r, timeline, NOTE_ACCEPTED, &accepted) != REPOSITORY_OK))
         return error_set(error, "%s", repository_error(r));
     if (found.count > RESTORE_POINTS_MAX)
-        return error_set(error, "%s has more than %d marks: remove some of its files", folder.text,
-                         (int)RESTORE_POINTS_MAX);
+        return error_set(error, "%s has more than %d restore points: remove some of them",
+                         folder.text, (int)RESTORE_POINTS_MAX);
     for (size_t i = found.count; i-- > 0;) {
         struct restore_point restore_point = { .revision = 0 };
         uint64_t revision = found.revisions[i];

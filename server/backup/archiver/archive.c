@@ -18,7 +18,7 @@ const struct machine_log_slot *archive_slot(const struct archive *a)
 static void on_slot_moved(struct request *request)
 {
     struct archive *a = LIST_ENTRY(request, struct archive, slot_request);
-    a->slot_is_moving = false; /* if it failed, the next turn sees that and moves it again */
+    a->slot_is_moving = false; /* after a failure, the next turn retries */
 }
 
 bool archive_slot_lags(const struct archive *a)
@@ -50,7 +50,7 @@ static void slot_turn(struct archive *a)
 static void on_repository_job_end(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
-    const char *what = job == &a->ship.job ? "the log" : "a complete state";
+    const char *what = job == &a->ship.job ? "the log" : "a base backup";
     if (a->is_stopped) {
         archive_on_job_end(a);
     } else if (!ok) {
@@ -58,10 +58,10 @@ static void on_repository_job_end(struct repository_job *job, bool ok)
         a->counters.failures++;
         if (repository_job_defer(job, delay_ms < RETRY_MS_MAX ? delay_ms : RETRY_MS_MAX,
                                  job->error.message))
-            LOG_WARNF("the backup repository fails; this is tried again", log_text("what", what),
+            LOG_WARNF("backup repository operation failed; retrying", log_text("what", what),
                       log_text("why", job->error.message));
     } else if (job->failures > 0) {
-        LOG_INFOF("the backup repository works again", log_text("what", what));
+        LOG_INFOF("backup repository has recovered", log_text("what", what));
         job->failures = 0;
         error_clear(&job->trouble);
     }
@@ -77,7 +77,7 @@ void archive_job_init(struct repository_job *job, struct archive *a)
                                                                .owner = a });
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 struct archive *archive_open(const struct archive_options *options)
 {
@@ -131,10 +131,10 @@ void archive_on_job_end(struct archive *a)
     upload_stop(a);
 }
 
-/* ---- for the operator ---- */
+/* ---- status ---- */
 
-/* When the oldest change was proposed that the repository lacks. The entries of a long time ago are
- * not in memory: then it is when the newest one was that the repository has. */
+/* Returns the time at which the oldest unarchived change was proposed. If that entry is no longer
+ * in memory, returns the time of the newest archived entry instead. */
 static uint64_t oldest_waiting_ms(const struct archive *a, const struct machine_log_slot *slot)
 {
     const struct raft_entry *entry;
@@ -160,7 +160,7 @@ static uint64_t restorable_until_ms(const struct archive *a, const struct machin
     if (slot->index >= node_log_progress(a->options.node).index)
         return now_ms;
     uint64_t waiting_ms = oldest_waiting_ms(a, slot);
-    return waiting_ms < now_ms ? waiting_ms : now_ms; /* clocks differ a little */
+    return waiting_ms < now_ms ? waiting_ms : now_ms; /* allow for clock skew */
 }
 
 struct archive_status archive_status(const struct archive *a)

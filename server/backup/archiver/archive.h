@@ -1,15 +1,14 @@
-/* archive.h: keeps the log of the cluster in a repository, about a second behind.
+/* archive.h: continuously archives the cluster's log to a repository, with about a second of lag.
  *
- * The leader ships what was committed, in segments of a second or a MiB (ship.c), and a complete
- * state now and then, with which a restore begins (upload.c). A log slot
- * (server/machine/log_slot.h) says how far the repository is. Until then the members keep the log;
- * clients never wait.
+ * The leader ships committed entries in segments of one second or 1 MiB (ship.c), and periodically
+ * uploads a base backup (upload.c). A replication slot (server/machine/log_slot.h) records how much
+ * of the log the repository has, and members retain the rest. Clients never wait for the archive.
  *
  * Owner:    the daemon.
- * Lifetime: archive_open, archive_stop before the node closes, archive_free after that.
- * Thread:   the loop's. The repository is used in jobs only, on a lane of their own.
- * Bounds:   memory: a segment, and a file of a base, each twice while it is compressed.
- * Errors:   nothing here ends the member. What fails is tried again; archive_status shows it. */
+ * Lifetime: archive_open; archive_stop before the node closes; archive_free afterwards.
+ * Thread:   the loop's. The repository is used only in jobs, on a separate lane.
+ * Bounds:   memory: one segment and one base backup file, each twice during compression.
+ * Errors:   never fatal. Failed operations are retried, and reported by archive_status. */
 #ifndef SERVER_BACKUP_ARCHIVER_ARCHIVE_H
 #define SERVER_BACKUP_ARCHIVER_ARCHIVE_H
 
@@ -26,11 +25,11 @@ struct archive_options {
     struct io *io;
     struct node *node;
     const char *url;                /* borrowed */
-    const char *slot;               /* in the log; borrowed */
+    const char *slot;               /* name of the replication slot; borrowed */
     uint32_t position;              /* among the cluster's archives, from 0 */
     const struct backup_keys *keys; /* borrowed; NULL: nothing is encrypted or signed */
-    uint64_t base_interval_ms;      /* between complete states */
-    bool begins_timeline;           /* the cluster it was may go on with the present one */
+    uint64_t base_interval_ms;      /* between base backups */
+    bool begins_timeline;           /* the original cluster may still write the current one */
     archive_open_fn *open;          /* repository_open, or the simulator's */
 };
 
@@ -39,31 +38,32 @@ struct archive_counters {
     uint64_t segment_bytes; /* as they are stored */
     uint64_t bases;
     uint64_t base_bytes;
-    uint64_t bases_abandoned; /* to release the store */
-    uint64_t conflicts;       /* segments that another leader had put */
+    uint64_t bases_abandoned; /* to unpin the store */
+    uint64_t conflicts;       /* segments that another leader had already uploaded */
     uint64_t gaps;            /* times that the log was trimmed before it was archived */
-    uint64_t suspicions;      /* complete states that look like after a disaster (anomaly.h) */
-    uint64_t failures;        /* of calls of the repository */
+    uint64_t suspicions;      /* base backups with an anomaly (anomaly.h) */
+    uint64_t failures;        /* failed repository operations */
 };
 
 struct archive_status {
     struct archive_counters counters; /* of this member */
     uint64_t index;                   /* the repository has the log up to this entry */
-    uint64_t waiting_bytes;           /* on the leader: committed, and not in the repository */
-    uint64_t restorable_ms; /* everything up to this time can be restored; 0: nothing yet */
-    uint64_t behind_ms;     /* since then, or since the start if there is nothing yet */
-    uint64_t seen_ms;       /* on the leader: restorable_ms by its last look at the repository */
-    uint64_t base_age_ms;   /* of the newest complete state; 0: there is none */
-    uint64_t verification_age_ms; /* on the leader: since somebody last opened the backup */
-    const char *trouble; /* why the last call failed; "": it did not, or another member leads */
-    uint64_t failing_fence_checks; /* on the leader: at most one per repository */
-    const char *fence_trouble;     /* why the first of them fails; "": none does */
-    bool has_alarm; /* on the leader (anomaly.h). No reason: it names keys, and probes are public */
+    uint64_t waiting_bytes;           /* leader only: committed but not yet archived */
+    uint64_t restorable_ms;           /* the latest time that can be restored; 0: none yet */
+    uint64_t behind_ms;               /* since restorable_ms, or since startup if that is 0 */
+    uint64_t seen_ms;                 /* leader only: restorable_ms according to its last scan */
+    uint64_t base_age_ms;             /* of the newest base backup; 0: none */
+    uint64_t verification_age_ms;     /* leader only: since the last verification */
+    /* of the last operation; "": it succeeded, or this member is not the leader */
+    const char *trouble;
+    uint64_t failing_fence_checks; /* leader only: at most one per repository */
+    const char *fence_trouble;     /* of the first failing check; "": none */
+    bool has_alarm; /* leader only (anomaly.h). The reason names keys, so it is not exposed */
 };
 
 struct archive;
 
-/* NULL: no memory. The repository need not be there yet. */
+/* Returns NULL if out of memory. The repository need not be reachable yet. */
 struct archive *archive_open(const struct archive_options *options);
 
 void archive_turn_end(struct archive *a); /* after node_turn_end */

@@ -1,7 +1,7 @@
-/* archives.h: the archives of a member: one for each --backup-repository. Each has a slot of its
- * own in the log, so that a repository that is away does not hold up the others.
+/* archives.h: a member's archives, one per --backup-repository. Each has its own replication slot,
+ * so an unreachable repository does not delay the others.
  *
- * Owner, lifetime and thread: as in archive.h. NULL is fine: there are none. */
+ * Owner, lifetime and thread: as in archive.h. NULL means that there are no archives. */
 #ifndef SERVER_BACKUP_ARCHIVER_ARCHIVES_H
 #define SERVER_BACKUP_ARCHIVER_ARCHIVES_H
 
@@ -10,17 +10,17 @@
 
 enum { ARCHIVES_MAX = 4 };
 
-/* The slots' names, in the order of the flags. */
+/* The names of the replication slots, in flag order. */
 extern const char *const archives_slots[ARCHIVES_MAX];
 
 struct archives;
 
-/* options->url and options->slot are filled here. NULL: no memory. */
+/* Sets options->url and options->slot for each archive. Returns NULL if out of memory. */
 struct archives *archives_open(const struct archive_options *options, const char *const *urls,
                                size_t count);
 extern const struct component_ops archives_component; /* after the node's */
 
-/* That of the archive which is furthest behind, with the counters of all. */
+/* Returns the status of the archive that lags most, with the counters summed over all archives. */
 struct archive_status archives_status(const struct archives *all);
 
 #endif

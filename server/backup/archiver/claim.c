@@ -20,18 +20,17 @@ void claim_explain(const struct claim *claim, bool is_promoted, struct error *te
     log_time_format(claim->claimed_ms, time);
     if (is_promoted)
         error_set(text,
-                  "%s (%s) was promoted before this one, at %s, and has taken over. This standby "
-                  "follows it. Only if that cluster is lost, too, promote this one again",
+                  "%s (%s) was promoted first, at %s, and is now the primary cluster. This standby "
+                  "follows it. Promote this standby again only if that cluster is also lost",
                   claim->name, claim->peer_url, time);
     else
-        error_set(
-            text,
-            "%s (%s) was promoted before this one, at %s. This standby follows or joins it by "
-            "itself. Only if %s is lost, too: standby promote --instead-of=%s",
-            claim->name, claim->peer_url, time, claim->name, claim->name);
+        error_set(text,
+                  "%s (%s) was promoted first, at %s. This standby will follow or join it "
+                  "automatically. Only if %s is also lost, run: standby promote --instead-of=%s",
+                  claim->name, claim->peer_url, time, claim->name, claim->name);
 }
 
-/* The numbers under which the repository has an object, genuine or not. */
+/* The claim numbers that are occupied by an object, authentic or not. */
 struct numbers {
     bool is_used[PATH_CLAIM_MAX + 1];
 };
@@ -52,8 +51,8 @@ static bool is_in_path(const Holdfastpb__ArchiveClaim *m, const struct timeline_
            m->number == number;
 }
 
-/* Leaves *claim as it is if the object is not a genuine claim. Without a signer there is no
- * telling, so an unreadable one is an error. */
+/* Leaves *claim unchanged if the object is not an authentic claim. Without a signer, forgery cannot
+ * be distinguished from damage, so an unreadable claim is an error. */
 static bool claim_read(struct repository *r, const struct timeline_id *timeline, uint32_t number,
                        struct claim *claim, struct error *error)
 {
@@ -80,8 +79,8 @@ static bool claim_read(struct repository *r, const struct timeline_id *timeline,
     return true;
 }
 
-/* A standby signs its claim before its cluster exists, and may never found it. Only a cluster that
- * is already running signs one for an era that is not reserved. */
+/* A standby signs its claim before its cluster exists, and that cluster may never form. Only a
+ * cluster that is already running signs a claim for an unreserved era. */
 enum claims { CLAIMS_ALL, CLAIMS_OF_RUNNING_CLUSTERS };
 
 /* *ret_next is the first free number after the newest claim. Standbys that race choose the same
@@ -113,7 +112,7 @@ bool claim_find(struct repository *r, const struct timeline_id *timeline, struct
     return claims_scan(r, timeline, CLAIMS_ALL, ret_claim, &next, error);
 }
 
-/* *ret_is_put is false if somebody else was faster. */
+/* *ret_is_put is false if another standby won the race. */
 static bool claim_put(struct repository *r, const struct timeline_id *timeline,
                       const struct claim *claim, bool *ret_is_put, struct error *error)
 {
@@ -122,7 +121,7 @@ static bool claim_put(struct repository *r, const struct timeline_id *timeline,
     Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
     Holdfastpb__ArchiveClaim m = HOLDFASTPB__ARCHIVE_CLAIM__INIT;
     m.cluster_id = timeline->cluster_id;
-    m.timeline = (char *)(uintptr_t)timeline->name; /* packing only reads the texts */
+    m.timeline = (char *)(uintptr_t)timeline->name; /* packing only reads the strings */
     m.standby_id = claim->standby_id;
     m.name = (char *)(uintptr_t)claim->name;
     m.peer_url = (char *)(uintptr_t)claim->peer_url;
@@ -216,11 +215,11 @@ static bool claim_secure(struct repository *r, const struct timeline_id *timelin
             return false;
         if (running.number > 0 && is_rival(running.first_term, ours))
             return error_set(error,
-                             "%s (%s) was promoted, too, but has not begun its timeline: if that "
+                             "%s (%s) was also promoted, but has not started its timeline: if that "
                              "cluster is lost, remove %.300s",
                              running.name, running.peer_url,
                              path_claim(timeline, running.number).text);
-        /* Later standbys derive their era from the newest claim, so a reserved one never drops. */
+        /* Later standbys derive their era from the newest claim, so never lower a reserved era. */
         if (newest.number > 0 &&
             (era_of(newest.first_term) == era_of(ours->first_term) ||
              (era_is_claimed(ours->first_term) && is_rival(newest.first_term, ours))))

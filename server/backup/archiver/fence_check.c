@@ -13,7 +13,7 @@ void fence_check_expect(struct fence_check *f, uint64_t now_ms)
 void fence_check_succeed(struct fence_check *f, uint64_t next_ms)
 {
     if (error_is_set(&f->trouble))
-        LOG_INFOF("the fence check works again");
+        LOG_INFOF("the fence check has recovered");
     *f = (struct fence_check){ .due_ms = next_ms };
 }
 
@@ -29,5 +29,6 @@ void fence_check_fail(struct fence_check *f, const char *why)
 void fence_check_turn(struct fence_check *f, uint64_t now_ms)
 {
     if (f->due_ms != 0 && now_ms > f->due_ms + FENCE_CHECK_GRACE_MS && !error_is_set(&f->trouble))
-        fence_check_fail(f, "it is overdue; the repository is slow or has very many folders");
+        fence_check_fail(
+            f, "the check is overdue; the repository is slow or has too many directories");
 }

@@ -14,10 +14,10 @@ enum { FENCE_CHECK_GRACE_MS = 15000 };
 
 struct fence_check {
     uint64_t due_ms;      /* 0: this member does not lead */
-    struct error trouble; /* unset: none */
+    struct error trouble; /* unset: the check is healthy */
 };
 
-/* A check is due from now on, unless one was due earlier. */
+/* Marks a check as due now, unless one is already overdue. */
 void fence_check_expect(struct fence_check *f, uint64_t now_ms);
 void fence_check_succeed(struct fence_check *f, uint64_t next_ms);
 void fence_check_fail(struct fence_check *f, const char *why);

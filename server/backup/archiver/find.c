@@ -1,16 +1,16 @@
-/* Finds out what the repository has of a line, since it may have lost something. */
+/* Scans the repository for the objects of a timeline, to detect any that it has lost. */
 #include <stdio.h>
 
 #include "server/backup/archiver/internal.h"
 #include "server/backup/format/timelines.h"
 #include "server/backup/format/verification.h"
 
-/* The last segment that begins at or before an entry. */
+/* The last segment that starts at or before an entry. */
 struct last_segment {
     const struct sought *sought;
-    uint64_t first_index; /* 0: there is none */
+    uint64_t first_index; /* 0: none */
     bool has_since;
-    uint64_t later; /* segments behind `since` */
+    uint64_t later; /* number of segments after `since` */
 };
 
 static bool on_segment_name(void *owner, const struct repository_entry *entry)
@@ -28,7 +28,7 @@ static bool on_segment_name(void *owner, const struct repository_entry *entry)
     return true;
 }
 
-/* The segment is one of the newest, unless much was lost. */
+/* Lists recent names first: the segment is among them unless many were lost. */
 static bool segment_find(struct repository_job *job, const struct timeline_id *timeline,
                          const struct sought *sought, struct last_segment *ret_last)
 {
@@ -46,7 +46,7 @@ static bool segment_find(struct repository_job *job, const struct timeline_id *t
     return err == REPOSITORY_OK || repository_job_fail(job);
 }
 
-/* Whether the newest valid base backup is as new as it should be. */
+/* Checks whether the newest valid base backup is at least as recent as `index`. */
 static bool base_find(struct repository_job *job, const struct timeline_id *timeline,
                       uint64_t index, struct found *found)
 {
@@ -56,11 +56,11 @@ static bool base_find(struct repository_job *job, const struct timeline_id *time
     return err != STORED_FAILED;
 }
 
-/* The newest segments up to an entry: about twice as many as are put between two looks. */
+/* The newest segments up to an entry: about twice as many as are uploaded between two scans. */
 enum { INHERITED_MAX = 128 };
 struct inherited {
     uint64_t until_index;
-    uint64_t first_indexes[INHERITED_MAX]; /* a ring */
+    uint64_t first_indexes[INHERITED_MAX]; /* a ring buffer */
     size_t count;
 };
 
@@ -76,9 +76,9 @@ static bool on_inherited_name(void *owner, const struct repository_entry *entry)
     return true;
 }
 
-/* The previous leader may have put segments after a gap, and failed before it noticed or repaired
- * that. Each leader therefore checks the end of the log that it has inherited. It does so at its
- * second look, since these reads would delay archiving after an election. */
+/* The previous leader may have uploaded segments after a gap, and failed before it noticed or
+ * repaired the gap. Each leader therefore checks the end of the log that it inherited. This waits
+ * for the second scan, because the reads would delay archiving after an election. */
 static bool inherited_gap_find(struct repository_job *job, const struct timeline_id *timeline,
                                const struct sought *sought, struct found *found)
 {
@@ -155,7 +155,7 @@ bool find_timeline(struct repository_job *job, const struct timeline_id *id,
             !segment_find(job, id, sought, &last) ||
             !base_find(job, id, sought->slot.base_index, ret_found))
             return false;
-        struct error error; /* a mark that cannot be read must not stop the log */
+        struct error error; /* an unreadable restore point must not stop archiving */
         ret_found->knows_alarm = anomaly_alarm_find(job->repository, id, &ret_found->alarm, &error);
         ret_found->has_all =
             (sought->since.first_index == 0 || last.has_since) && last.later >= sought->later;

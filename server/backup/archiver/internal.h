@@ -1,4 +1,4 @@
-/* internal.h: the archive's two halves and what they share. */
+/* internal.h: the state shared by log shipping (ship.c) and base backups (upload.c). */
 #ifndef SERVER_BACKUP_ARCHIVER_INTERNAL_H
 #define SERVER_BACKUP_ARCHIVER_INTERNAL_H
 
@@ -12,36 +12,36 @@
 
 enum {
     ARCHIVE_SEGMENT_MS = 1000,
-    ARCHIVE_REST_MS = 12000, /* longer than many programs pause between two writes */
-    ARCHIVE_LOOK_MS = 60000, /* between looks at what the repository has */
-    ARCHIVE_CLAIM_MS = 3000, /* between looks for a claim, while segments are put */
+    ARCHIVE_REST_MS = 12000, /* longer than the usual pause between an application's writes */
+    ARCHIVE_LOOK_MS = 60000, /* between scans of the repository */
+    ARCHIVE_CLAIM_MS = 3000, /* between checks for a promotion claim while shipping */
     ARCHIVE_SEGMENT_BYTES = 1 << 20,
-    ARCHIVE_SEGMENT_BYTES_MAX = 4 << 20, /* when a lot waits: fewer and larger ones catch up */
+    ARCHIVE_SEGMENT_BYTES_MAX = 4 << 20, /* larger segments catch up faster after a backlog */
 };
 
-/* ---- upload.c: a complete state ---- */
+/* ---- upload.c: base backups ---- */
 
 enum upload_step {
     UPLOAD_REST,
-    UPLOAD_EXPORT,   /* waits for a snapshot of this member */
-    UPLOAD_TIMELINE, /* writes down which line begins */
-    UPLOAD_READ,     /* reads chunks until they fill a file */
-    UPLOAD_FILE,     /* puts the file */
-    UPLOAD_END,      /* puts the manifest */
+    UPLOAD_EXPORT,   /* waiting for a snapshot of this member */
+    UPLOAD_TIMELINE, /* storing the timeline record */
+    UPLOAD_READ,     /* reading chunks until they fill a file */
+    UPLOAD_FILE,     /* uploading the file */
+    UPLOAD_END,      /* uploading the manifest */
 };
 
 struct upload {
     struct repository_job job;
     enum upload_step step;
-    bool is_dropped; /* nobody wants it any more: it ends at the next step */
+    bool is_dropped; /* no longer needed: it stops at the next step */
     struct timeline_record timeline;
     bool begins_timeline;
-    bool is_superseded; /* the line was not begun, because this cluster is fenced */
-    bool is_name_taken; /* by something that this upload did not write */
+    bool is_superseded; /* the timeline was not started, because this cluster is fenced */
+    bool is_name_taken; /* by an object that this upload did not write */
     uint8_t *object;    /* packed, and not yet known to be stored; owned */
     size_t object_bytes;
-    struct claim claim; /* its own, if it takes over */
-    bool has_next;      /* another one follows, with this line */
+    struct claim claim; /* this cluster's, after a promotion */
+    bool has_next;      /* another upload is queued, for next_timeline */
     struct timeline_record next_timeline;
     bool next_begins_timeline;
     struct base base;
@@ -51,97 +51,98 @@ struct upload {
     uint64_t next_seq;
     bool has_last;
     struct buffer chunks; /* of the next file */
-    uint64_t pace_ms;     /* the next file is not begun before */
+    uint64_t pace_ms;     /* earliest start of the next file */
     struct anomaly anomaly;
-    uint64_t proved_ms;  /* 0: no proof was found */
-    bool has_lost_files; /* the repository has: another state has to follow */
+    uint64_t proved_ms;  /* 0: no verification record was found */
+    bool has_lost_files; /* the repository lost files, so the base backup must be redone */
     uint64_t exported_ms;
-    uint32_t abandoned; /* attempts since the last complete one */
-    bool has_yielded;   /* one of them to a request to reclaim space */
-    uint64_t retry_ms;  /* no base backup is due before */
+    uint32_t abandoned; /* attempts since the last success */
+    bool has_yielded;   /* one of them was abandoned for a request to reclaim space */
+    uint64_t retry_ms;  /* earliest start of the next attempt */
 };
 
-/* ---- ship.c: the log ---- */
+/* ---- ship.c: log shipping ---- */
 
 enum ship_step {
-    SHIP_REST,    /* another member leads */
-    SHIP_FIND,    /* asks the repository for the end of the line */
-    SHIP_BEGIN,   /* waits for a snapshot, behind which the log goes on */
-    SHIP_GO,      /* puts segments */
-    SHIP_COMPARE, /* compares a segment that somebody else has put with the log */
+    SHIP_REST,    /* this member is not the leader */
+    SHIP_FIND,    /* scanning the repository for the end of the timeline */
+    SHIP_BEGIN,   /* waiting for the snapshot after which the log resumes */
+    SHIP_GO,      /* uploading segments */
+    SHIP_COMPARE, /* comparing another writer's segment with the log */
 };
 
-/* find.c */
+/* scan.c */
 struct sought {
-    struct machine_log_slot slot; /* how far the repository should be */
-    struct segment since;         /* the newest segment at the last look; last.index 0: none */
-    uint64_t later;               /* segments behind it, whoever has put them */
-    uint64_t looks;               /* that this leader has completed */
+    struct machine_log_slot slot; /* the position that the repository should have reached */
+    struct segment since;         /* the newest segment at the last scan; last.index 0: none */
+    uint64_t later;               /* segments uploaded after `since`, by any writer */
+    uint64_t looks;               /* scans that this leader has completed */
 };
 
 struct found {
-    bool has_timeline; /* and it can be continued; otherwise `why` not */
+    bool has_timeline; /* it exists and can be continued; otherwise see `why` */
     struct error why;
-    struct history_id history; /* in the timeline's record */
-    struct segment last;       /* the newest one, up to the wanted index; or the line's beginning */
-    bool has_all;              /* segments that it had at the last look, and that came since */
-    bool has_base;             /* a complete state, as new as the wanted one */
-    struct base base;          /* the newest one, if so */
-    uint64_t proved_ms;        /* when somebody last opened the backup, or the line began */
+    struct history_id history; /* from the timeline record */
+    struct segment last;       /* the newest segment up to the slot, or the timeline's start */
+    bool has_all;              /* no segment has been lost since the last scan */
+    bool has_base;             /* a base backup at least as recent as the slot's */
+    struct base base;          /* the newest base backup, if has_base */
+    uint64_t proved_ms;        /* time of the last verification, or the timeline's start */
     bool is_superseded;        /* valid even if the job has failed */
     bool is_checked;           /* likewise: the fence check has completed */
-    bool knows_alarm;          /* the guard's marks could be read */
+    bool knows_alarm;          /* the anomaly alarms could be read */
     struct anomaly_alarm alarm;
     struct error why_not_current; /* unset: readers choose this timeline */
 };
 
-/* What this leader has seen in the repository. Unlike `found`, no job writes it. */
+/* What this leader has observed in the repository. Unlike scan_result, jobs never write it. */
 struct sight {
-    uint64_t until_ms;   /* it could be restored up to this time; 0: not at all, or no look yet */
-    uint64_t base_index; /* of its newest complete state */
-    uint64_t due_index;  /* its log ended before this entry, which it once had; 0: it did not */
-    bool has_loss;       /* that only a new complete state makes up for */
-    bool has_alarm;      /* of anomaly detection (anomaly.h) */
+    uint64_t until_ms;   /* the latest restorable time; 0: none, or no scan yet */
+    uint64_t base_index; /* of the newest base backup */
+    uint64_t due_index;  /* the log once reached this entry, but now ends earlier; 0: no loss */
+    bool has_loss;       /* a loss that only a new base backup can repair */
+    bool has_alarm;      /* from anomaly detection (anomaly.h) */
 };
 
 void sight_take(struct sight *sight, const struct sought *sought, const struct found *found);
-/* Whether the repository still has less than the slot says. The log was put up to this entry. */
+/* Whether the repository still has less than the slot claims, given that the log has been uploaded
+ * up to put_index. */
 bool sight_lacks(const struct sight *sight, uint64_t put_index);
 
-/* In a job. */
+/* Runs in a job. */
 bool find_timeline(struct repository_job *job, const struct timeline_id *id,
                    const struct sought *sought, struct found *ret_found) MUST_USE;
 
 struct ship {
     struct repository_job job;
     enum ship_step step;
-    uint64_t term; /* in which this member leads */
+    uint64_t term; /* in which this member is the leader */
     struct log_reader *log;
-    struct log_reader_batch batch; /* in the job */
+    struct log_reader_batch batch; /* lent to the job */
     struct timeline_id timeline;
     struct sought sought;
     struct found found;
     struct sight sight;
     struct fence_check fence;
-    uint64_t look_ms;        /* when the repository is looked at again */
-    uint64_t claim_ms;       /* and when for a claim alone */
-    bool asks_for_claim;     /* the job that puts a segment does */
-    uint64_t resume_ms;      /* fenced and unable to continue: the next look is not before this */
-    struct segment before;   /* the last one that is known to be ours; last.index 0: none */
-    struct segment segment;  /* being put */
-    bool is_rest;            /* it has only entries that move a slot */
-    struct segment rest;     /* the last such one behind the slot; last.index 0: none */
-    struct segment theirs;   /* what was there instead */
-    bool is_taken;           /* there was something */
-    uint64_t begin_index;    /* the log begins anew behind this entry; 0: it goes on */
-    uint64_t known_index;    /* how far the slot was at the last look */
-    bool is_behind_gap;      /* the one before is not there any more, so it was not put */
+    uint64_t look_ms;        /* time of the next scan */
+    uint64_t claim_ms;       /* time of the next check for a claim */
+    bool asks_for_claim;     /* the running segment job also checks for a claim */
+    uint64_t resume_ms;      /* earliest next scan while fenced and unable to continue */
+    struct segment before;   /* the last segment known to be ours; last.index 0: none */
+    struct segment segment;  /* being uploaded */
+    bool is_rest;            /* `segment` has only slot updates */
+    struct segment rest;     /* the last such segment after the slot; last.index 0: none */
+    struct segment theirs;   /* the segment found under the name of ours */
+    bool is_taken;           /* the name was occupied */
+    uint64_t begin_index;    /* the log restarts after this entry; 0: it is contiguous */
+    uint64_t known_index;    /* the slot's index at the last scan */
+    bool is_behind_gap;      /* not uploaded, because the previous segment is missing */
     uint64_t compared_sum;   /* of our entries up to the log's next index */
-    struct read lead_read;   /* asks the others whether this member still leads */
-    bool is_asking;          /* lead_read is under way */
-    bool surely_leads;       /* it did, after `theirs` was read */
+    struct read lead_read;   /* confirms leadership with a quorum */
+    bool is_asking;          /* leader_read is pending */
+    bool surely_leads;       /* confirmed after `theirs` was read */
     uint64_t stored_bytes;   /* of the segment */
-    uint64_t waits_since_ms; /* 0: nothing waits */
+    uint64_t waits_since_ms; /* 0: nothing is waiting */
 };
 
 struct archive {
@@ -149,7 +150,7 @@ struct archive {
     struct archive_counters counters;
     struct ship ship;
     struct upload upload;
-    /* What the slot is to say; it follows as fast as the log takes commands. */
+    /* The slot's target value. The replicated slot catches up as its commands commit. */
     struct machine_log_slot wanted;
     struct request slot_request;
     uint8_t slot_command[LOG_SLOT_COMMAND_BYTES_MAX];
@@ -159,7 +160,7 @@ struct archive {
     struct request moved_request;
     uint8_t moved_command[MACHINE_ALARM_COMMAND_BYTES_MAX];
     bool is_moving;
-    uint64_t proved_ms; /* when somebody last opened the backup, or when the line began */
+    uint64_t proved_ms; /* time of the last verification, or the timeline's start */
     uint64_t wake_ms;   /* when the next turn is needed */
     bool is_stopped;
 };
@@ -167,7 +168,7 @@ struct archive {
 /* Call at the end of each job. If the archive is stopped, this releases what the job has used. */
 void archive_on_job_end(struct archive *a);
 
-/* A job of this archive, which backs off exponentially after failures. */
+/* Initializes a job of this archive, which backs off exponentially after failures. */
 void archive_job_init(struct repository_job *job, struct archive *a);
 
 static inline struct archive *archive_of(const struct repository_job *job)
@@ -175,24 +176,25 @@ static inline struct archive *archive_of(const struct repository_job *job)
     return job->options.owner;
 }
 
-/* The present slot; NULL: there is none yet. */
+/* Returns the current slot, or NULL if there is none yet. */
 const struct machine_log_slot *archive_slot(const struct archive *a);
 
-/* It does not say yet what it is to say. */
+/* Whether the slot has yet to reach `wanted`. */
 bool archive_slot_lags(const struct archive *a);
 
 void ship_init(struct archive *a);
 void ship_turn(struct archive *a, uint64_t now_ms);
-/* Another cluster has taken over: this one refuses writes from now on. */
+/* Raises the MOVED alarm: this cluster is superseded, and refuses writes from now on. */
 void ship_tell_moved(struct archive *a);
 void ship_stop(struct archive *a);
 void ship_close(struct archive *a);
 
 void upload_init(struct archive *a);
-/* Begins a base of the line, and drops one of another line that is under way. `begins_timeline`:
- * the line itself has to be written down first. */
+/* Queues a base backup of the timeline, and cancels a running one of another timeline. If
+ * `begins_timeline` is set, the timeline record is stored first. */
 void upload_begin(struct archive *a, const struct timeline_record *timeline, bool begins_timeline);
-/* The snapshot is taken and the line is there, so the log can go on behind base.pos. */
+/* Whether the snapshot is taken and the timeline exists, so that shipping can resume after
+ * base.pos. */
 bool upload_has_position(const struct upload *u);
 bool upload_is_over(const struct upload *u);
 void upload_turn(struct archive *a, uint64_t now_ms);

@@ -10,7 +10,7 @@ void repository_job_init(struct repository_job *job, const struct repository_job
 bool repository_job_may_begin(const struct repository_job *job, uint64_t now_ms, uint64_t *wake_ms)
 {
     if (job->is_running || job->is_stopped)
-        return false; /* the end of the job causes a turn */
+        return false; /* the job's completion triggers a turn */
     if (now_ms >= job->not_before_ms)
         return true;
     if (job->not_before_ms < *wake_ms)

@@ -36,8 +36,8 @@ struct repository_job_options {
 struct repository_job {
     struct repository_job_options options;
     bool is_running;
-    uint32_t failures;      /* consecutive; the owner resets this and `trouble` */
-    struct error trouble;   /* the last failure */
+    uint32_t failures; /* consecutive; the owner resets this and last_error */
+    struct error trouble;
     uint64_t not_before_ms; /* for the next job */
     atomic_bool is_stopped;
     /* Owned by the job while it runs. The loop may only cancel the repository. */
@@ -53,7 +53,7 @@ struct repository_job {
 
 void repository_job_init(struct repository_job *job, const struct repository_job_options *options);
 
-/* Whether a job may begin now. If it is too early, lowers *wake_ms to the time when it may. */
+/* Whether a job may start now. If it is too early, lowers *wake_ms to the earliest start time. */
 bool repository_job_may_begin(const struct repository_job *job, uint64_t now_ms, uint64_t *wake_ms);
 
 /* `run` is skipped if the repository cannot be opened. `done` is skipped after repository_job_stop,
@@ -68,7 +68,7 @@ bool repository_job_fail(struct repository_job *job);
  * the first, or its reason has changed. */
 bool repository_job_defer(struct repository_job *job, uint64_t delay_ms, const char *why);
 
-/* Cancels the running job. No other may begin. */
+/* Cancels the running job, and prevents any further ones. */
 void repository_job_stop(struct repository_job *job);
 void repository_job_close(struct repository_job *job);
 

@@ -1,12 +1,11 @@
-/* Ships the log to the repository, segment by segment. Only the leader does, but there may be two
- * for a while, and the last leader may have died between a segment and the move of the slot. So a
- * segment's name is its first index, and it is put only if that name is free:
- *   1. SHIP_FIND    The slot says how far the line was known to be. The segment that ends there is
- *                   read.
- *   2. SHIP_GO      The next segment is put, if the one before is still there.
- *   3. SHIP_COMPARE Somebody else has put one at this index. If it holds what our log holds, go on
- *                   behind it. If not, the line is another history: begin a new one (SHIP_BEGIN).
- */
+/* Ships the log to the repository, one segment at a time. Only the leader ships, but two leaders
+ * may overlap briefly, and the previous leader may have crashed between uploading a segment and
+ * advancing the slot. A segment is therefore named after its first index, and uploaded only if that
+ * name is free:
+ *   1. SHIP_SCAN     Read the segment that ends at the slot's index.
+ *   2. SHIP_RUN      Upload the next segment, provided that the previous one still exists.
+ *   3. SHIP_COMPARE  Another writer has stored a segment at this index. If it matches our log,
+ *                    continue after it. Otherwise start a new timeline (SHIP_BEGIN). */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -31,7 +30,7 @@ static void lead_forget(struct archive *a)
     s->surely_leads = false;
 }
 
-/* Ships from this entry on. False: no memory. */
+/* Starts shipping at next_index. Returns false if out of memory. */
 static bool go(struct archive *a, uint64_t next_index)
 {
     struct ship *s = &a->ship;
@@ -45,9 +44,9 @@ static bool go(struct archive *a, uint64_t next_index)
     return true;
 }
 
-/* ---- beginnings: a new line, or a gap in the present one ---- */
+/* ---- starting a new timeline, or resuming after a gap ---- */
 
-/* A line begins with a base, and so does the log behind a gap. */
+/* A timeline starts with a base backup, and so does the log after a gap. */
 static void begin_with_base(struct archive *a, const struct timeline_record *timeline,
                             bool begins_timeline)
 {
@@ -56,8 +55,8 @@ static void begin_with_base(struct archive *a, const struct timeline_record *tim
     upload_begin(a, timeline, begins_timeline);
 }
 
-/* Of the entry behind the fork. A restored cluster does not have that, but its terms are later than
- * all that were before. */
+/* Returns the term of the first entry after the fork. A restored cluster lacks that entry, but its
+ * era is later than all previous terms. */
 static uint64_t first_term(const struct archive *a, uint64_t parent_index)
 {
     uint64_t term = node_log_term(a->options.node, parent_index + 1);
@@ -74,14 +73,14 @@ static void pause_fenced(struct archive *a)
 {
     struct ship *s = &a->ship;
     LOG_WARNF("archiving is paused: the timeline cannot be continued, and a fenced cluster does "
-              "not begin a new one",
+              "not start a new one",
               log_text("timeline", s->timeline.name));
     log_close(s);
     s->step = SHIP_FIND;
     s->resume_ms = io_now_ms(a->options.io) + ARCHIVE_LOOK_MS;
 }
 
-/* The new line continues `parent`, which may be NULL, up to parent_index. */
+/* Starts a timeline that shares the history of `parent` (may be NULL) up to parent_index. */
 static void begin_timeline(struct archive *a, const char *parent, uint64_t parent_index)
 {
     struct io *io = a->options.io;
@@ -105,7 +104,7 @@ static void begin_timeline(struct archive *a, const char *parent, uint64_t paren
         if (node_digest_at(a->options.node, parent_index, &digest))
             timeline.parent_hash = digest.state_hash;
     }
-    LOG_INFOF("the archive begins a new line", log_text("timeline", timeline.id.name),
+    LOG_INFOF("starting a new timeline", log_text("timeline", timeline.id.name),
               log_text("parent", timeline.parent.text));
     begin_with_base(a, &timeline, true);
 }
@@ -113,25 +112,25 @@ static void begin_timeline(struct archive *a, const char *parent, uint64_t paren
 static void on_contradiction(struct archive *a)
 {
     struct ship *s = &a->ship;
-    LOG_WARNF("the repository has another history than this cluster: a new line begins",
+    LOG_WARNF("the archived log has diverged from this cluster's; starting a new timeline",
               log_text("timeline", s->timeline.name), log_number("index", s->theirs.first_index));
     begin_timeline(a, timeline_id_text(&s->timeline).text, s->theirs.first_index - 1);
 }
 
-/* The log was trimmed before it was archived, since the repository was away for too long. */
+/* The log was trimmed before it was archived, because the repository was unreachable for too
+ * long. */
 static void on_gap(struct archive *a)
 {
     const struct timeline_record timeline = { .id = a->ship.timeline };
     a->counters.gaps++;
-    LOG_WARNF(
-        "a part of the log is gone that the archive does not have: there is a gap in what can "
-        "be restored, until the next complete state is uploaded",
-        log_number("from_index", log_reader_next(a->ship.log)));
+    LOG_WARNF("log entries were trimmed before they were archived: point-in-time recovery has a "
+              "gap until the next base backup",
+              log_number("from_index", log_reader_next(a->ship.log)));
     begin_with_base(a, &timeline, false);
 }
 
-/* There was no snapshot, or the record was not stored. A record that was signed may still appear,
- * so the leader does not return to the timeline that it continues. */
+/* Retries after the snapshot or the timeline record failed. A record that was signed may still
+ * appear later, so the leader does not return to the parent timeline. */
 static void begin_again(struct archive *a)
 {
     const struct upload *u = &a->upload;
@@ -141,7 +140,7 @@ static void begin_again(struct archive *a)
         a->ship.step = SHIP_FIND;
 }
 
-/* The snapshot of the base is taken: the log goes on behind it, or behind the fork. */
+/* Once the base backup's snapshot is taken, resumes shipping after it, or after the fork. */
 static void begin_turn(struct archive *a)
 {
     struct ship *s = &a->ship;
@@ -159,29 +158,29 @@ static void begin_turn(struct archive *a)
     s->begin_index = begin;
     s->known_index = 0;
     if (!go(a, begin + 1))
-        return; /* tried again in the next turn */
+        return; /* retried in the next turn */
     a->options.begins_timeline = false;
     a->wanted = (struct machine_log_slot){ .index = begin, .wall_ms = u->base.wall_ms };
     memcpy(a->wanted.name, a->options.slot, strlen(a->options.slot) + 1);
     memcpy(a->wanted.timeline, timeline_id_text(&s->timeline).text, sizeof a->wanted.timeline);
 }
 
-/* ---- another cluster has taken over ---- */
+/* ---- fencing ---- */
 
 static void on_moved(struct request *request)
 {
     struct archive *a = LIST_ENTRY(request, struct archive, moved_request);
-    a->is_moving = false; /* if it failed, the next look at the repository sees the line again */
+    a->is_moving = false; /* after a failure, the next scan raises the alarm again */
 }
 
-/* Whoever still writes here would lose it. The archive goes on, so that it has the last writes. */
+/* Any further write to this cluster would be lost. Archiving continues, to save the last writes. */
 void ship_tell_moved(struct archive *a)
 {
     const struct machine_alarm alarm = { node_status(a->options.node).member_id,
                                          MACHINE_ALARM_MOVED };
     if (is_fenced(a))
         return;
-    LOG_WARNF("another cluster has taken over from this one, which refuses writes from now on",
+    LOG_WARNF("this cluster has been superseded by a promotion and now refuses writes",
               log_text("timeline", a->ship.timeline.name));
     a->moved_request = (struct request){ .done = on_moved };
     a->moved_request.command = machine_alarm_command(&alarm, true, a->moved_command);
@@ -211,7 +210,7 @@ static void fence_end(struct archive *a, const char *why)
         fence_check_succeed(&a->ship.fence, io_now_ms(a->options.io) + ARCHIVE_LOOK_MS);
 }
 
-/* ---- SHIP_FIND ---- */
+/* ---- SHIP_SCAN ---- */
 
 static bool find_run(struct repository_job *job)
 {
@@ -219,29 +218,28 @@ static bool find_run(struct repository_job *job)
     return find_timeline(job, &s->timeline, &s->sought, &s->found);
 }
 
-/* The repository may have been set back, as by a restore of its own. What was put since then does
- * not continue what is left, so a complete state has to follow. */
+/* The repository may have been rolled back, for example by being restored itself. Later segments
+ * then do not connect to the remaining ones, so a new base backup is needed. */
 static void losses_tell(struct archive *a)
 {
     const struct ship *s = &a->ship;
     bool lacks_base = !s->found.has_base && a->wanted.base_index > 0;
     if (s->found.has_all && !lacks_base)
         return;
-    LOG_WARNF("the repository has lost files: a complete state follows",
+    LOG_WARNF("the repository has lost files; taking a new base backup",
               log_text("timeline", s->timeline.name),
-              log_text("of", lacks_base ? "states" : "the log"));
+              log_text("missing", lacks_base ? "base backups" : "log"));
     a->wanted.base_index = 0;
     a->wanted.base_ms = 0;
 }
 
-/* Somebody else may have made a newer complete state (synthetic.h): then no member need upload one.
- */
+/* Adopts a newer synthetic backup (synthetic.h), which saves the leader an upload. */
 static void base_note(struct archive *a)
 {
     const struct found *found = &a->ship.found;
     if (!found->has_base || found->base.pos.index <= a->wanted.base_index)
         return;
-    /* A base backup is owed after a gap or a loss, and the log may not continue an older one. */
+    /* After a gap or a loss, the log may not connect to an older base backup. */
     if (a->wanted.base_index == 0 && found->base.pos.index < a->wanted.index)
         return;
     a->wanted.base_index = found->base.pos.index;
@@ -260,12 +258,12 @@ static void on_found(struct repository_job *job, bool ok)
         return;
     sight_take(&s->sight, &s->sought, &s->found);
     if (!s->found.has_timeline) {
-        LOG_WARNF("the archive's line cannot be continued: a new one begins",
+        LOG_WARNF("the timeline cannot be continued; starting a new one",
                   log_text("timeline", s->timeline.name), log_text("why", s->found.why.message));
         begin_timeline(a, slot->timeline, slot->index);
         return;
     }
-    /* A forced cluster may have restarted before it began its timeline. */
+    /* A forced cluster may have restarted before it started its timeline. */
     if (history_compare(&s->found.history, &node_log_slots(a->options.node)->history) !=
         HISTORY_SAME) {
         begin_timeline(a, slot->timeline, node_log_fork(a->options.node, slot->index));
@@ -277,7 +275,7 @@ static void on_found(struct repository_job *job, bool ok)
     a->proved_ms = s->found.proved_ms;
     base_note(a);
     losses_tell(a);
-    if (s->rest.first_index == s->before.last.index + 1) /* the look ends at the slot */
+    if (s->rest.first_index == s->before.last.index + 1) /* the scan stops at the slot */
         s->before = s->rest;
     go(a, s->before.last.index + 1);
     s->sought.since = s->found.last;
@@ -309,24 +307,24 @@ static void find_turn(struct archive *a, uint64_t now_ms)
     repository_job_begin(&s->job, find_run, on_found);
 }
 
-/* ---- SHIP_GO ---- */
+/* ---- SHIP_RUN ---- */
 
-/* A repository that was set back has lost its newest segments. One more behind them would hide the
- * gap from the next leader, who does not know what there was. */
+/* A repository that was rolled back has lost its newest segments. Uploading another one would hide
+ * the gap from the next leader, which does not know what should be there. */
 static bool gap_find(struct repository_job *job)
 {
     struct ship *s = &archive_of(job)->ship;
     struct segment there;
     s->is_behind_gap = false;
     if (s->before.first_index == 0)
-        return true; /* the line's first one, or a complete state is before it */
+        return true; /* the first segment of the timeline, or after a base backup */
     enum stored_err err = stored_segment_head(job->repository, &s->timeline, s->before.first_index,
                                               &there, &job->error);
     s->is_behind_gap = err == STORED_ABSENT;
     return err != STORED_FAILED;
 }
 
-/* Whether a rival of the promotion that began this timeline may yet store its record. */
+/* Whether a rival of the promotion that started this timeline may still store its record. */
 static bool is_contested(struct repository *r, const struct timeline_record *timeline)
 {
     struct claim claim;
@@ -353,9 +351,9 @@ static bool may_be_claimed(struct repository *r, struct timeline_id id)
     return true;
 }
 
-/* Each write here is lost once another cluster has taken over, so a cluster that writes does not
- * wait for its next look. A promotion begins with a claim, and ruling that out is cheaper than
- * reading all timeline records. */
+/* Every write is lost once this cluster is superseded, so a busy cluster does not wait for the next
+ * scan. A promotion starts with a claim, and ruling out a claim is cheaper than reading all
+ * timeline records. */
 static bool is_superseded(struct repository_job *job)
 {
     struct ship *s = &archive_of(job)->ship;
@@ -390,13 +388,13 @@ static bool put_run(struct repository_job *job)
             ? STORED_DAMAGED
             : stored_segment_head(job->repository, &s->timeline, s->segment.first_index, &s->theirs,
                                   &job->error);
-    if (read == STORED_DAMAGED) /* the line cannot be continued: no log has this last entry */
+    if (read == STORED_DAMAGED) /* force a new timeline: no log has this last index */
         s->theirs =
             (struct segment){ .first_index = s->segment.first_index, .last.index = UINT64_MAX };
     return read == STORED_OK || read == STORED_DAMAGED;
 }
 
-/* The line is known to hold our log up to the end of this segment. */
+/* Records that the timeline matches our log up to the end of this segment. */
 static void move_behind(struct archive *a, const struct segment *segment)
 {
     a->ship.before = *segment;
@@ -410,7 +408,7 @@ static void on_put(struct repository_job *job, bool ok)
     struct archive *a = archive_of(job);
     struct ship *s = &a->ship;
     if (!s->log || s->step != SHIP_GO) {
-        log_close(s); /* leadership was lost meanwhile, or the archive ends */
+        log_close(s); /* leadership was lost, or the archive is stopping */
         return;
     }
     if (s->asks_for_claim)
@@ -439,17 +437,17 @@ static void on_put(struct repository_job *job, bool ok)
     }
 }
 
-/* The first segment does not wait for a change: there is the entry that has moved the slot. Behind
- * a gap, only a segment tells followers that they need a new copy, and the next look here that
- * nothing more is missing. */
+/* The first segment does not wait for a change; it can carry the slot update. After a gap, only a
+ * segment shows standbys that they need a new copy, and shows our next scan that nothing else is
+ * missing. */
 static bool is_first(const struct ship *s)
 {
     return s->begin_index > 0 && s->before.first_index == 0;
 }
 
-/* Whether entries wait that only move a slot. They follow when the cluster rests, and do not move
- * it again. Without them, another cluster that takes over would begin before them, and members that
- * have flushed them could not follow it. Once another one has, nothing more is flushed
+/* Whether only slot updates are waiting. They are shipped once the cluster is idle, without
+ * advancing the slot again. Otherwise a promoted cluster would fork before them, and members that
+ * have flushed them could not follow it. A fenced cluster flushes nothing more
  * (server/node/replica/flush.c). */
 static bool rest_waits(const struct archive *a)
 {
@@ -458,7 +456,7 @@ static bool rest_waits(const struct archive *a)
            !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MOVED);
 }
 
-/* False: nothing that is worth a segment waits, or not for long enough yet. */
+/* Whether enough entries have waited long enough to be worth a segment. */
 static bool is_due(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
@@ -477,8 +475,8 @@ static bool is_due(struct archive *a, uint64_t now_ms)
     return false;
 }
 
-/* Behind a complete state the log begins anew. The next leader has to know where, or its segments
- * would lie across the ones from there on. So the slot goes first. */
+/* The log restarts after a base backup. The next leader must know where, or its segments would
+ * overlap ours, so the slot is updated before the first segment is shipped. */
 static bool begin_is_known(const struct archive *a)
 {
     const struct machine_log_slot *slot = archive_slot(a);
@@ -486,18 +484,18 @@ static bool begin_is_known(const struct archive *a)
                                         slot->index >= a->ship.begin_index);
 }
 
-/* If the repository has less than the slot says, somebody may have begun anew there. */
+/* Ends the batch at the slot's index. If the repository has less than the slot claims, the log may
+ * have restarted there. */
 static void batch_cut(struct ship *s)
 {
     uint64_t next = log_reader_next(s->log);
     if (next > s->known_index || s->batch.count <= s->known_index + 1 - next)
         return;
     s->batch.count = (size_t)(s->known_index + 1 - next);
-    s->batch.digest = (struct node_digest){ 0 }; /* not known there */
+    s->batch.digest = (struct node_digest){ 0 }; /* unknown at that index */
 }
 
-/* Now and then the repository is looked at again, or else what it loses would be missed only when
- * it is needed. */
+/* Scans the repository periodically, so that a loss is not first noticed during a restore. */
 static bool look_is_due(const struct archive *a, uint64_t now_ms)
 {
     return now_ms >= a->ship.look_ms && !archive_slot_lags(a);
@@ -551,12 +549,12 @@ static void on_lead_read(struct read *read, enum etcd_error error)
     s->surely_leads = error == ETCD_OK;
 }
 
-/* A leader may be cut off, or have slept, and not know yet that others have elected a new one:
+/* A leader that was partitioned or paused may not know yet that it has been replaced:
  *   1. the new leader ships entries that the old one has never seen
- *   2. the old one finds them, takes them for another history, and begins a new line
- *   3. a restore takes the newest line, which ends there.
- * So the others have to confirm it first. False: not known yet; it is asked again until it is, or
- * until this member hears of the new leader. */
+ *   2. the old leader mistakes them for a divergent history, and starts a new timeline
+ *   3. a restore chooses that timeline, which ends there.
+ * A quorum must therefore confirm leadership first. Returns false until it has; the request is
+ * repeated until it succeeds or this member learns of the new leader. */
 static bool surely_leads(struct archive *a)
 {
     struct ship *s = &a->ship;
@@ -568,7 +566,7 @@ static bool surely_leads(struct archive *a)
     return s->surely_leads;
 }
 
-/* All that a leader ever shipped was committed, so it is in our log, if it is the same history. */
+/* Leaders ship only committed entries, so our log has them unless the histories differ. */
 static bool may_be_ours(const struct archive *a)
 {
     const struct ship *s = &a->ship;
@@ -596,7 +594,7 @@ static void compare_turn(struct archive *a)
     s->compared_sum = segment_sum(s->compared_sum, batch.entries, count);
     log_reader_return(s->log, next + count);
     if (count < left) {
-        a->wake_ms = 0; /* the next turn goes on */
+        a->wake_ms = 0; /* continue in the next turn */
     } else if (s->compared_sum == s->theirs.sum) {
         move_behind(a, &s->theirs);
         s->step = SHIP_GO;
@@ -612,7 +610,7 @@ void ship_init(struct archive *a)
     archive_job_init(&a->ship.job, a);
 }
 
-/* What another leader did meanwhile is not known here. So each term begins with a look. */
+/* Another leader may have shipped in the meantime, so each term starts with a scan. */
 static bool leads(struct archive *a)
 {
     struct ship *s = &a->ship;
@@ -621,7 +619,7 @@ static bool leads(struct archive *a)
     if (term == s->term)
         return leads;
     if (s->job.is_running)
-        return false; /* its job uses the log's entries */
+        return false; /* the job still uses log entries */
     log_close(s);
     lead_forget(a);
     s->term = term;

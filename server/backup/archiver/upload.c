@@ -1,6 +1,5 @@
-/* Uploads a complete state of this member, as a snapshot for another member would have it. The rows
- * are read a chunk at a time and put in files of BASE_FILE_BYTES, so memory holds one file. The
- * manifest comes last. */
+/* Uploads a base backup, in the format of a Raft snapshot. Rows are read one chunk at a time and
+ * uploaded in files of BASE_FILE_BYTES, so only one file is in memory. The manifest comes last. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -15,15 +14,15 @@
 enum {
     CHUNK_BYTES = 256 << 10,
     FILE_ROOM_BYTES = BASE_FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX,
-    BYTES_PER_MS = 32 << 10, /* clients need the disk and the cores, too */
-    HOLD_MS = 120000,        /* on the rows; must outlast the longest pause between two tries */
-    FAILURES_MAX = 40,       /* in a row, about three minutes: then the rows are let go */
-    GRACE_MS = 2000,         /* a request to reclaim space does not end a younger attempt */
+    BYTES_PER_MS = 32 << 10, /* throttled, to leave disk bandwidth and CPU for clients */
+    HOLD_MS = 120000,        /* on the snapshot; must outlast the longest retry delay */
+    FAILURES_MAX = 40,       /* consecutive (about three minutes); then the snapshot is released */
+    GRACE_MS = 2000,         /* a request to reclaim space does not abort a younger attempt */
     RETRY_MS_MIN = 5000,     /* after an abandoned attempt; doubles */
     RETRY_DOUBLINGS_MAX = 7,
 };
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void upload_init(struct archive *a)
 {
@@ -51,8 +50,8 @@ static bool is_busy(const struct upload *u)
     return u->job.is_running || u->is_reading;
 }
 
-/* One that is under way for the same line ends first. Otherwise a repository that is too slow for
- * the log, so that there is a gap now and then, would never get a complete state. */
+/* A running upload of the same timeline finishes first. Otherwise a repository that is too slow for
+ * the log, and so keeps getting gaps, would never receive a complete base backup. */
 void upload_begin(struct archive *a, const struct timeline_record *timeline, bool begins_timeline)
 {
     struct upload *u = &a->upload;
@@ -74,8 +73,8 @@ bool upload_is_over(const struct upload *u)
 
 /* ---- the snapshot ---- */
 
-/* Behind which entry the log of the line begins. Whoever follows the log can go on in a new line
- * only if it has everything since the fork. */
+/* Returns the entry after which the timeline's log starts. A standby can switch to a new timeline
+ * only if that has every entry since the fork. */
 static uint64_t log_begin(const struct upload *u, uint64_t applied_index)
 {
     const struct timeline_record *timeline = &u->timeline;
@@ -89,7 +88,7 @@ static void on_exported(struct node_export *x)
     struct upload *u = LIST_ENTRY(x, struct upload, export);
     struct io *io = archive_of(&u->job)->options.io;
     if (x->err != SNAPSHOT_OK) {
-        LOG_WARNF("no complete state can be uploaded", log_text("why", snapshot_strerror(x->err)));
+        LOG_WARNF("cannot start a base backup", log_text("why", snapshot_strerror(x->err)));
         upload_end(u);
         return;
     }
@@ -111,7 +110,7 @@ static void export_begin(struct archive *a)
     struct upload *u = &a->upload;
     u->chunks = buffer_growable(FILE_ROOM_BYTES);
     if (!buffer_reserve(&u->chunks, FILE_ROOM_BYTES))
-        return; /* tried again in the next turn */
+        return; /* retried in the next turn */
     u->timeline = u->next_timeline;
     u->begins_timeline = u->next_begins_timeline;
     u->has_next = u->is_dropped = u->has_last = u->is_name_taken = false;
@@ -124,15 +123,15 @@ static void export_begin(struct archive *a)
     node_export_begin(a->options.node, &u->export);
 }
 
-/* ---- the line ---- */
+/* ---- the timeline record ---- */
 
 static bool pack_failed(struct repository_job *job)
 {
     return error_set(&job->error, "out of memory");
 }
 
-/* Stores u->object. It is kept after a failure, so that the retry recognizes an earlier try whose
- * response was lost. */
+/* Stores u->object. It is kept after a failure, so that the retry recognizes an earlier attempt
+ * whose response was lost. */
 static bool object_put(struct repository_job *job, const struct object_path *name)
 {
     struct upload *u = &archive_of(job)->upload;
@@ -145,7 +144,7 @@ static bool object_put(struct repository_job *job, const struct object_path *nam
     return true;
 }
 
-/* What a claim says, if this cluster has none yet (claim.h). */
+/* Prepares the claim to store if this cluster has none yet (claim.h). */
 static void claim_prepare(struct upload *u)
 {
     const struct node *node = archive_of(&u->job)->options.node;
@@ -172,7 +171,7 @@ static bool timeline_claim(struct repository_job *job)
     return true;
 }
 
-/* The cluster may not have heard of a promotion yet. */
+/* The cluster may not have noticed a promotion yet. */
 static bool fence_check(struct repository_job *job)
 {
     struct upload *u = &archive_of(job)->upload;
@@ -209,13 +208,13 @@ static void on_timeline(struct repository_job *job, bool ok)
     u->step = UPLOAD_READ;
     if (!u->timeline.gives_way)
         return;
-    LOG_WARNF(
-        "another standby was promoted, too, and has taken over: this cluster gives way to it");
+    LOG_WARNF("another standby was also promoted and takes precedence: this cluster is superseded");
     ship_tell_moved(archive_of(job));
 }
 
-/* The rows wait until the log names the line. So a line that has any is one in which the cluster
- * goes on: a leader that is cut off, or dies, leaves an empty one at most. */
+/* No rows are uploaded until the slot names the timeline. A timeline with content is thus always
+ * one that the cluster adopted: a leader that crashes or is partitioned leaves at most an empty
+ * one. */
 static bool timeline_is_known(const struct archive *a)
 {
     const struct upload *u = &a->upload;
@@ -224,7 +223,8 @@ static bool timeline_is_known(const struct archive *a)
            (slot && strcmp(slot->timeline, timeline_id_text(&u->timeline.id).text) == 0);
 }
 
-/* Another member leads, and begins another line if the log does not name this one. */
+/* Whether leadership was lost before the slot named this timeline. The new leader starts
+ * another. */
 static bool timeline_is_given_up(const struct archive *a)
 {
     const struct upload *u = &a->upload;
@@ -234,8 +234,8 @@ static bool timeline_is_given_up(const struct archive *a)
 
 /* ---- the hold on the store ---- */
 
-/* Repository jobs use only what was read, so this need not wait for one. A timeline that is being
- * recorded still begins, and gets its base backup from the next attempt. */
+/* Repository jobs use only data that was already read, so this need not wait for them. A timeline
+ * whose record is being stored still starts, and gets its base backup from the next attempt. */
 static void hold_abandon(struct archive *a, const char *why, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
@@ -244,12 +244,12 @@ static void hold_abandon(struct archive *a, const char *why, uint64_t now_ms)
     u->abandoned++;
     u->retry_ms = now_ms + ((uint64_t)RETRY_MS_MIN << doublings);
     a->counters.bases_abandoned++;
-    a->wake_ms = now_ms; /* for the compaction that has waited */
+    a->wake_ms = now_ms; /* resume the waiting compaction */
     LOG_WARNF("a base backup was abandoned and will be retried", log_text("why", why),
               log_number("retry-in-ms", u->retry_ms - now_ms));
 }
 
-/* Runs in every turn, also while a repository job hangs. Requests end only one attempt per base
+/* Runs in every turn, even while a repository job hangs. Requests abort only one attempt per base
  * backup, or a periodic physical compaction would keep a slow upload from ever completing. */
 static void hold_review(struct archive *a, uint64_t now_ms)
 {
@@ -278,14 +278,14 @@ static void hold_review(struct archive *a, uint64_t now_ms)
     }
 }
 
-/* False: the attempt cannot go on. */
+/* Returns false if the attempt cannot continue. */
 static bool hold_extend(struct archive *a, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
     if (u->step < UPLOAD_READ)
         return true;
     if (u->job.failures > FAILURES_MAX) {
-        u->job.failures = 1; /* still failing, but the next attempt gets its own tries */
+        u->job.failures = 1; /* still failing, but the next attempt gets its own retries */
         hold_abandon(a, "the repository keeps failing", now_ms);
         return false;
     }
@@ -320,8 +320,7 @@ static void on_read(struct snapshot_read *read)
         if (u->has_last || u->chunks.size >= BASE_FILE_BYTES)
             u->step = UPLOAD_FILE;
     } else {
-        LOG_WARNF("a complete state was not uploaded",
-                  log_text("why", snapshot_strerror(read->err)));
+        LOG_WARNF("base backup failed", log_text("why", snapshot_strerror(read->err)));
         u->is_dropped = true;
     }
     block_unref(read->block);
@@ -351,9 +350,9 @@ static bool file_run(struct repository_job *job)
     return true;
 }
 
-/* Abandons a base backup one of whose names is occupied. The folder is named after the applied
- * index, so the next attempt needs a new log entry even in an idle cluster: rewriting the slot
- * makes one. */
+/* Abandons a base backup because one of its names is occupied. Its directory is named after the
+ * applied index, so the next attempt needs a new log entry even in an idle cluster. Rewriting the
+ * slot provides one. */
 static void attempt_abandon(struct archive *a)
 {
     a->upload.is_dropped = true;
@@ -372,11 +371,11 @@ static void on_file(struct repository_job *job, bool ok)
     u->step = u->has_last ? UPLOAD_END : UPLOAD_READ;
 }
 
-/* ---- the end ---- */
+/* ---- the manifest ---- */
 
 struct files {
     const struct base *base;
-    uint32_t count; /* from the first one on, without a gap */
+    uint32_t count; /* consecutive files, from the first */
 };
 
 static bool on_name(void *owner, const struct repository_entry *entry)
@@ -386,7 +385,7 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     return true;
 }
 
-/* The repository may have been set back since the first file was put. */
+/* The repository may have been rolled back since the first file was uploaded. */
 static bool files_find(struct repository_job *job)
 {
     struct upload *u = &archive_of(job)->upload;
@@ -396,7 +395,7 @@ static bool files_find(struct repository_job *job)
         return repository_job_fail(job);
     u->has_lost_files = files.count < u->base.file_count;
     if (u->has_lost_files)
-        error_set(&job->error, "%s has lost files that were just put", folder.text);
+        error_set(&job->error, "%s has lost files that were just uploaded", folder.text);
     return !u->has_lost_files;
 }
 
@@ -425,12 +424,12 @@ static void finding_tell(struct archive *a, const struct anomaly *anomaly)
     a->ship.sight.has_alarm = true;
     char what[RESTORE_POINT_REASON_BYTES];
     anomaly_describe(&anomaly->finding, what);
-    LOG_WARNF("the keys have changed suspiciously since the complete state before, which is marked",
+    LOG_WARNF("anomaly detected since the previous base backup, which now has a restore point",
               log_text("prefix", anomaly->finding.prefix), log_text("what", what),
-              log_number("marked-revision", (uint64_t)anomaly->marked_revision));
+              log_number("restore-point-revision", (uint64_t)anomaly->marked_revision));
     for (size_t i = 0; i < anomaly->others.count; i++) {
         anomaly_describe(&anomaly->others.items[i], what);
-        LOG_WARNF("anomaly detection has another finding",
+        LOG_WARNF("additional anomaly detected",
                   log_text("prefix", anomaly->others.items[i].prefix), log_text("what", what));
     }
 }
@@ -453,8 +452,7 @@ static void on_end(struct repository_job *job, bool ok)
         a->proved_ms = u->proved_ms;
     else if (u->begins_timeline)
         a->proved_ms = u->timeline.began_ms;
-    LOG_INFOF("a complete state is in the archive",
-              log_number("revision", (uint64_t)u->base.revision),
+    LOG_INFOF("base backup complete", log_number("revision", (uint64_t)u->base.revision),
               log_number("rows", u->base.row_count), log_number("bytes", u->base.file_bytes));
     if (strcmp(a->wanted.timeline, timeline_id_text(&u->base.timeline).text) == 0) {
         a->wanted.base_index = u->base.pos.index;
@@ -465,7 +463,7 @@ static void on_end(struct repository_job *job, bool ok)
 
 /* ---- turns ---- */
 
-/* The leader uploads one when the line has none, and then from time to time. */
+/* The leader takes a base backup if the timeline has none, and then at every interval. */
 static bool is_due(const struct archive *a)
 {
     struct io *io = a->options.io;
@@ -532,8 +530,8 @@ void upload_turn(struct archive *a, uint64_t now_ms)
     }
 }
 
-/* The node closes only when nobody reads its store any more. It need not wait for a repository that
- * does not answer: calls of that use only what was read. */
+/* The node can close only once nothing reads its store. It need not wait for an unresponsive
+ * repository, because repository jobs use only data that was already read. */
 void upload_stop(struct archive *a)
 {
     struct upload *u = &a->upload;

@@ -1,9 +1,9 @@
-/* The header is lines of text:
+/* The header consists of text lines:
  *   age-encryption.org/v1
- *   -> TYPE ARGUMENT…            a stanza; X25519 has the sender's share of the exchange
- *   BASE64                       its body, 64 characters a line; the last line has less
- *   --- BASE64                   HMAC of all before, under a key made from the file's key
- * A reader skips stanzas whose type it does not know. */
+ *   -> TYPE ARGUMENT…   a stanza; for X25519, the argument is the ephemeral share
+ *   BASE64              its body, 64 characters per line; the last line is shorter
+ *   --- BASE64          HMAC of everything before, with a key derived from the file key
+ * A reader skips stanzas of unknown types. */
 #include "server/backup/format/age_header.h"
 
 #include <openssl/core_names.h>
@@ -30,7 +30,7 @@ enum {
     HMAC_BYTES = 32,
     LINE_LETTERS = 64,
     LINE_BYTES = LINE_LETTERS / 4 * 3,
-    KEY_TEXT_BYTES = 45, /* of 32 bytes in base64 with padding and a NUL */
+    KEY_TEXT_BYTES = 45, /* 32 bytes in base64, with padding and a NUL */
 };
 
 /* ---- keys ---- */
@@ -73,7 +73,7 @@ static bool hmac_make(const uint8_t file_key[FILE_KEY_BYTES], struct slice text,
            HMAC(EVP_sha256(), key, sizeof key, text.data, text.size, ret_hmac, NULL) != NULL;
 }
 
-/* False also when the other key is one of those that make every secret zero. */
+/* Also fails if the other key is a low-order point, which yields an all-zero secret. */
 static bool x25519(const uint8_t own[AGE_KEY_BYTES], const uint8_t other[AGE_KEY_BYTES],
                    uint8_t ret_secret[AGE_KEY_BYTES])
 {
@@ -90,7 +90,7 @@ static bool x25519(const uint8_t own[AGE_KEY_BYTES], const uint8_t other[AGE_KEY
     return ok;
 }
 
-/* The key that encrypts the file's key, from both sides' view of the exchange. */
+/* Derives the key that wraps the file key from the shared secret and both public keys. */
 static bool wrap_key_make(const uint8_t secret[AGE_KEY_BYTES], const uint8_t share[AGE_KEY_BYTES],
                           const struct age_recipient *recipient, uint8_t ret_key[32])
 {
@@ -100,7 +100,7 @@ static bool wrap_key_make(const uint8_t secret[AGE_KEY_BYTES], const uint8_t sha
     return hkdf(slice_of(secret, AGE_KEY_BYTES), slice_of(salt, sizeof salt), X25519_INFO, ret_key);
 }
 
-/* Each such key encrypts one thing only, so its nonce may be zero. */
+/* Each key is used only once, so the nonce can be zero. */
 static bool cipher(const uint8_t key[32], bool encrypts, struct slice in, uint8_t *to,
                    uint8_t tag[TAG_BYTES])
 {
@@ -120,7 +120,8 @@ static bool cipher(const uint8_t key[32], bool encrypts, struct slice in, uint8_
 
 /* ---- base64 without padding ---- */
 
-/* At most LINE_BYTES; ret_text has room for the padding and a NUL. Returns the letters. */
+/* Encodes at most LINE_BYTES, and returns the length. ret_text needs space for padding and a
+ * NUL. */
 static size_t base64_encode(struct slice bytes, char *ret_text)
 {
     size_t size = (size_t)EVP_EncodeBlock((uint8_t *)ret_text, bytes.data, (int)bytes.size);
@@ -130,7 +131,7 @@ static size_t base64_encode(struct slice bytes, char *ret_text)
     return size;
 }
 
-/* A line of at most LINE_LETTERS. Each text of bytes has one encoding; others are refused. */
+/* Decodes a line of at most LINE_LETTERS. Non-canonical encodings are rejected. */
 static bool base64_decode(struct slice text, uint8_t ret_bytes[LINE_BYTES], size_t *ret_size)
 {
     char padded[LINE_LETTERS + 1], again[LINE_LETTERS + 1];
@@ -241,11 +242,11 @@ struct reader {
 struct stanza {
     struct slice type;
     struct slice argument; /* the first; size 0: none */
-    bool has_more;         /* arguments */
-    size_t body_at;        /* of its first line */
+    bool has_more;         /* further arguments follow */
+    size_t body_at;        /* offset of the body */
 };
 
-/* Returns the next line without its end. */
+/* Returns the next line, without the newline. */
 static bool line_next(struct reader *r, struct slice *ret_timeline)
 {
     const uint8_t *begins = r->bytes.data + r->at;
@@ -264,7 +265,7 @@ static bool has_prefix(struct slice line, const char *prefix)
     return line.size >= size && memcmp(line.data, prefix, size) == 0;
 }
 
-/* Takes the word that `line` begins with: visible ASCII up to a space or the end. */
+/* Consumes the first word of `line`: printable ASCII up to a space or the end. */
 static bool word_take(struct slice *line, struct slice *ret_word)
 {
     size_t size = 0;
@@ -294,8 +295,8 @@ static bool arguments_parse(struct slice line, struct stanza *ret_stanza)
     return true;
 }
 
-/* Reads the body up to its short last line. False: it is malformed, or does not fit into `out`,
- * which may be NULL. */
+/* Reads the body, up to and including its short last line. Returns false if it is malformed or does
+ * not fit in `out`, which may be NULL. */
 static bool body_read(struct reader *r, struct buffer *out)
 {
     struct slice line;
@@ -310,8 +311,7 @@ static bool body_read(struct reader *r, struct buffer *out)
     return true;
 }
 
-/* AGE_OK with ret_stanza->type.size == 0: the stanzas are over, and the line of the HMAC is next.
- */
+/* After the last stanza, returns AGE_OK with an empty ret_stanza->type. The HMAC line is next. */
 static enum age_err stanza_next(struct reader *r, struct stanza *ret_stanza)
 {
     struct slice line;
@@ -343,7 +343,7 @@ static bool type_is(const struct stanza *stanza, const char *type)
     return slice_equal(stanza->type, slice_of_text(type));
 }
 
-/* AGE_E_NO_KEY: the stanza is for others. */
+/* Returns AGE_E_NO_KEY if the stanza is for another recipient. */
 static enum age_err unwrap(const struct reader *r, const struct stanza *stanza,
                            const struct age_identity *identity,
                            uint8_t ret_file_key[FILE_KEY_BYTES])
@@ -368,7 +368,7 @@ static enum age_err unwrap(const struct reader *r, const struct stanza *stanza,
                : AGE_E_NO_KEY;
 }
 
-/* Goes through all stanzas, since each has to be well-formed. */
+/* Reads all stanzas, since each must be well-formed. */
 static enum age_err file_key_find(struct reader *r, const struct age_identity *identities,
                                   size_t identity_count, uint8_t ret_file_key[FILE_KEY_BYTES])
 {
@@ -442,7 +442,7 @@ enum age_err age_header_note(struct slice bytes, const char *type, uint8_t **ret
     if (err != AGE_OK)
         return err;
     struct buffer note =
-        buffer_growable(r.at - stanza.body_at); /* the text is longer than its bytes */
+        buffer_growable(r.at - stanza.body_at); /* base64 is longer than what it encodes */
     r.at = stanza.body_at;
     if (!buffer_reserve(&note, note.size_max) || !body_read(&r, &note)) {
         buffer_done(&note);

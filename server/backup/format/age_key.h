@@ -1,8 +1,9 @@
-/* age_key.h: the keys of age (https://age-encryption.org/v1): whoever has a recipient can encrypt,
- * and only its identity can decrypt.
+/* age_key.h: age keys (https://age-encryption.org/v1). A recipient (public key) encrypts, and the
+ * matching identity (private key) decrypts.
  *
- * Both are 32 bytes of X25519, written in Bech32: "age1…" is a recipient, "AGE-SECRET-KEY-1…" an
- * identity. The checksum in them finds typing errors.
+ * Both are 32-byte X25519 keys in Bech32, whose checksum catches typos: "age1…" is a recipient, and
+ * "AGE-SECRET-KEY-1…" an identity.
+ *
  * Thread: any. Errors: false. */
 #ifndef SERVER_BACKUP_FORMAT_AGE_KEY_H
 #define SERVER_BACKUP_FORMAT_AGE_KEY_H
@@ -24,7 +25,7 @@ struct age_identity {
     uint8_t key[AGE_KEY_BYTES];
 };
 
-/* Makes a new one. False: the system has no random numbers. */
+/* Generates an identity. Returns false if the random number generator fails. */
 bool age_identity_make(struct age_identity *ret_identity) MUST_USE;
 
 /* Returns the recipient whose files the identity decrypts. */

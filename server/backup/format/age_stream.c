@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 
-/* The nonce is the chunk's number in eleven bytes, and a byte that marks the last one. */
+/* The nonce is the chunk number in 11 bytes, followed by the last-chunk flag. */
 enum { NONCE_BYTES = 12, AT_NUMBER = 3, AT_LAST = 11 };
 
 struct age_stream {

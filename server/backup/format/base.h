@@ -1,8 +1,8 @@
-/* base.h: a complete state of a cluster, as objects of the archive.
+/* base.h: the objects of a base backup.
  *
- * The files of a base hold the chunks of a snapshot (storage/snapshot/format.h). They are named
- * after the snapshot, so an attempt that was interrupted does not disturb the next one. The
- * manifest is written last, and makes the base valid.
+ * Its files hold the chunks of a snapshot (storage/snapshot/format.h). Their names include the
+ * snapshot ID, so an interrupted attempt does not interfere with the next. The manifest is written
+ * last, and makes the base backup valid.
  *
  * Thread:   any; no state.
  * Errors:   as in sealed.h. */
@@ -25,12 +25,12 @@ struct base {
     uint64_t state_hash; /* machine_state_hash; 0 if the reader's keys cannot decrypt it */
     uint64_t row_count;
     uint64_t row_bytes;
-    uint64_t file_bytes; /* of all files, as they are stored */
+    uint64_t file_bytes; /* stored size of all files */
 };
 
 struct object_path base_file_name(const struct base *base, uint32_t number);
 
-/* The caller frees *ret_bytes. False: no memory. */
+/* The caller frees *ret_bytes. Returns false if out of memory. */
 bool base_rows_pack(const struct backup_keys *keys, const struct base *base, uint32_t number,
                     struct slice chunks, uint8_t **ret_bytes, size_t *ret_size) MUST_USE;
 bool base_manifest_pack(const struct backup_keys *keys, const struct base *base,
@@ -39,7 +39,7 @@ bool base_manifest_pack(const struct backup_keys *keys, const struct base *base,
 enum sealed_err base_manifest_unpack(const struct backup_keys *keys, struct slice bytes,
                                      struct base *ret_base) MUST_USE;
 
-/* Reads a file, and checks that it is this one of the base. The caller frees *ret_chunks. */
+/* Unpacks a file, and checks that it is file `number` of `base`. The caller frees *ret_chunks. */
 enum sealed_err base_rows_unpack(const struct backup_keys *keys, struct slice bytes,
                                  const struct base *base, uint32_t number, uint8_t **ret_chunks,
                                  size_t *ret_size) MUST_USE;

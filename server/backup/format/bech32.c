@@ -21,7 +21,7 @@ static uint32_t sum_step(uint32_t sum, uint8_t value)
     return sum;
 }
 
-/* The checksum's state behind the word, which counts as lower case. */
+/* Returns the checksum state after the prefix, which is treated as lower case. */
 static uint32_t sum_of_word(const char *word)
 {
     uint32_t sum = 1;

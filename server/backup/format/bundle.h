@@ -1,9 +1,8 @@
-/* bundle.h: many segments in one file, since a bucket takes its time for each, and a million of
- * them make a list too long. Mostly it is the log of an hour.
+/* bundle.h: a segment bundle, which packs about an hour of segments into one file. Object stores
+ * have a high cost per request, and a million segments would take too long to list.
  *
- * It is a tar archive of the segments as they were put. So each
- * segment is still encrypted and signed: `tar -x` gives them back. Readers take it for one large
- * segment.
+ * A bundle is a tar archive of the unmodified segments, so each remains encrypted and signed, and
+ * `tar -x` extracts them. Readers treat it as one large segment.
  *
  * Owner:    the caller, in place; bundle_done frees it.
  * Bounds:   BUNDLE_ENTRY_BYTES_MAX, since readers hold all entries in memory. They reject a file
@@ -21,23 +20,23 @@ enum {
 };
 
 struct bundle {
-    struct segment all; /* what they are together */
+    struct segment all; /* the combined header */
     size_t count;
     struct buffer file;
 };
 
-/* Whether the segment continues those that are there, and there is room for it. */
+/* Whether the segment continues the bundle and fits in it. */
 bool bundle_takes(const struct bundle *bundle, const struct segment *segment);
-/* `object` is the segment's file. False: no memory. */
+/* `object` is the segment as stored. Returns false if out of memory. */
 bool bundle_add(struct bundle *bundle, const struct segment *segment, struct slice object) MUST_USE;
-/* After the last one. */
+/* Call after adding the last segment. */
 bool bundle_end(struct bundle *bundle) MUST_USE;
-void bundle_done(struct bundle *bundle); /* zeroed is fine */
+void bundle_done(struct bundle *bundle); /* accepts a zeroed bundle */
 
-/* Whether the file has exactly this object. */
+/* Whether the bundle contains this object, byte for byte. */
 bool bundle_has(struct slice file, struct slice object);
 
-/* Reads what the segments say about themselves, which needs no key. */
+/* Reads only the segment headers, which needs no decryption key. */
 enum sealed_err bundle_head(const struct backup_keys *keys, struct slice file,
                             struct segment *ret_all) MUST_USE;
 
@@ -46,8 +45,7 @@ enum sealed_err bundle_unpack(const struct backup_keys *keys, struct slice file,
                               struct segment *ret_all, uint8_t **ret_entries, size_t *ret_size)
     MUST_USE;
 
-/* The same for a damaged file: those before the first segment that is damaged. False: there are
- * none. */
+/* Reads the entries that precede the first damaged segment. Returns false if there are none. */
 bool bundle_salvage(const struct backup_keys *keys, struct slice file, struct segment *ret_all,
                     uint8_t **ret_entries, size_t *ret_size) MUST_USE;
 

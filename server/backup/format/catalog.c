@@ -14,14 +14,14 @@ enum {
     MANIFESTS_MAX = 1 << 16,
 };
 
-/* ---- lines ---- */
+/* ---- timelines ---- */
 
 struct timeline_list {
     struct timeline_id items[CATALOG_TIMELINES_MAX]; /* by cluster and name, ascending */
     size_t count;
 };
 
-/* Takes one name and ends the list: the next list begins behind this line. */
+/* Takes one name and stops. The next listing starts after this timeline. */
 static bool on_any_name(void *owner, const struct repository_entry *entry)
 {
     struct timeline_list *list = owner;
@@ -31,7 +31,7 @@ static bool on_any_name(void *owner, const struct repository_entry *entry)
     return false;
 }
 
-/* Drops the folders from position `from` on that have no valid timeline record. */
+/* Drops the directories from position `from` on that have no valid timeline record. */
 static bool timelines_authenticate(const struct catalog *c, struct timeline_list *list, size_t from)
 {
     size_t kept = from;
@@ -47,8 +47,8 @@ static bool timelines_authenticate(const struct catalog *c, struct timeline_list
     return true;
 }
 
-/* A timeline whose record is damaged can still be restored, so folders are listed by name. Once
- * they no longer fit, only those with a valid record keep their place. */
+/* A timeline whose record is damaged can still be restored, so directories are listed by name. Once
+ * they no longer fit, only those with a valid record are kept. */
 static bool timelines_list(const struct catalog *c, struct timeline_list *list)
 {
     char after[REPOSITORY_NAME_BYTES_MAX] = "";
@@ -59,7 +59,7 @@ static bool timelines_list(const struct catalog *c, struct timeline_list *list)
             return repository_failed(c);
         if (list->count == before)
             return true;
-        /* '0' follows '/', so this is behind all names of the line. */
+        /* '0' follows '/', so this sorts after every name in the timeline. */
         snprintf(after, sizeof after, "%s0", timeline_id_text(&list->items[before]).text);
         if (list->count < CATALOG_TIMELINES_MAX)
             continue;
@@ -68,13 +68,13 @@ static bool timelines_list(const struct catalog *c, struct timeline_list *list)
         valid = list->count;
         if (valid == CATALOG_TIMELINES_MAX)
             return error_set(c->error,
-                             "the repository has %d timelines or more: remove the folders of "
+                             "the repository has %d timelines or more: remove the directories of "
                              "old ones, such as %s",
                              CATALOG_TIMELINES_MAX, timeline_id_text(&list->items[0]).text);
     }
 }
 
-/* Keeps the lines of the wanted cluster. */
+/* Keeps only the timelines of the requested cluster. */
 static bool cluster_choose(struct catalog *c, struct timeline_list *list, const char *cluster)
 {
     char names[CLUSTERS_SHOWN * 18 + 8];
@@ -92,7 +92,7 @@ static bool cluster_choose(struct catalog *c, struct timeline_list *list, const 
     }
     list->count = kept;
     if (clusters == 0)
-        return error_set(c->error, "the repository has no archive of a cluster");
+        return error_set(c->error, "the repository contains no archive");
     if (kept == 0)
         return error_set(c->error, "the repository has no cluster %.64s; it has%s", cluster, names);
     c->is_ambiguous = cluster[0] == '\0' && clusters > 1;
@@ -103,12 +103,12 @@ static bool cluster_choose(struct catalog *c, struct timeline_list *list, const 
                      names);
 }
 
-/* ---- what a line has ---- */
+/* ---- base backups ---- */
 
 struct indexes {
     uint64_t *items;
     size_t count;
-    bool is_short; /* of memory */
+    bool is_short;
 };
 
 static bool on_base_name(void *owner, const struct repository_entry *entry)
@@ -127,7 +127,7 @@ static bool on_base_name(void *owner, const struct repository_entry *entry)
     return !found->is_short;
 }
 
-/* A damaged manifest makes its base worthless, but not the others. */
+/* A damaged manifest invalidates only its own base backup. */
 static bool bases_read(struct catalog *c, const struct indexes *found)
 {
     for (size_t i = 0; i < found->count; i++) {
@@ -161,7 +161,7 @@ static bool bases_list(struct catalog *c)
     return ok;
 }
 
-/* ---- choosing a line ---- */
+/* ---- choosing a timeline ---- */
 
 static bool timeline_read(struct catalog *c, const struct timeline_id *id)
 {
@@ -177,12 +177,12 @@ static bool named_read(struct catalog *c, const struct timeline_list *list, cons
     for (size_t i = 0; i < list->count; i++)
         if (strcmp(timeline, list->items[i].name) == 0)
             return timeline_read(c, &list->items[i]);
-    return error_set(c->error, "the cluster has no line %.64s; the newest is %s", timeline,
+    return error_set(c->error, "the cluster has no timeline %.64s; the newest is %s", timeline,
                      list->items[list->count - 1].name);
 }
 
-/* A timeline that has just begun may lack a base backup. Only one with a valid record is reported
- * as `newer`, so that a planted folder cannot stand in for it. */
+/* A new timeline may not have a base backup yet. It is reported as `newer` only if its record is
+ * valid, so that a planted directory cannot stand in for it. */
 static bool current_read(struct catalog *c, struct timeline_list *list)
 {
     struct timelines records;
@@ -213,17 +213,16 @@ static bool timeline_choose(struct catalog *c, struct timeline_list *list, const
         return false;
     if (c->base_count == 0 && error_is_set(&c->damaged))
         return error_set(c->error,
-                         "%s; no other complete state can be read: nothing can be restored",
+                         "%s; no other base backup is readable, so nothing can be restored",
                          c->damaged.message);
     return c->base_count > 0 ||
-           error_set(
-               c->error,
-               "the archive of cluster %016" PRIx64
-               " has no complete state yet: nothing can be restored from it (%s has no manifest)",
-               c->timeline.id.cluster_id, path_folder(&c->timeline.id, "base").text);
+           error_set(c->error,
+                     "the archive of cluster %016" PRIx64
+                     " has no base backup yet, so nothing can be restored (%s has no manifest)",
+                     c->timeline.id.cluster_id, path_folder(&c->timeline.id, "base").text);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 static bool bases_open(struct catalog *c, struct repository *repository, const char *cluster,
                        const char *timeline, struct error *error)
@@ -268,7 +267,7 @@ bool catalog_go_back_any(struct catalog *c, uint64_t *ret_index, bool *ret_found
     if (stored_timeline(repository, &c->timeline.id, &timeline, error) != STORED_OK)
         return false;
     if (!timeline_id_parse(timeline.parent.text, &parent))
-        return true; /* the cluster was new */
+        return true; /* this is the cluster's first timeline */
     snprintf(cluster, sizeof cluster, "%016" PRIx64, parent.cluster_id);
     catalog_done(c);
     *ret_index = timeline.parent_index;
@@ -312,9 +311,9 @@ struct catalog_end catalog_end(const struct catalog *c)
     return (struct catalog_end){ base->revision, base->wall_ms, base->pos.index };
 }
 
-/* ---- revisions that were given out ---- */
+/* ---- revision bump ---- */
 
-/* Raises *revision to the newest one of the catalog's line, which may lack a complete state. */
+/* Raises *revision to the newest revision of the timeline, which may have no base backup. */
 static void revision_note(const struct catalog *c, uint64_t *revision)
 {
     uint64_t newest = (uint64_t)c->last.revision;
@@ -322,7 +321,7 @@ static void revision_note(const struct catalog *c, uint64_t *revision)
         const struct base *base = &c->bases[c->base_count - 1];
         if (c->last.last.index <= base->pos.index)
             newest = (uint64_t)base->revision;
-        else if (newest == 0) /* the segment does not say: each entry may have made one */
+        else if (newest == 0) /* unknown, so assume one revision per entry */
             newest = (uint64_t)base->revision + c->last.last.index - base->pos.index;
     }
     if (newest > *revision)
@@ -338,8 +337,8 @@ static uint64_t family_of(const struct timeline_list *list, const uint64_t *fami
     return cluster_id;
 }
 
-/* A restore may give the cluster another id. Gives all lines that are linked like this the same
- * number in `families`. */
+/* A restore may change the cluster ID. Assigns the same number in `families` to all timelines that
+ * are related in this way. */
 static bool families_find(const struct catalog *c, const struct timeline_list *list,
                           uint64_t *families)
 {

@@ -12,7 +12,7 @@ static inline bool repository_failed(const struct catalog *c)
     return error_set(c->error, "%s", repository_error(c->repository));
 }
 
-/* Doubles an array that is full at each power of two. */
+/* Makes space for one more item by doubling the array whenever `count` is a power of two. */
 static inline bool array_reserve_one(void **items, size_t count, size_t item_bytes)
 {
     if ((count & (count - 1)) != 0)

@@ -5,7 +5,7 @@
 
 enum { DAMAGED_LOG_FILES_MAX = 1024 };
 
-/* By the first entry; of two files with the same one, the larger comes first. */
+/* Orders by first entry, and then by descending size. */
 static int file_compare(const void *a, const void *b)
 {
     const struct path_log *x = a, *y = b;
@@ -25,8 +25,9 @@ static size_t log_files_max(const struct catalog *c)
     return c->window.files_max > 0 ? c->window.files_max : REPOSITORY_LIST_OBJECTS_MAX;
 }
 
-/* Makes space by forgetting files that begin long before the window. Enough of them stay to include
- * a bundle that reaches into it, with all its segments. False: too little would be gained. */
+/* Frees space by dropping files that start long before the window. Enough are kept to include a
+ * bundle that reaches into the window, with all its segments. Returns false if too little would be
+ * freed. */
 static bool history_drop(struct catalog *c)
 {
     size_t kept = log_files_max(c) / 16, before = 0;
@@ -137,8 +138,8 @@ static bool is_replaced(struct catalog *c, size_t number, size_t kept)
             is_in_kept_file(c, kept, first_index));
 }
 
-/* Sorts all files, and moves those that readers do not need to the end. A bundle's name stands for
- * the files in its range only until a reader finds the bundle damaged. */
+/* Sorts all files, and moves redundant ones to the end. A bundle hides the files in its range only
+ * until a reader finds that it is damaged. */
 static void spares_part_once(struct catalog *c)
 {
     uint64_t covered = 0; /* up to this entry */
@@ -162,7 +163,7 @@ static void spares_part_once(struct catalog *c)
     c->segment_count = kept;
 }
 
-/* A pass may find more damaged bundles, whose files then come back. */
+/* A pass may find more damaged bundles, which uncovers the files that they hid. */
 static bool spares_part(struct catalog *c)
 {
     size_t known;
@@ -178,7 +179,7 @@ static bool spares_part(struct catalog *c)
                      DAMAGED_LOG_FILES_MAX, path_log(&c->timeline.id, c->damaged_log[0]).text);
 }
 
-/* The single segments come first: whoever merges some meanwhile removes them last. */
+/* Lists segments before bundles, because a concurrent merge removes the segments last. */
 static bool files_list(struct catalog *c)
 {
     struct object_path folder = path_folder(&c->timeline.id, "log");
@@ -241,7 +242,7 @@ enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct pat
         size_t size;
         struct repository *r = c->repository;
         *ret_file = c->segments[i].file;
-        /* Anyone can build a bundle from valid headers, so only its content proves it. */
+        /* Anyone can build a bundle from valid headers, so its content must be verified. */
         enum stored_err err =
             ret_file->last_index > 0
                 ? stored_log(r, &c->timeline.id, *ret_file, ret_head, &entries, &size, c->error)
@@ -288,7 +289,7 @@ size_t catalog_find(const struct catalog *c, uint64_t index)
 {
     size_t i = 0;
     size_t end = c->segment_count;
-    while (i < end) { /* the first one that begins behind the entry */
+    while (i < end) { /* find the first file that starts after the entry */
         size_t middle = i + (end - i) / 2;
         if (c->segments[middle].file.first_index <= index)
             i = middle + 1;

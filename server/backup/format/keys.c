@@ -87,7 +87,8 @@ static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, s
         for (size_t size = strlen(line); size > 0 && isspace((unsigned char)line[size - 1]); size--)
             line[size - 1] = '\0';
         ok = keys_add(keys, line) ||
-             error_set(error, "line %d of %.300s is no key, or one too many", number, path);
+             error_set(error, "line %d of %.300s is not a valid key, or there are too many keys",
+                       number, path);
     }
     if (line != NULL)
         explicit_bzero(line, room);
@@ -108,6 +109,7 @@ bool keys_read(struct backup_keys *keys, const char *path, struct error *error)
     bool ok = lines_read(keys, file, path, error);
     fclose(file);
     if (ok && (keys->can_sign || keys->identity_count > 0) && (st.st_mode & S_IROTH) != 0)
-        return error_set(error, "everybody can read the secret keys in %.300s: chmod 600 it", path);
+        return error_set(
+            error, "%.300s contains secret keys and is world-readable: run chmod 600 on it", path);
     return ok;
 }

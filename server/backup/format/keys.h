@@ -1,16 +1,17 @@
-/* keys.h: the keys of a backup, and the files that hold them.
+/* keys.h: backup keys and key files.
  *
- * Each line of such a file is a key, and its first letters say what it does:
+ * Each line of a key file is one key, whose prefix identifies its purpose:
  *   age1…                   encrypts
  *   AGE-SECRET-KEY-1…       decrypts
- *   holdfast1…              checks signatures
- *   HOLDFAST-SECRET-KEY-1…  signs, and checks its own signatures
- * Lines that begin with # are comments, but "# holdfast1…" counts: so one file serves both this
- * program and `age -i`, which knows its own keys alone.
+ *   holdfast1…              verifies signatures
+ *   HOLDFAST-SECRET-KEY-1…  signs, and verifies its own signatures
+ * Lines that start with # are comments, except for "# holdfast1…". This lets the same file work
+ * with `age -i`, which accepts only its own keys.
  *
- * Owner:    the caller, in place. Thread: any.
- * Bounds:   SEALED_RECIPIENTS_MAX keys of each kind; one that signs.
- * Errors:   false, and one line in `error`. */
+ * Owner:    the caller, in place.
+ * Thread:   any.
+ * Bounds:   SEALED_RECIPIENTS_MAX keys of each kind, and one signing key.
+ * Errors:   false, with a message in `error`. */
 #ifndef SERVER_BACKUP_FORMAT_KEYS_H
 #define SERVER_BACKUP_FORMAT_KEYS_H
 
@@ -30,20 +31,20 @@ struct backup_keys {
     bool can_sign;
 };
 
-/* Whether the keys, which may be NULL, name a signer. Only then is what they read authentic. */
+/* Whether the keys, which may be NULL, include a signer. Without one, nothing is authenticated. */
 static inline bool keys_can_verify(const struct backup_keys *keys)
 {
     return keys != NULL && keys->signer_count > 0;
 }
 
-/* Adds the keys of a file. It must not be open to everybody if it has secret ones. */
+/* Adds the keys in a file. A file with secret keys must not be world-readable. */
 bool keys_read(struct backup_keys *keys, const char *path, struct error *error) MUST_USE;
 
-/* Adds the key in a line, if there is one. False: it is damaged, or there are too many. */
+/* Adds the key on a line, if any. Returns false if it is invalid or there are too many keys. */
 bool keys_add(struct backup_keys *keys, const char *line) MUST_USE;
 
-/* The same keys, and one with which members read again what they wrote. It follows from the key
- * that signs, so all members have it, and nobody else. Without such a key nothing is added. */
+/* Returns the same keys plus one that lets members decrypt what they wrote. It is derived from the
+ * signing key, so exactly the members have it. Without a signing key, nothing is added. */
 struct backup_keys keys_with_own(const struct backup_keys *keys);
 
 void signer_format(const struct signer *signer, char ret_text[KEYS_TEXT_BYTES]);

@@ -1,7 +1,7 @@
-/* object.h: the form of the archive's objects: a sealed file (sealed.h) whose header, a message of
- * proto/archive.proto, says what it is.
+/* object.h: the format of archive objects: a sealed file (sealed.h) whose header is a message from
+ * proto/archive.proto that describes the content.
  *
- * `keys` encrypt, decrypt, sign and check signatures, as far as there are such keys; NULL is none.
+ * `keys` encrypt, decrypt, sign and verify, depending on which keys are present. It may be NULL.
  *
  * Thread:   any; no state.
  * Bounds:   OBJECT_CONTENT_BYTES_MAX. Memory: the object, its content, and what sealed.h needs.
@@ -12,7 +12,7 @@
 #include "archive.pb-c.h"
 #include "server/backup/format/keys.h"
 
-/* A single entry of the log may have half as much. */
+/* A single log entry can be half this size. */
 #define OBJECT_CONTENT_BYTES_MAX ((uint64_t)2 << 30)
 
 /* The largest stored size of an object with this much content. Framing adds far less than 1/64. */
@@ -21,12 +21,13 @@
 
 typedef Holdfastpb__ArchiveObject__ObjectCase object_kind;
 
-/* The content is the parts, one after the other. The caller frees *ret_bytes. False: no memory. */
+/* The content is the concatenation of `parts`. The caller frees *ret_bytes. Returns false if out of
+ * memory. */
 bool object_pack(const struct backup_keys *keys, const Holdfastpb__ArchiveObject *head,
                  const struct slice *parts, size_t part_count, uint8_t **ret_bytes,
                  size_t *ret_size) MUST_USE;
 
-/* Reads the head from the first SEALED_FIRST_BYTES of an object, or all of a shorter one. The
+/* Reads the header from the first SEALED_FIRST_BYTES of an object, or all of a shorter one. The
  * caller frees *ret_head. */
 enum sealed_err object_head(const struct backup_keys *keys, struct slice first_bytes,
                             object_kind kind, Holdfastpb__ArchiveObject **ret_head) MUST_USE;

@@ -101,9 +101,9 @@ struct object_path path_claim(const struct timeline_id *timeline, uint32_t numbe
                    CLAIM_DIGITS, number);
 }
 
-/* ---- reading ---- */
+/* ---- parsing ---- */
 
-/* Reads a number of exactly this many digits that `end` follows. NULL: there is none. */
+/* Parses exactly `digits` digits followed by `end`. Returns the rest, or NULL on a mismatch. */
 static const char *number_read(const char *at, size_t digits, int radix, const char *end,
                                uint64_t *ret_number)
 {
@@ -121,7 +121,7 @@ static const char *number_read(const char *at, size_t digits, int radix, const c
     return strncmp(at + digits, end, end_bytes) == 0 ? at + digits + end_bytes : NULL;
 }
 
-/* Returns what follows the line. */
+/* Returns the text after the timeline ID, or NULL. */
 static const char *timeline_read(const char *name, struct timeline_id *ret_timeline)
 {
     const char *at = number_read(name, CLUSTER_DIGITS, 16, "/", &ret_timeline->cluster_id);

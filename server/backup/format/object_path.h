@@ -1,18 +1,19 @@
-/* object_path.h: where the objects of the archive are in a repository.
+/* object_path.h: the names of archive objects in a repository. Below <cluster>/<timeline>/ are:
  *
- *   <cluster>/<line>/timeline                         what the line is (ArchiveTimeline)
- *   <cluster>/<line>/log/<first index>.seg        entries of the log (segment.h)
- *   <cluster>/<line>/bundles/<first>-<last>.tar     many segments in one file (bundle.h)
- *   <cluster>/<line>/tail/<number>                the log tail of a demoted member (tail.h)
- *   <cluster>/<line>/base/<index>/<file>          a complete state (base.h)
- *   <cluster>/<line>/base/<index>/manifest        written last: the base is complete
- *   <cluster>/<line>/restore-points/<name>                  a moment that is kept (restore_point.h)
- *   <cluster>/<line>/verifications/<ms since 1970>        somebody has opened the backup
- * (verification.h) <cluster>/<line>/claim/<number>               who may take over
- * (server/backup/archiver/claim.h) <cluster>/<line>/<note>/<number>              what `backup
- * prune` remembers (note.h) A state is named after its last entry, not after its revision: leases
- * and users change without one. The cluster's id has 16 hexadecimal digits, an index 20 decimal
- * ones. So names sort like what they stand for.
+ *   timeline                       the timeline record (timeline.h)
+ *   log/<first index>.seg          a log segment (segment.h)
+ *   bundles/<first>-<last>.tar     a segment bundle (bundle.h)
+ *   tail/<number>                  the log tail of a demoted member (tail.h)
+ *   base/<index>/<file>            a file of a base backup (base.h)
+ *   base/<index>/manifest          written last: the base backup is complete
+ *   restore-points/<name>          a restore point (restore_point.h)
+ *   verifications/<Unix ms>        a verification record (verification.h)
+ *   claim/<number>                 a promotion claim (server/backup/archiver/claim.h)
+ *   <note>/<number>                state kept by `backup prune` (note.h)
+ *
+ * A base backup is named after its last entry rather than its revision, because leases and users
+ * change without a new revision. Cluster IDs have 16 hexadecimal digits and indexes 20 decimal
+ * digits, so names sort in numeric order.
  *
  * A parser accepts a name only if formatting its result yields exactly that name. Otherwise a
  * planted alias would list an object twice, or list one that does not exist.
@@ -24,19 +25,19 @@
 #include "server/backup/repository/repository.h"
 #include "server/machine/log_slot.h"
 
-enum { TIMELINE_NAME_BYTES_MAX = LOG_SLOT_TIMELINE_BYTES_MAX - 17 }; /* without the cluster's id */
+enum { TIMELINE_NAME_BYTES_MAX = LOG_SLOT_TIMELINE_BYTES_MAX - 17 }; /* without the cluster ID */
 
-enum { PATH_CLAIM_MAX = 9999 }; /* the number of a claim has four digits */
+enum { PATH_CLAIM_MAX = 9999 }; /* a claim number has four digits */
 
 struct timeline_id {
     uint64_t cluster_id;
     char name[TIMELINE_NAME_BYTES_MAX + 1];
 };
 
-/* False: the name is too long, so it is none of a line. */
+/* Returns false if the name is too long for a timeline. */
 bool timeline_id_of(uint64_t cluster_id, const char *name, struct timeline_id *ret_timeline);
 
-/* A line as one text: "1c5e9a07d3b2f481/20261221T040102Z-0badcafe". */
+/* A timeline ID as text: "1c5e9a07d3b2f481/20261221T040102Z-0badcafe". */
 struct timeline_text {
     char text[LOG_SLOT_TIMELINE_BYTES_MAX + 1];
 };
@@ -47,14 +48,14 @@ struct object_path {
     char text[REPOSITORY_NAME_BYTES_MAX];
 };
 
-/* "" for folder: the line's own. Ends with a slash. */
+/* Returns a subdirectory of the timeline, or its own directory for "". Ends with a slash. */
 struct object_path path_folder(const struct timeline_id *timeline, const char *folder);
 struct object_path path_timeline_object(const struct timeline_id *timeline);
 struct object_path path_segment(const struct timeline_id *timeline, uint64_t first_index);
-/* A file of the log. */
+/* A log file: a segment or a bundle. */
 struct path_log {
     uint64_t first_index;
-    uint64_t last_index; /* of many segments; 0: it is a single one, which says so itself */
+    uint64_t last_index; /* of a bundle; 0: a segment, whose header has the last index */
 };
 struct object_path path_log(const struct timeline_id *timeline, struct path_log log);
 struct object_path path_base_file(const struct timeline_id *timeline, uint64_t index,
@@ -65,19 +66,19 @@ struct object_path path_verification(const struct timeline_id *timeline, uint64_
 struct object_path path_note(const struct timeline_id *timeline, const char *note, uint64_t number);
 struct object_path path_claim(const struct timeline_id *timeline, uint32_t number);
 
-/* False: it is not the folder of a cluster. */
+/* Returns false if this is not the directory of a cluster. */
 bool path_parse_cluster(const char *folder, uint64_t *ret_cluster_id);
-/* The name's line. False: it is in no line. */
+/* Extracts the timeline from an object name. Returns false if the name is not in a timeline. */
 bool path_parse_timeline(const char *name, struct timeline_id *ret_timeline);
-/* False: it is no segment's, no file's of many segments, no file's of a complete state, no
- * manifest's, or no claim's. */
+/* Each returns false unless the name is that of a segment, a bundle, a base backup file, a manifest
+ * or a claim, respectively. */
 bool path_parse_segment(const char *name, uint64_t *ret_first_index);
 bool path_parse_bundle(const char *name, struct path_log *ret_log);
 bool path_parse_base_file(const char *name, uint64_t *ret_index);
 bool path_parse_base(const char *name, uint64_t *ret_index);
 bool path_parse_claim(const char *name, uint32_t *ret_number);
-/* The number of a verification record or note in this folder of its timeline. False: the name is
- * not of that form, or the number is above INT64_MAX. */
+/* Extracts the number of a verification record or note in this subdirectory of a timeline. Returns
+ * false if the name has another form, or the number exceeds INT64_MAX. */
 bool path_parse_numbered(const char *name, const char *folder, uint64_t *ret_number);
 
 #endif

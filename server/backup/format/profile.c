@@ -26,7 +26,7 @@ bool profile_prefix_is_below(const char name[PROFILE_PREFIX_BYTES], const char *
     return profile_prefix_shorten(shorter) && strcmp(shorter, parent) == 0;
 }
 
-/* *ret_at is where the name is in the table, or belongs. */
+/* *ret_at is the position of the name in the table, or where it would be inserted. */
 static bool row_find(const struct profile *p, const char *name, size_t *ret_at)
 {
     size_t begin = 0, end = p->prefix_count;
@@ -67,7 +67,7 @@ static int size_compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* An estimate leaves out the largest eighth, or one large value would stand for thousands. */
+/* An estimate omits the largest eighth, or one large value would count for thousands. */
 double profile_prefix_bytes(const struct profile_prefix *prefix)
 {
     uint32_t sizes[PROFILE_SKETCH_KEYS];
@@ -81,7 +81,7 @@ double profile_prefix_bytes(const struct profile_prefix *prefix)
     return count > 0 ? sum * profile_prefix_keys(prefix) / (double)count : 0;
 }
 
-/* ---- making ---- */
+/* ---- building ---- */
 
 void profile_init(struct profile *p)
 {
@@ -91,8 +91,8 @@ void profile_init(struct profile *p)
     p->prefix_count = 1;
 }
 
-/* The bits of entropy in a byte of the value, times 32. Text has about 4.5 bits, what is encrypted
- * nearly 8, or 6 when it is written as text. */
+/* Returns the entropy of the value in bits per byte, times 32. Text has about 4.5 bits, and
+ * ciphertext nearly 8, or 6 when encoded as text. */
 static uint8_t noise_of(struct slice value)
 {
     uint32_t counts[256] = { 0 };
@@ -106,7 +106,7 @@ static uint8_t noise_of(struct slice value)
     return scaled > 255 ? 255 : (uint8_t)scaled;
 }
 
-/* Up to the second slash that is not the first byte; "" without any slash. */
+/* Extracts the key up to its second slash, ignoring a leading one; "" if there is no slash. */
 static void prefix_of(struct slice key, char ret_prefix[PROFILE_PREFIX_BYTES])
 {
     size_t end = 0;
@@ -122,11 +122,11 @@ static void prefix_of(struct slice key, char ret_prefix[PROFILE_PREFIX_BYTES])
         ret_prefix[i] = key.data[i] < ' ' ? '?' : (char)key.data[i];
 }
 
-/* A change, while it is added. */
+/* The change that is being added. */
 struct adding {
     const struct profile_change *change;
     char prefix[PROFILE_PREFIX_BYTES];
-    struct profile_record record; /* key_hash alone, until a sample takes it */
+    struct profile_record record; /* only key_hash is set until a sample needs the rest */
     bool is_read;
 };
 
@@ -142,7 +142,7 @@ static struct profile_record record_of(struct adding *a)
     return a->record;
 }
 
-/* The place of the first sample whose hash is not smaller. */
+/* Returns the position of the first sample whose hash is not smaller. */
 static size_t path_of(const struct profile *p, uint64_t key_hash)
 {
     size_t begin = 0, end = p->count;
@@ -207,7 +207,8 @@ static void sketch_add(struct profile_prefix *row, struct adding *a)
     records[at] = record_of(a);
 }
 
-/* Makes room in a full table. Many prefixes below one are mostly names of things: "users/ann/". */
+/* Frees space in a full table. Many sibling prefixes are usually entity names, like
+ * "users/ann/". */
 static void table_thin(struct profile *p)
 {
     size_t most = 0, at = 0, end = 1;
@@ -268,7 +269,7 @@ void profile_end(struct profile *p)
     p->count = kept;
 }
 
-/* ---- as bytes ---- */
+/* ---- encoding ---- */
 
 enum { FORMAT = 2 };
 
@@ -323,7 +324,7 @@ size_t profile_encode(const struct profile *p, uint8_t *to)
     return (size_t)(at - to);
 }
 
-/* After the first error it reads zeros. */
+/* Yields zeros after the first error. */
 struct reader {
     struct slice left;
     bool is_bad;
@@ -355,7 +356,7 @@ static void name_read(struct reader *r, char ret_name[PROFILE_PREFIX_BYTES])
         ret_name[i] = (char)number_read(r, 1);
 }
 
-/* `before` is NULL for the first one. */
+/* `before` is NULL for the first record. */
 static struct profile_record record_read(struct reader *r, const struct profile_record *before)
 {
     struct profile_record record = { .key_hash = number_read(r, 8) };

@@ -1,15 +1,15 @@
-/* Tells a disaster from an ordinary day, by two profiles (profile.h). */
+/* Detects anomalies by comparing two profiles (profile.h). */
 #include <math.h>
 
 #include "server/backup/format/profile.h"
 
 enum {
     GROUP_SAMPLES_MIN = 8,
-    NOISE_STEP = 24, /* 3/4 bit a byte: from text to what is encrypted, as text too */
+    NOISE_STEP = 24, /* 3/4 bit per byte: from text to ciphertext, even in base64 */
     RUNAWAY_FACTOR = 10,
     RUNAWAY_KEYS_MIN = 10000,
     RUNAWAY_BYTES_MIN = 64 << 20,
-    RUNAWAY_CLUSTER_KEYS_MIN = 64, /* a cluster with fewer is being filled for the first time */
+    RUNAWAY_CLUSTER_KEYS_MIN = 64, /* a smaller cluster is being loaded for the first time */
 };
 
 #define JACCARD_LOW  0.1
@@ -31,8 +31,8 @@ static bool is_found(const struct comparison *c, enum profile_verdict verdict, c
     return false;
 }
 
-/* A shorter prefix has all keys of a longer one. It is the worst only if clearly more is affected.
- */
+/* A shorter prefix includes all keys of a longer one, so it ranks as worse only if clearly more
+ * keys are affected. */
 static void finding_offer(struct comparison *c, enum profile_verdict verdict, const char *name,
                           double weight, double sample)
 {
@@ -52,15 +52,15 @@ static void finding_offer(struct comparison *c, enum profile_verdict verdict, co
 
 /* ---- the sketches of one prefix ---- */
 
-/* The keys with a prefix, in the part of the hashes that both sketches cover. Keys with a lease
- * are left out: they are meant to go. */
+/* The keys under a prefix, within the hash range that both sketches cover. Keys with a lease are
+ * excluded, since they are expected to disappear. */
 struct group {
-    size_t before;  /* how many there were */
-    size_t after;   /* and are, new ones too */
-    size_t kept;    /* keys that were there and are */
-    size_t same;    /* of these, those with the same value */
-    size_t noisier; /* and those whose value now looks more like noise */
-    double scale;   /* keys for which each one stands */
+    size_t before;  /* keys in the earlier profile */
+    size_t after;   /* keys in the later profile, including new ones */
+    size_t kept;    /* keys in both */
+    size_t same;    /* of those, keys with an unchanged value */
+    size_t noisier; /* of those, keys whose entropy has risen */
+    double scale;   /* how many keys each sample represents */
 };
 
 static struct group group_count(const struct profile_prefix *before,
@@ -81,7 +81,7 @@ static struct group group_count(const struct profile_prefix *before,
         if (i == after->count || after->records[i].key_hash != old->key_hash)
             continue;
         group.kept++;
-        group.after += after->records[i].is_leased; /* it had none before */
+        group.after += after->records[i].is_leased; /* it had no lease before */
         group.same += after->records[i].value_hash == old->value_hash;
         group.noisier += after->records[i].noise >= old->noise + NOISE_STEP;
     }
@@ -98,7 +98,7 @@ static double keys_jaccard(const struct group *g)
     return jaccard(g->kept, g->before, g->after);
 }
 
-/* Of the keys that stayed. */
+/* The similarity of the records of the keys in both profiles. */
 static double records_jaccard(const struct group *g)
 {
     return jaccard(g->same, g->kept, g->kept);
@@ -109,7 +109,7 @@ static bool is_emptied(const struct group *g)
     return keys_jaccard(g) <= JACCARD_LOW && g->after * 5 <= g->before;
 }
 
-/* The row of the table, or else what the sample of all keys has of the prefix. */
+/* Returns the table's row for the prefix, or else builds one from the global sample. */
 static struct profile_prefix sketch_of(const struct profile *p, const char *name)
 {
     const struct profile_prefix *row = profile_prefix_find(p, name);
@@ -129,7 +129,7 @@ static struct profile_prefix sketch_of(const struct profile *p, const char *name
     return made;
 }
 
-/* The keys of the prefixes directly below `parent` that `other` does not have. */
+/* Counts the keys of the direct children of `parent` that are empty in `other`. */
 static double keys_only_in(const struct profile *p, const struct profile *other, const char *parent)
 {
     double keys = 0;
@@ -142,7 +142,7 @@ static double keys_only_in(const struct profile *p, const struct profile *other,
     return keys;
 }
 
-/* "jobs/17/" is gone, and "jobs/18/" has come with about as many keys. */
+/* Detects a rotation: "jobs/17/" is gone, and "jobs/18/" has appeared with about as many keys. */
 static bool has_successor(const struct comparison *c, const char *name)
 {
     char parent[PROFILE_PREFIX_BYTES];
@@ -197,11 +197,11 @@ void profile_learn(const struct profile *before, struct profile *after)
     }
 }
 
-/* ---- the sizes of all prefixes ---- */
+/* ---- prefix sizes ---- */
 
 typedef double size_fn(const struct profile_prefix *prefix);
 
-/* What a prefix has outside the longer ones in the table. */
+/* Returns the size of a prefix, excluding its children in the table. */
 static double own_size(const struct profile *p, const char *name, size_fn *size_of)
 {
     const struct profile_prefix *row = profile_prefix_find(p, name);
@@ -229,15 +229,15 @@ static double product(const struct profile *a, const struct profile *b, size_fn 
     return sum;
 }
 
-/* 1: the prefixes have the same shares in both. */
+/* Returns 1 if the prefixes have the same proportions in both profiles. */
 static double cosine(const struct profile *a, const struct profile *b, size_fn *size_of)
 {
     double lengths = sqrt(product(a, a, size_of) * product(b, b, size_of));
     return lengths > 0 ? product(a, b, size_of) / lengths : 1;
 }
 
-/* The cluster has grown by half, and its shares have shifted. They do not if the largest prefix
- * runs away: then the whole cluster has grown tenfold. */
+/* Requires that the cluster has grown by half and that its proportions have shifted. They do not
+ * shift if the largest prefix runs away, but then the whole cluster has grown tenfold. */
 static void runaway_find(struct comparison *c, size_fn *size_of, double growth_min)
 {
     double before = total_size(c->before, size_of), after = total_size(c->after, size_of);
@@ -253,7 +253,7 @@ static void runaway_find(struct comparison *c, size_fn *size_of, double growth_m
     }
 }
 
-/* ---- all ---- */
+/* ---- entry points ---- */
 
 struct profile_finding profile_compare_all(const struct profile *before,
                                            const struct profile *after,

@@ -27,7 +27,7 @@ enum stored_err restore_point_put(struct repository *r, const struct timeline_id
     Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
     Holdfastpb__ArchiveRestorePoint m = HOLDFASTPB__ARCHIVE_RESTORE_POINT__INIT;
     m.cluster_id = timeline->cluster_id;
-    m.timeline = (char *)(uintptr_t)timeline->name; /* packing only reads the texts */
+    m.timeline = (char *)(uintptr_t)timeline->name; /* packing only reads the strings */
     m.name = (char *)(uintptr_t)restore_point->name;
     m.revision = restore_point->revision;
     m.index = restore_point->index;
@@ -128,7 +128,7 @@ enum stored_err restore_points_read(struct repository *r, const struct timeline_
                               ? STORED_OK
                               : failed(r, error);
     if (names.are_too_many) {
-        error_set(error, "%s has more than %d marks: remove some of its files", folder.text,
+        error_set(error, "%s has more than %d restore points: remove some of them", folder.text,
                   (int)RESTORE_POINTS_MAX);
         err = STORED_FAILED;
     }
@@ -147,7 +147,7 @@ enum stored_err restore_points_read(struct repository *r, const struct timeline_
 static bool history_has_restore_point(struct repository *r, const struct timeline_id *timeline,
                                       const char *name, bool must_be_genuine)
 {
-    enum { TIMELINES_MAX = 1024 }; /* damaged lines may name each other */
+    enum { TIMELINES_MAX = 1024 }; /* damaged records may form a cycle */
     struct timeline_id id = *timeline;
     for (int i = 0; i < TIMELINES_MAX && strlen(name) < RESTORE_POINT_NAME_BYTES; i++) {
         struct restore_point restore_point;

@@ -4,15 +4,15 @@
 
 enum unit { UNIT_DAY, UNIT_WEEK, UNIT_MONTH };
 
-/* The number of the day, week or month (UTC) since 1970. */
+/* Returns the number of the day, week or month (UTC) since 1970. */
 static uint64_t period_of(uint64_t wall_ms, enum unit unit)
 {
     uint64_t day = wall_ms / DAY_MS;
     if (unit == UNIT_DAY)
         return day;
     if (unit == UNIT_WEEK)
-        return (day + 3) / 7; /* 1970 began on a Thursday, weeks begin on Mondays */
-    /* Counted from a March on, the days before each month follow one formula (Hinnant,
+        return (day + 3) / 7; /* 1970 started on a Thursday; weeks start on Monday */
+    /* With years starting in March, one formula gives the days before each month (Hinnant,
      * "chrono-Compatible Low-Level Date Algorithms"). */
     uint64_t shifted = day + 719468;
     uint64_t of_era = shifted % 146097;
@@ -21,7 +21,7 @@ static uint64_t period_of(uint64_t wall_ms, enum unit unit)
     return (shifted / 146097 * 400 + year) * 12 + (5 * of_year + 2) / 153;
 }
 
-/* Keeps the last base of each of the newest `count` periods that have any. */
+/* Keeps the last base backup of each of the newest `count` periods that have one. */
 static void periods_keep(struct retention_base *bases, size_t base_count, enum unit unit,
                          uint32_t count)
 {
@@ -35,21 +35,22 @@ static void periods_keep(struct retention_base *bases, size_t base_count, enum u
     }
 }
 
-/* Keeps what restores a moment: the last base before it, and the log from there to it. */
+/* Keeps what is needed to restore to `index`: the last base backup before it, and the log
+ * between. */
 static void recovery_target_keep(struct retention_base *bases, size_t base_count, uint64_t index)
 {
     size_t i = base_count;
     while (i > 0 && bases[i - 1].index > index)
         i--;
     if (i == 0)
-        return; /* it was never possible */
+        return; /* it was never restorable */
     bases[i - 1].is_kept = true;
     if (index > bases[i - 1].index && index > bases[i - 1].log_kept_until)
         bases[i - 1].log_kept_until = index;
 }
 
-/* Whether a base has an earlier time than one before it: then it may be newer than it says. Times
- * behind the newest change are wrong themselves, and prove nothing. */
+/* Whether a base backup has an earlier time than one of its predecessors, and so may be newer than
+ * it claims. Times after the newest change are wrong themselves, and are ignored. */
 static bool is_backdated(const struct retention_base *bases, size_t number, uint64_t end_ms)
 {
     for (size_t i = 0; i < number; i++)
@@ -66,8 +67,7 @@ void retention_judge(const struct retention_rules *rules, uint64_t end_ms,
     if (base_count == 0)
         return;
     uint64_t begin_ms = end_ms > rules->window_ms ? end_ms - rules->window_ms : 0;
-    size_t first =
-        base_count - 1; /* the newest base from which all of the window can be restored */
+    size_t first = base_count - 1; /* the newest base backup that covers the whole window */
     while (first > 0 && (bases[first].wall_ms > begin_ms || is_backdated(bases, first, end_ms)))
         first--;
     for (size_t i = 0; i < base_count; i++) {

@@ -1,12 +1,13 @@
-/* retention.h: what of a backup is kept, and what may go.
+/* retention.h: the retention policy, which decides what pruning keeps.
  *
- * A backup is complete states, the bases, and the log between them. Any moment behind a base can be
- * restored as long as the log from there on exists. The rules:
- *   - Every moment of the window, which ends with the newest change, can be restored.
- *   - Before the window, the last base of each day, week and month is kept, as many as asked for.
- *   - The moment of a mark can be restored, however old.
- *   - The newest base stays in any case.
- * Time is that of the changes themselves: a machine whose clock is wrong deletes nothing.
+ * Any point after a base backup can be restored as long as the log from there on exists. The rules:
+ *   - Every point in the retention window, which ends at the newest change, remains restorable.
+ *   - Before the window, the last base backup of each day, week and month is kept, up to the
+ *     configured counts.
+ *   - Every restore point remains restorable, however old.
+ *   - The newest base backup is always kept.
+ * Ages are measured from the timestamps of the changes, so a machine with a wrong clock deletes
+ * nothing extra.
  *
  * Thread: any; no clock, no I/O. */
 #ifndef SERVER_BACKUP_FORMAT_RETENTION_H
@@ -22,24 +23,23 @@ struct retention_rules {
 };
 
 struct retention_base {
-    uint64_t index; /* of the last change in it */
+    uint64_t index; /* of its last entry */
     uint64_t wall_ms;
-    bool is_kept; /* the result */
-    uint64_t
-        log_kept_until; /* the result: the log behind it is kept up to this index; 0: none is */
+    bool is_kept;            /* output */
+    uint64_t log_kept_until; /* output: the log after it is kept up to this index; 0: none */
 };
 
 struct retention_restore_point {
     uint64_t index;
 };
 
-/* `bases` ascend by index. `end_ms` is the time of the newest change. */
+/* `bases` must be in ascending index order. `end_ms` is the time of the newest change. */
 void retention_judge(const struct retention_rules *rules, uint64_t end_ms,
                      struct retention_base *bases, size_t base_count,
                      const struct retention_restore_point *restore_points,
                      size_t restore_point_count);
 
-/* Whether a part of the log is needed. */
+/* Whether any entry in this range must be kept. */
 bool retention_keeps_log(const struct retention_base *bases, size_t base_count,
                          uint64_t first_index, uint64_t last_index);
 

@@ -19,7 +19,7 @@ enum {
     AT_HEADER = SEALED_HEAD_BYTES,
 };
 
-/* From the end's first byte. */
+/* Offsets in the index trailer. */
 enum { END_AT_HASH = 0, END_AT_SIGNATURE = 32, END_AT_FRAMES = 96, END_AT_MAGIC = 100 };
 
 static const char head_magic[] = "HFSEALED";
@@ -27,7 +27,7 @@ static const char index_magic[] = "HFIN";
 
 _Static_assert(SEALED_FIRST_BYTES > (SEALED_HEAD_BYTES + SEALED_HEADER_BYTES_MAX) / 48 * 65 +
                                         128 * SEALED_RECIPIENTS_MAX + 256,
-               "the header of an encrypted file ends within them");
+               "the header of an encrypted file must fit in SEALED_FIRST_BYTES");
 
 const char *sealed_strerror(enum sealed_err err)
 {
@@ -197,7 +197,7 @@ enum sealed_err sealed_index_decode(struct slice index, struct slice head,
         frame->file_bytes = get_le32(entries);
         frame->content_bytes = get_le32(entries + 4);
         memcpy(frame->hash, entries + 8, sizeof frame->hash);
-        /* Every frame but the last is full, which gives each place of the content its frame. */
+        /* Every frame but the last is full, so an offset determines its frame. */
         bool is_full = frame->content_bytes == SEALED_FRAME_BYTES;
         if (!is_full && (i + 1 < frame_count || frame->content_bytes == 0 ||
                          frame->content_bytes > SEALED_FRAME_BYTES))

@@ -1,20 +1,21 @@
 /* sealed_format.h: the layout of a sealed file.
  *
- * What the encryption holds, or the file itself when it is not encrypted, is a file of zstd: frames
- * of content between two frames that zstd skips, the head and the index.
+ * The plaintext is a zstd file: content frames between two skippable frames, the head and the
+ * index. Fields are shown as offset, name and (size), and are little-endian.
  *
- * Head, little-endian:
+ * Head:
  *   0 skippable frame, 0x184D2A50 (4) | 4 bytes after this field (4) | 8 checksum of the rest (8) |
  *   16 magic "HFSEALED" (8) | 24 format, 1 (4) | 28 header bytes (4) | 32 signer (32) |
  *   64 signature (64) | 128 header
- * Content: one frame of zstd for each SEALED_FRAME_BYTES; the last frame may have less.
+ * Content:
+ *   one zstd frame per SEALED_FRAME_BYTES; the last may be shorter
  * Index:
- *   0 skippable frame (4) | 4 bytes after this field (4) | 8 for each frame of content: its bytes
- * in the file (4), its bytes of content (4), SHA-256 of the former (32) | then the end: SHA-256 of
- *   the head and the entries (32) | signature (64) | frames (4) | magic "HFIN" (4)
- * Without a signature, signer and signatures are zeros.
+ *   0 skippable frame (4) | 4 bytes after this field (4) | 8 one entry per content frame | trailer
+ *   entry:   stored bytes (4) | content bytes (4) | SHA-256 of the stored bytes (32)
+ *   trailer: SHA-256 of head and entries (32) | signature (64) | frames (4) | magic "HFIN" (4)
+ * In an unsigned file, the signer and the signatures are zeros.
  *
- * An encrypted file is one of age (server/age). It has a copy of the head as a note, so that the
+ * An encrypted file is an age file (age_header.h) with a copy of the head as its note, so that the
  * header can be read without a key. */
 #ifndef SERVER_BACKUP_FORMAT_SEALED_FORMAT_H
 #define SERVER_BACKUP_FORMAT_SEALED_FORMAT_H
@@ -38,14 +39,16 @@ struct sealed_frame {
     uint8_t hash[SIGNATURE_HASH_BYTES];
 };
 
-/* Writes SEALED_HEAD_BYTES + header.size bytes. False: libcrypto failed. `key` may be NULL. */
+/* Writes SEALED_HEAD_BYTES + header.size bytes. `key` may be NULL. Returns false if libcrypto
+ * fails. */
 bool sealed_head_encode(uint8_t *to, struct slice header, const struct signing_key *key) MUST_USE;
 
-/* `bytes` begin with a head. *ret_header is a view of them; *ret_signer is zeros without one. */
+/* Decodes the head at the start of `bytes`. *ret_header points into `bytes`. *ret_signer is zeros
+ * if the file is unsigned. */
 enum sealed_err sealed_head_decode(struct slice bytes, struct slice *ret_header,
                                    struct signer *ret_signer) MUST_USE;
 
-/* SEALED_E_SIGNER unless the signer is one of them, or there are none. */
+/* Returns SEALED_E_SIGNER unless `signers` is empty or includes `signer`. */
 enum sealed_err sealed_signer_check(const struct signer *signer, const struct signer *signers,
                                     size_t signer_count) MUST_USE;
 
@@ -53,11 +56,11 @@ size_t sealed_index_size(size_t frame_count);
 bool sealed_index_encode(uint8_t *to, struct slice head, const struct sealed_frame *frames,
                          size_t frame_count, const struct signing_key *key) MUST_USE;
 
-/* Reads how many frames there are from the last SEALED_INDEX_END_BYTES of the file. */
+/* Reads the frame count from the last SEALED_INDEX_END_BYTES of the file. */
 enum sealed_err sealed_index_end_decode(const uint8_t end[SEALED_INDEX_END_BYTES],
                                         size_t *ret_frame_count) MUST_USE;
 
-/* `index` is all of it, for so many frames. */
+/* `index` must be the complete index for frame_count frames. */
 enum sealed_err sealed_index_decode(struct slice index, struct slice head,
                                     const struct signer *signer, struct sealed_frame *ret_frames,
                                     size_t frame_count) MUST_USE;

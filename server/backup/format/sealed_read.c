@@ -8,19 +8,19 @@
 
 struct sealed_reader {
     struct sealed_source source;
-    uint64_t plain_bytes; /* of the file without its encryption */
-    /* When it is encrypted: */
+    uint64_t plain_bytes; /* size of the decrypted file */
+    /* Only for an encrypted file. */
     struct age_stream *stream;
-    uint64_t stream_at; /* of the first chunk */
-    uint8_t *sealed;    /* a chunk as it is in the file */
-    uint8_t *plain;     /* the same decrypted */
+    uint64_t stream_at; /* offset of the first chunk */
+    uint8_t *sealed;    /* a chunk as stored */
+    uint8_t *plain;     /* the same chunk, decrypted */
     uint64_t plain_number;
     size_t plain_size; /* 0: none */
 
     struct slice head; /* owned */
     struct slice header;
     struct sealed_frame *frames;
-    uint64_t *places; /* of each frame, without the encryption */
+    uint64_t *places; /* of each frame in the decrypted file */
     size_t frame_count;
     uint64_t content_bytes;
 
@@ -49,7 +49,7 @@ static enum sealed_err err_of(enum age_err err)
     return SEALED_E_NOMEM;
 }
 
-/* ---- bytes of the file, decrypted ---- */
+/* ---- decryption ---- */
 
 static enum sealed_err source_read(const struct sealed_reader *r, uint64_t offset, uint8_t *to,
                                    size_t size)
@@ -76,7 +76,7 @@ static enum sealed_err chunk_read(struct sealed_reader *r, uint64_t number)
     return SEALED_OK;
 }
 
-/* The range is within plain_bytes. */
+/* The range must be within plain_bytes. */
 static enum sealed_err plain_read(struct sealed_reader *r, uint64_t offset, uint8_t *to,
                                   size_t size)
 {
@@ -96,7 +96,7 @@ static enum sealed_err plain_read(struct sealed_reader *r, uint64_t offset, uint
     return SEALED_OK;
 }
 
-/* ---- open: what is around the content ---- */
+/* ---- opening: head and index ---- */
 
 static enum sealed_err encryption_open(struct sealed_reader *r, struct slice first,
                                        const struct sealed_keys *keys)
@@ -121,7 +121,7 @@ static bool is_encrypted(struct slice first)
     return first.size >= strlen(AGE_MAGIC) && memcmp(first.data, AGE_MAGIC, strlen(AGE_MAGIC)) == 0;
 }
 
-/* A copy of the head is in clear. Only the one inside is protected against whoever has no key. */
+/* Compares the plaintext copy of the head with the encrypted one, which cannot be tampered with. */
 static enum sealed_err note_check(struct slice first, struct slice head)
 {
     uint8_t *note;
@@ -156,7 +156,7 @@ static enum sealed_err head_open(struct sealed_reader *r, struct slice first,
                             : err;
 }
 
-/* Gives each frame its place. Together with head and index they fill the file. */
+/* Computes the frame offsets, and checks that head, frames and index fill the file exactly. */
 static enum sealed_err frames_path(struct sealed_reader *r)
 {
     uint64_t at = r->head.size;
@@ -311,9 +311,9 @@ enum sealed_err sealed_read(struct sealed_reader *r, uint64_t offset, uint8_t *t
     return SEALED_OK;
 }
 
-/* ---- the header alone ---- */
+/* ---- reading only the header ---- */
 
-/* *ret_header is a view of `first` or of *ret_note, which the caller frees in any case. */
+/* *ret_header points into `first` or *ret_note. The caller frees *ret_note even after an error. */
 static enum sealed_err header_find(struct slice first, uint8_t **ret_note, struct slice *ret_header,
                                    struct signer *ret_signer)
 {

@@ -22,7 +22,8 @@ struct sealed_writer {
     struct sealed_frame *frames;
     size_t frame_count;
     size_t frame_room;
-    /* When it is encrypted. A chunk is written when the next one begins: the last one is marked. */
+    /* Only for an encrypted file. A chunk is written when the next one starts, because the last
+     * chunk must be flagged. */
     struct age_stream *stream;
     struct age_chunk chunk;
     struct buffer plain; /* in plain_storage */
@@ -30,7 +31,7 @@ struct sealed_writer {
     uint8_t sealed[AGE_SEALED_CHUNK_BYTES];
 };
 
-/* ---- bytes of the file ---- */
+/* ---- output ---- */
 
 static enum sealed_err give(struct sealed_writer *w, struct slice bytes)
 {

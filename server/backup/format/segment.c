@@ -40,7 +40,7 @@ uint64_t segment_sum(uint64_t sum, const struct raft_entry *entries, size_t coun
     return sum;
 }
 
-/* The sum that the segment has up to an entry, or before its first one. */
+/* Returns the checksum up to `index`, or sum_before if that precedes the segment. */
 static uint64_t sum_at(const struct segment *segment, struct slice entries, uint64_t index)
 {
     uint64_t sum = segment->sum_before;
@@ -190,7 +190,7 @@ enum sealed_err segment_head(const struct backup_keys *keys, struct slice first_
     return err;
 }
 
-/* Whether the content is the entries that the head promises. */
+/* Checks that the content matches the header. */
 static enum sealed_err entries_check(const struct segment *segment, struct slice content)
 {
     uint64_t index = segment->first_index;
@@ -215,7 +215,7 @@ static enum sealed_err entries_check(const struct segment *segment, struct slice
                : SEALED_E_DAMAGED;
 }
 
-/* Reduces *size to that of the entries. */
+/* Reads the trailer, and subtracts it from *size. */
 static enum sealed_err trailer_take(struct segment *segment, const uint8_t *content, size_t *size)
 {
     if (*size < TRAILER_BYTES)

@@ -1,13 +1,13 @@
-/* segment.h: a run of log entries as an object of the archive.
+/* segment.h: a log segment, which holds consecutive log entries as one archive object.
  *
- * The content is the entries as they stand in the log (proto/entry.h), one after the other,
- * followed by state_hash_before and state_hash (8 bytes each, little-endian). The head says which
- * entries they are, and holds a sum that continues the segment before. So two members make equal
- * sums exactly if they have the same history from the line's beginning on.
+ * The content is the entries in log format (proto/entry.h), followed by state_hash_before and
+ * state_hash (8 bytes each, little-endian). The header identifies the entries, and has a checksum
+ * that is chained to the previous segment. Two members therefore compute equal sums exactly if they
+ * have the same history since the start of the timeline.
  *
- * The sum is in clear, because members and tools compare it without being able to decrypt. It
+ * The sum is not encrypted, because members and tools compare it without being able to decrypt. It
  * therefore covers only what identifies an entry: its position, its random request ID and the
- * leader's clock. The payload is protected by the entry's checksums and the file's signature.
+ * leader's timestamp. The payload is protected by the entry's checksums and the file's signature.
  *
  * Thread:   any; no state.
  * Errors:   as in sealed.h. */
@@ -22,50 +22,52 @@ struct segment {
     struct timeline_id timeline;
     uint64_t first_index;
     struct raft_pos last;
-    int64_t revision_before; /* of the newest change before the first entry; 0: not known */
-    int64_t revision;        /* and after the last one */
+    int64_t revision_before; /* before the first entry; 0: unknown */
+    int64_t revision;        /* after the last entry */
     uint64_t wall_min_ms;    /* when the entries were proposed */
     uint64_t wall_max_ms;
-    uint64_t sum_before; /* the `sum` of the segment before; 0: none */
+    uint64_t sum_before; /* the `sum` of the previous segment; 0: none */
     uint64_t sum;
     uint64_t entry_bytes;
-    bool is_tail; /* see tail.h; never valid as a part of the log */
-    /* In the content, so segment_head leaves them 0, which means "not known". */
-    uint64_t state_hash_before; /* the first entry; only from a member to a standby */
+    bool is_tail; /* see tail.h; never valid as part of the log */
+    /* These are in the content, so segment_head leaves them 0, which means "unknown". */
+    uint64_t state_hash_before; /* before the first entry; set only by the log sender */
     uint64_t state_hash;        /* after the last entry */
 };
 
-/* The number in the name of a log tail. Equal entries get the same one. */
+/* Returns the number in the name of a log tail. Identical entries yield the same number. */
 static inline uint64_t segment_tail_number(const struct segment *tail)
 {
     return tail->sum & INT64_MAX;
 }
 
-/* Continues the sum of a line over more entries. */
+/* Extends a timeline's checksum over more entries. */
 uint64_t segment_sum(uint64_t sum, const struct raft_entry *entries, size_t count);
 
-/* Whether the segment goes on behind an entry that it may have, too. `sum`: of the log up to there.
- * Behind a gap the log begins anew, with the sum 0, and so does what fills the gap later. */
+/* Whether the segment continues a log that ends at `index` with checksum `sum`. The segment may
+ * overlap that log. After a gap the checksum restarts at 0, as it does in a segment that fills the
+ * gap later. */
 bool segment_goes_on(const struct segment *segment, struct slice entries, uint64_t index,
                      uint64_t sum);
 
-/* Whether nothing is between the two. Only a segment that was replaced or lost breaks the sums. */
+/* Whether `segment` directly follows `before`. Only a replaced or lost segment breaks the chain. */
 bool segment_continues(const struct segment *segment, const struct segment *before);
-/* Makes `before` what both are together. */
+/* Extends the header `before` to cover `segment` too. */
 void segment_join(struct segment *before, const struct segment *segment);
 
-/* `segment` has the line, what was before, and the state after the last entry. The rest is filled
- * from the entries, which follow each other. The caller frees *ret_bytes. False: no memory. */
+/* The caller sets the timeline, the fields about the previous segment, and the state after the last
+ * entry. The rest is filled in from the entries, which must be consecutive. The caller frees
+ * *ret_bytes. Returns false if out of memory. */
 bool segment_pack(const struct backup_keys *keys, struct segment *segment,
                   const struct raft_entry *entries, size_t count, uint8_t **ret_bytes,
                   size_t *ret_size) MUST_USE;
 
-/* Reads what a segment says about itself from its first SEALED_FIRST_BYTES. */
+/* Reads the header of a segment from its first SEALED_FIRST_BYTES. */
 enum sealed_err segment_head(const struct backup_keys *keys, struct slice first_bytes,
                              struct segment *ret_segment) MUST_USE;
 
-/* Reads a whole segment, whose entries have at most size_max bytes, and checks that it has all its
- * entries. The caller frees *ret_entries. */
+/* Unpacks a segment with at most size_max bytes of entries, and checks that they match the header.
+ * The caller frees *ret_entries. */
 enum sealed_err segment_unpack(const struct backup_keys *keys, struct slice bytes,
                                uint64_t size_max, struct segment *ret_segment,
                                uint8_t **ret_entries, size_t *ret_size) MUST_USE;

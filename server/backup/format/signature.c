@@ -7,7 +7,7 @@
 
 enum { USE_BYTES = 16, MESSAGE_BYTES = USE_BYTES + SIGNATURE_HASH_BYTES };
 
-/* "holdfast", the use as a number, the hash. */
+/* The signed message is "holdfast", the purpose (8 bytes) and the hash. */
 static void message_make(enum signature_use use, const uint8_t hash[SIGNATURE_HASH_BYTES],
                          uint8_t ret_message[MESSAGE_BYTES])
 {

@@ -1,4 +1,4 @@
-/* signature.h: Ed25519 signatures, which say that a member of the cluster wrote something.
+/* signature.h: Ed25519 signatures, which prove that a member of the cluster wrote an object.
  *
  * Thread: any. Errors: false. */
 #ifndef SERVER_BACKUP_FORMAT_SIGNATURE_H
@@ -13,7 +13,7 @@ struct signing_key {
     uint8_t secret[SIGNATURE_KEY_BYTES];
 };
 
-/* The public half: whoever has it can check. */
+/* The public key, which verifies signatures. */
 struct signer {
     uint8_t key[SIGNATURE_KEY_BYTES];
 };
@@ -22,15 +22,15 @@ bool signing_key_make(struct signing_key *ret_key) MUST_USE;
 
 bool signing_key_signer(const struct signing_key *key, struct signer *ret_signer) MUST_USE;
 
-/* What a signature is for, so that none can be used for something else. The numbers are in the
- * signed bytes. */
+/* Domain separation: a signature for one purpose is invalid for any other. These numbers are part
+ * of the signed message. */
 enum signature_use {
     SIGNATURE_OF_HEADER = 1,
     SIGNATURE_OF_CONTENT = 2,
     SIGNATURE_OF_REPOSITORY = 3,
 };
 
-/* Signs the SHA-256 of something. */
+/* Signs a SHA-256 hash. */
 bool signature_make(const struct signing_key *key, enum signature_use use,
                     const uint8_t hash[SIGNATURE_HASH_BYTES],
                     uint8_t ret_signature[SIGNATURE_BYTES]) MUST_USE;

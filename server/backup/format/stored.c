@@ -26,7 +26,8 @@ static enum stored_err judge(const char *name, enum sealed_err err, struct error
     if (err == SEALED_OK)
         return STORED_OK;
     error_set(error, "%s: %s", name,
-              err == SEALED_E_FOREIGN ? "it is not what its name says" : sealed_strerror(err));
+              err == SEALED_E_FOREIGN ? "the content does not match the file name"
+                                      : sealed_strerror(err));
     return err == SEALED_E_NOMEM ? STORED_FAILED : STORED_DAMAGED;
 }
 
@@ -35,7 +36,7 @@ static bool timeline_is(const struct timeline_id *a, const struct timeline_id *b
     return a->cluster_id == b->cluster_id && strcmp(a->name, b->name) == 0;
 }
 
-/* An object that was copied to another place is whole, but wrong there. */
+/* An object that was copied to another path is intact, but not valid there. */
 static enum sealed_err segment_path_check(const struct segment *segment,
                                           const struct timeline_id *timeline, uint64_t first_index)
 {
@@ -165,7 +166,7 @@ static enum sealed_err bundle_path_check(const struct segment *all,
                                              : SEALED_E_FOREIGN;
 }
 
-/* Reads a file of the log, and checks only its headers. */
+/* Reads a log file, and verifies only its headers. */
 static enum stored_err log_file_get(struct repository *r, const struct timeline_id *timeline,
                                     struct path_log log, struct segment *ret_segment,
                                     uint8_t **ret_bytes, size_t *ret_size, struct error *error)
@@ -297,7 +298,7 @@ enum stored_err stored_base(struct repository *r, const struct timeline_id *time
     return judge(name.text, err, error);
 }
 
-/* The highest indexes below a bound, in a ring. */
+/* A ring buffer of the highest indexes below a bound. */
 struct manifests {
     uint64_t below;
     uint64_t indexes[MANIFESTS_TRIED_MAX];

@@ -1,9 +1,9 @@
-/* stored.h: reads the archive's objects from a repository, and checks them.
+/* stored.h: reads archive objects from a repository, and verifies them.
  *
- * Thread:   that of the repository's handle. Every call blocks.
+ * Thread:   that of the repository handle; blocking.
  * Bounds:   memory for one object. Each kind has a size limit, which is checked before the object
  *           is read; a larger one counts as damaged (docs/limits.md).
- * Errors:   stored_err, and `error`: one line that names the object. */
+ * Errors:   a stored_err, with a message in `error` that names the object. */
 #ifndef SERVER_BACKUP_FORMAT_STORED_H
 #define SERVER_BACKUP_FORMAT_STORED_H
 
@@ -16,11 +16,11 @@
 enum stored_err {
     STORED_OK,
     STORED_ABSENT,
-    STORED_DAMAGED, /* or it is another object, or of a newer version */
-    STORED_FAILED,  /* the repository did not answer, or memory is exhausted */
+    STORED_DAMAGED, /* also a misplaced object, or one in a newer format */
+    STORED_FAILED,  /* the repository failed, or out of memory */
 };
 
-/* Reads only what the segment says about itself. */
+/* Reads only the header of a segment. */
 enum stored_err stored_segment_head(struct repository *r, const struct timeline_id *timeline,
                                     uint64_t first_index, struct segment *ret_segment,
                                     struct error *error) MUST_USE;
@@ -31,7 +31,7 @@ enum stored_err stored_segment(struct repository *r, const struct timeline_id *t
                                uint8_t **ret_entries, size_t *ret_size, struct error *error)
     MUST_USE;
 
-/* The same two for a log tail (tail.h). */
+/* The same two functions for a log tail (tail.h). */
 enum stored_err stored_tail_head(struct repository *r, const struct timeline_id *timeline,
                                  uint64_t number, struct segment *ret_segment, struct error *error)
     MUST_USE;
@@ -39,7 +39,7 @@ enum stored_err stored_tail(struct repository *r, const struct timeline_id *time
                             uint64_t number, struct segment *ret_segment, uint8_t **ret_entries,
                             size_t *ret_size, struct error *error) MUST_USE;
 
-/* stored_segment_head and stored_segment for any file of the log. */
+/* The same two functions for any log file, segment or bundle. */
 enum stored_err stored_log_head(struct repository *r, const struct timeline_id *timeline,
                                 struct path_log log, struct segment *ret_segment,
                                 struct error *error) MUST_USE;
@@ -47,14 +47,14 @@ enum stored_err stored_log(struct repository *r, const struct timeline_id *timel
                            struct path_log log, struct segment *ret_segment, uint8_t **ret_entries,
                            size_t *ret_size, struct error *error) MUST_USE;
 
-/* What a damaged file of many segments still has at its beginning. The caller frees *ret_entries.
- * False: nothing. */
+/* Reads the intact segments at the start of a damaged bundle. The caller frees *ret_entries.
+ * Returns false if there are none. */
 bool stored_log_salvage(struct repository *r, const struct timeline_id *timeline,
                         struct path_log log, struct segment *ret_segment, uint8_t **ret_entries,
                         size_t *ret_size) MUST_USE;
 
-/* Returns the file as it is stored, after verifying the signature and the whole content of each
- * segment in it. STORED_FAILED without a key that decrypts it. The caller frees *ret_bytes. */
+/* Returns the file as stored, after verifying the signature and content of each segment in it.
+ * Returns STORED_FAILED if no key decrypts it. The caller frees *ret_bytes. */
 enum stored_err stored_log_file(struct repository *r, const struct timeline_id *timeline,
                                 struct path_log log, struct segment *ret_segment,
                                 uint8_t **ret_bytes, size_t *ret_size, struct error *error)
@@ -66,7 +66,7 @@ enum stored_err stored_timeline(struct repository *r, const struct timeline_id *
 enum stored_err stored_base(struct repository *r, const struct timeline_id *timeline,
                             uint64_t index, struct base *ret_base, struct error *error) MUST_USE;
 
-/* Finds the newest valid manifest with an index below `below`. STORED_ABSENT: there is none. */
+/* Finds the newest valid manifest with an index less than `below`, or returns STORED_ABSENT. */
 enum stored_err stored_base_newest(struct repository *r, const struct timeline_id *timeline,
                                    uint64_t below, struct base *ret_base, struct error *error)
     MUST_USE;

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 
-/* Places in a header. Numbers are octal digits. */
+/* Offsets in a header. Numbers are stored as octal text. */
 enum {
     AT_MODE = 100,
     AT_SIZE = 124,
@@ -22,7 +22,7 @@ static const char magic[] = "ustar\00000"; /* with the version */
 
 static const uint8_t zeros[2 * TAR_BLOCK_BYTES];
 
-/* The sum of all bytes, with spaces where the sum is. */
+/* Sums all bytes of a header, treating the checksum field as spaces. */
 static unsigned sum_of(const uint8_t header[TAR_BLOCK_BYTES])
 {
     unsigned sum = 0;

@@ -1,5 +1,5 @@
-/* tar.h: the little of the tar format (POSIX ustar) that files of a backup need: plain files, one
- * after the other. The program `tar` reads what is written here.
+/* tar.h: the subset of the tar format (POSIX ustar) that bundles need: a sequence of regular files.
+ * Standard `tar` can read the output.
  *
  * Thread:   any; no state. */
 #ifndef SERVER_BACKUP_FORMAT_TAR_H
@@ -9,13 +9,13 @@
 
 enum { TAR_BLOCK_BYTES = 512, TAR_NAME_BYTES_MAX = 100 };
 
-/* False: no memory, and nothing was added. */
+/* Returns false, and adds nothing, if out of memory. */
 bool tar_add(struct buffer *archive, const char *name, struct slice content) MUST_USE;
 bool tar_end(struct buffer *archive) MUST_USE;
 
 enum tar_found { TAR_FILE, TAR_END, TAR_DAMAGED };
 
-/* Takes the next file off the archive. *ret_content is a view of it. */
+/* Consumes the next file of the archive. *ret_content points into the archive. */
 enum tar_found tar_next(struct slice *archive, struct slice *ret_content);
 
 #endif

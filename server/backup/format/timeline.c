@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "server/backup/format/private.h"
 
-/* The time in the name of a line. 0: there is none. */
+/* Returns the time in a timeline's name, or 0 if it has none. */
 static time_t seconds_of(const char *text)
 {
     struct timeline_id timeline;
@@ -51,7 +51,7 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
     history_id_encode(&timeline->history, history);
     m.history = (ProtobufCBinaryData){ .len = sizeof history, .data = history };
     m.cluster_id = timeline->id.cluster_id;
-    m.name = (char *)(uintptr_t)timeline->id.name; /* packing only reads the texts */
+    m.name = (char *)(uintptr_t)timeline->id.name; /* packing only reads the strings */
     m.parent = (char *)(uintptr_t)timeline->parent.text;
     m.parent_index = timeline->parent_index;
     m.begin_index = timeline->begin_index;

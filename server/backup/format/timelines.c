@@ -8,7 +8,7 @@
 #include "server/backup/format/catalog.h"
 #include "server/members/era.h"
 
-/* ---- folders ---- */
+/* ---- directories ---- */
 
 enum { FOLDERS_PAGE_BYTES = 4 << 20 };
 
@@ -21,8 +21,8 @@ struct folders {
     size_t count;        /* on all pages */
     char last[REPOSITORY_NAME_BYTES_MAX];
     bool has_more;
-    bool is_short;      /* of memory */
-    struct error error; /* why the names are incomplete; unset: they are not */
+    bool is_short;
+    struct error error; /* unset unless the listing is incomplete */
 };
 
 static bool on_folder(void *owner, const struct repository_entry *entry)
@@ -59,12 +59,13 @@ static void page_list(struct folders *f)
     else if (f->is_short)
         error_set(&f->error, "out of memory");
     else if (f->count > REPOSITORY_LIST_OBJECTS_MAX)
-        error_set(&f->error, "\"%s\" has more than %d folders: remove foreign ones", f->prefix,
+        error_set(&f->error, "\"%s\" has more than %d directories: remove foreign ones", f->prefix,
                   REPOSITORY_LIST_OBJECTS_MAX);
     f->has_more &= !error_is_set(&f->error);
 }
 
-/* Valid until the next call. NULL after the last one that could be listed. */
+/* Returns the next name, which is valid until the next call, or NULL at the end or after an
+ * error. */
 static const char *folders_next(struct folders *f)
 {
     if (f->offset == f->names.size && f->has_more)
@@ -76,7 +77,7 @@ static const char *folders_next(struct folders *f)
     return name;
 }
 
-/* False: a listing has failed. */
+/* Returns false if a listing failed. */
 static bool folders_end(struct folders *f)
 {
     buffer_done(&f->names);
@@ -96,7 +97,7 @@ static struct timeline *item_find(const struct timelines *t, const struct timeli
     return t->count > 0 ? bsearch(id, t->items, t->count, sizeof *t->items, name_compare) : NULL;
 }
 
-/* False: the cluster was new, or was restored under another ID. */
+/* Returns false if the cluster was new, or was restored under another ID. */
 static bool parent_parse(const struct timeline_record *record, struct timeline_id *ret_parent)
 {
     return timeline_id_parse(record->parent.text, ret_parent) &&
@@ -124,7 +125,7 @@ static bool is_child_of(const struct timelines *t, const struct timeline_record 
            strcmp(item_or_default(t, &parent).origin.name, origin->name) == 0;
 }
 
-/* The first promotion from an incarnation that no other one overrules, or NULL. */
+/* Returns the first promotion from an incarnation that no other one overrules, or NULL. */
 static const struct timeline_record *promotion_find(const struct timelines *t,
                                                     const struct timeline_id *origin)
 {
@@ -139,8 +140,9 @@ static const struct timeline_record *promotion_find(const struct timelines *t,
     return found;
 }
 
-/* A promotion that is overruled has lost. Otherwise claims decide between promotions from the same
- * timeline (claim.h), and the first name between those from different ones of an incarnation. */
+/* A promotion that is overruled has lost. Otherwise, claims decide between promotions from the same
+ * timeline (claim.h), and the earlier name wins between those from different timelines of an
+ * incarnation. */
 static struct timeline item_derive(const struct timelines *t, const struct timeline_record *record)
 {
     struct timeline item = { .record = *record, .origin = record->id };
@@ -199,7 +201,7 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
             continue;
         enum stored_err err = stored_timeline(r, &id, &record, &cause);
         if (err == STORED_OK && t->count == TIMELINES_MAX) {
-            error_set(error, "%s has more than %d timelines: remove the folders of old ones",
+            error_set(error, "%s has more than %d timelines: remove the directories of old ones",
                       cluster, TIMELINES_MAX);
             is_complete = false;
             break;
@@ -249,7 +251,8 @@ bool timelines_is_superseded(const struct timelines *t, const struct timeline_id
     return item.has_lost || promotion_find(t, &item.origin) != NULL;
 }
 
-/* The archive that began a timeline here last. It changes when the list of repositories does. */
+/* Returns the archive that last started a timeline here. It changes when repositories are
+ * reordered. */
 static uint32_t newest_archive(const struct timelines *t)
 {
     for (size_t i = t->count; i > 0; i--)
@@ -349,9 +352,9 @@ enum repository_err timelines_find_restored(struct repository *r, uint64_t clust
     return ok || *ret_id != 0 ? REPOSITORY_OK : REPOSITORY_E_IO;
 }
 
-/* ---- lines without anything ---- */
+/* ---- empty timelines ---- */
 
-/* Takes the next name and ends the listing. */
+/* Takes one name and stops. */
 static bool on_content(void *owner, const struct repository_entry *entry)
 {
     struct object_path *name = owner;
@@ -359,7 +362,7 @@ static bool on_content(void *owner, const struct repository_entry *entry)
     return false;
 }
 
-/* STORED_ABSENT also for a name that is not that of a segment, a bundle or a manifest. */
+/* Also returns STORED_ABSENT for a name that is not that of a segment, bundle or manifest. */
 static enum stored_err content_check(struct repository *r, const struct timeline_id *id,
                                      const char *name)
 {
@@ -417,7 +420,7 @@ static void position_raise(struct raft_pos *pos, struct raft_pos to)
         *pos = to;
 }
 
-/* The newest log position that signed objects prove for a timeline. */
+/* Finds the newest log position that signed objects prove for a timeline. */
 static bool end_find(struct repository *r, const struct timeline_record *record,
                      struct raft_pos *ret_end, struct error *error)
 {
@@ -441,14 +444,14 @@ static bool choice_refuse(const struct timeline_id *id, const struct timeline_re
                           const char *reason, struct error *error)
 {
     return error_set(error,
-                     "timeline %s would be current, but %s %s and may belong to another archive "
-                     "of this cluster: remove the folders that were copied from another "
+                     "timeline %s would be current, but %s %s and may belong to another archive of "
+                     "this cluster: remove the directories that were copied from another "
                      "repository, or choose a timeline with --timeline",
                      id->name, rival->id.name, reason);
 }
 
-/* Log positions do not order incarnations, so a rival that began later counts whatever it holds,
- * even nothing. The chosen timeline is read last, because it may be growing. */
+/* Log positions do not order incarnations, so a rival that started later counts even if it is
+ * empty. The chosen timeline is read last, because it may be growing. */
 bool timelines_check_choice(const struct timelines *t, struct repository *r,
                             const struct timeline_id *id, struct error *error)
 {
@@ -478,8 +481,8 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
            choice_refuse(id, rival, "has later changes", error);
 }
 
-/* A continuation gets content only after the cluster's log has named it. Until then its record is
- * only an intent, of which the next leader knows nothing: that one may go on in the parent. */
+/* A continuation gets content only after the replication slot names it. Until then its record is
+ * only an intent, and the next leader, which knows nothing of it, may continue the parent. */
 static bool parent_went_on(struct repository *r, const struct timelines *timelines,
                            const struct timeline_record *record, bool *ret_did, struct error *error)
 {
@@ -494,7 +497,7 @@ static bool parent_went_on(struct repository *r, const struct timelines *timelin
     return true;
 }
 
-/* Skips the highest-ranking timelines that leaders have begun and left. */
+/* Skips the highest-ranking timelines that leaders started and then abandoned. */
 static bool abandoned_skip(struct repository *r, const struct timelines *timelines,
                            const struct timeline_id *ranked, size_t *count, struct error *error)
 {
@@ -526,7 +529,7 @@ const struct timeline_record *timelines_current(const struct timelines *timeline
         ranked[i] = timelines->items[i].record.id;
     size_t count = timelines_rank(timelines, ranked, timelines->count);
     if (count == 0)
-        error_set(error, "the archive has nothing of cluster %016" PRIx64, cluster_id);
+        error_set(error, "the archive has no timeline of cluster %016" PRIx64 PRIx64, cluster_id);
     else if (abandoned_skip(r, timelines, ranked, &count, error) &&
              timelines_check_choice(timelines, r, &ranked[count - 1], error))
         current = timelines_find(timelines, &ranked[count - 1]);

@@ -1,9 +1,9 @@
-/* timelines.h: the timelines of a cluster: which of them are superseded, and which one is current.
+/* timelines.h: decides which timelines of a cluster are superseded, and which one is current.
  *
- * Members, standbys and tools all take these answers from here, so that they agree.
+ * Members, standbys and tools all use this code, so that they agree.
  *
- * A bootstrap, a restore and a promotion each begin an incarnation of the cluster. Timelines that
- * the cluster then begins on its own (line.continues) belong to the same incarnation. Anyone who
+ * A bootstrap, a restore and a promotion each start an incarnation of the cluster. Timelines that
+ * the cluster then starts on its own (record.continues) belong to the same incarnation. Anyone who
  * can write to the repository can provoke those, at an index of their choice, by planting a
  * segment. Both rules therefore apply to incarnations, and ignore fork indexes:
  *
@@ -13,15 +13,15 @@
  *
  *   A  |-----+-----+--+-...       superseded by B
  *   A2       |     |  +--...      continues A, so it is superseded too, although it is newer than B
- *   B        |     +-------...    promoted; current until R begins
+ *   B        |     +-------...    promoted; current until R starts
  *   R        +--------------...   restored by the operator to a point before the promotion
  *
- * Each of a cluster's archives has timelines of its own. A repository holds those of several if
- * the operator has reordered --backup-repository, or if files were copied from another one. The
- * chosen timeline must then have begun after all those of other archives, and none of them may have
- * later changes. Otherwise readers refuse to choose.
+ * Each of a cluster's archives has its own timelines. A repository holds those of several if the
+ * operator has reordered --backup-repository, or if files were copied from another repository. The
+ * chosen timeline must then have started after all those of other archives, and none of them may
+ * have later changes. Otherwise readers refuse to choose.
  *
- * Thread:   that of the repository's handle; blocking. */
+ * Thread:   that of the repository handle; blocking. */
 #ifndef SERVER_BACKUP_FORMAT_TIMELINES_H
 #define SERVER_BACKUP_FORMAT_TIMELINES_H
 
@@ -31,7 +31,7 @@
 struct timeline {
     struct timeline_record record;
     struct timeline_id origin; /* the first timeline of its incarnation */
-    struct timeline_id source; /* the incarnation that its own was promoted from; name "": none */
+    struct timeline_id source; /* the incarnation that it was promoted from; name "": none */
     bool has_lost;             /* its incarnation lost to another promotion, or descends from one */
     bool precedes_live;        /* it is an ancestor of a timeline that is not superseded */
 };
@@ -45,14 +45,14 @@ struct timelines {
     size_t count;
 };
 
-/* False: a listing or a record could not be read, and `error` says which. *t then holds the
- * records that could: they can prove that a timeline is superseded, but not that it is current.
- * Call timelines_done in either case. */
+/* Returns false if a listing or a record could not be read. *t then holds the readable records,
+ * which can prove that a timeline is superseded, but not that it is current. Call timelines_done in
+ * either case. */
 bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_id,
                     struct error *error) MUST_USE;
 void timelines_done(struct timelines *t);
 
-/* Borrowed from `t`. NULL: there is no valid record. */
+/* The result is borrowed from `t`, or NULL if there is no valid record. */
 const struct timeline_record *timelines_find(const struct timelines *t,
                                              const struct timeline_id *id);
 const struct timeline_record *timelines_parent(const struct timelines *t,
@@ -61,18 +61,18 @@ const struct timeline_record *timelines_parent(const struct timelines *t,
 /* Whether the cluster that writes this timeline must refuse writes. `id` needs no record. */
 bool timelines_is_superseded(const struct timelines *t, const struct timeline_id *id);
 
-/* Sorts `places` so that the current timeline is last, and returns how many remain. Superseded ones
- * are removed, unless they hold the earlier history of one that is not. */
+/* Sorts `ids` so that the current timeline is last, and returns how many remain. Superseded
+ * timelines are removed, unless they are ancestors of one that is not superseded. */
 size_t timelines_rank(const struct timelines *t, struct timeline_id *places, size_t count);
 
 /* Call before using a timeline that timelines_rank chose. Fails if a timeline of another archive
- * began later or has later changes. A timeline without a valid record could be of any archive. */
+ * started later or has later changes. A timeline without a valid record could belong to any
+ * archive. */
 bool timelines_check_choice(const struct timelines *t, struct repository *r,
                             const struct timeline_id *id, struct error *error) MUST_USE;
 
-/* The timeline that standbys follow, borrowed from `timelines`. NULL: `error` says why there is
- * none.
- */
+/* Returns the timeline that standbys follow, borrowed from `timelines`, or NULL with the reason in
+ * `error`. */
 const struct timeline_record *timelines_current(const struct timelines *timelines,
                                                 struct repository *r, uint64_t cluster_id,
                                                 struct error *error);
@@ -87,15 +87,15 @@ bool timelines_find_successor(struct repository *r, const struct timeline_id *id
                               struct timeline_record *ret_timeline, bool *ret_found,
                               struct error *error) MUST_USE;
 
-/* Finds a cluster with another id that was restored from this one after `after_ms`. *ret_id 0:
+/* Finds a cluster with another ID that was restored from this one after `after_ms`. *ret_id is 0 if
  * there is none. */
 enum repository_err timelines_find_restored(struct repository *r, uint64_t cluster_id,
                                             uint64_t after_ms, uint64_t *ret_id) MUST_USE;
 
-/* A leader that dies right after it has begun a line leaves an empty one, and the next leader
- * begins another. Which of the two has the later name depends on their clocks. *ret_is: this line
- * is the empty one, and `other` is the one that counts. Anyone can empty a timeline, so both
- * must be of the same history. */
+/* A leader that crashes right after starting a timeline leaves it empty, and the next leader starts
+ * another. Which name sorts later depends on their clocks. Sets *ret_is if `record` is the empty
+ * timeline and `other` the one in use. An attacker can empty a timeline, so both must have the same
+ * history ID. */
 enum repository_err timelines_is_abandoned(struct repository *r,
                                            const struct timeline_record *record,
                                            const struct timeline_record *other, bool *ret_is)

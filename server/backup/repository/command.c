@@ -27,8 +27,8 @@ struct run {
 
 /* ---- start ---- */
 
-/* A new process group, so that its children can be killed with it. The signals that this program
- * ignores or blocks mean nothing to the command. */
+/* Uses a new process group, so that the command's children can be killed with it, and resets the
+ * signals that this process ignores or blocks. */
 static int attributes_set(posix_spawnattr_t *attributes)
 {
     sigset_t all, none;
@@ -84,14 +84,14 @@ static bool start(struct run *run)
     run->output_fd = output[0];
     run->error_fd = error[0];
     if (err != 0)
-        snprintf(run->complaint, COMMAND_COMPLAINT_BYTES, "it cannot be started: %s",
+        snprintf(run->complaint, COMMAND_COMPLAINT_BYTES, "cannot start the command: %s",
                  strerror(err));
     return err == 0;
 }
 
-/* ---- what it prints ---- */
+/* ---- output ---- */
 
-/* Keeps the last line that is not empty. */
+/* Keeps the last non-empty line. */
 static void complaint_add(char complaint[COMMAND_COMPLAINT_BYTES], struct slice bytes,
                           bool *line_has_ended)
 {
@@ -111,7 +111,7 @@ static void complaint_add(char complaint[COMMAND_COMPLAINT_BYTES], struct slice 
     }
 }
 
-/* False: nothing more will come. */
+/* Returns false at end of file or after an error. */
 static bool pipe_read(int fd, uint8_t *to, size_t room, struct slice *ret_bytes)
 {
     ssize_t got = read(fd, to, room);
@@ -119,9 +119,9 @@ static bool pipe_read(int fd, uint8_t *to, size_t room, struct slice *ret_bytes)
     return got > 0 || (got < 0 && errno == EINTR);
 }
 
-/* Until the command has ended and what it printed is read, or it has to end. Its pipes say neither:
- * it may close them and go on, and a process that it leaves behind may keep them open, as ssh does
- * with a shared connection. */
+/* Reads until the command has exited and its output is drained, or it must be killed. The pipes do
+ * not indicate either: the command may close them and keep running, and a background process may
+ * keep them open, as ssh does with a shared connection. */
 static void listen_to(struct run *run)
 {
     uint8_t bytes[16 << 10];

@@ -1,9 +1,9 @@
-/* command.h: runs a command of the operator's, and reads what it prints.
+/* command.h: runs an operator-supplied shell command, and reads its output.
  *
- * Thread:   any; blocks until the command has ended.
- * Bounds:   COMMAND_MS_MAX without a word of it. After that, and when it is cancelled, the command
- * and its children are killed. Errors:   the exit status, and the last line that it printed to its
- * standard error. */
+ * Thread:   any; blocks until the command exits.
+ * Bounds:   COMMAND_MS_MAX without output. After that, or on cancellation, the command and its
+ *           children are killed.
+ * Errors:   the exit status, and the last line of standard error. */
 #ifndef SERVER_BACKUP_REPOSITORY_COMMAND_H
 #define SERVER_BACKUP_REPOSITORY_COMMAND_H
 
@@ -15,22 +15,22 @@ enum {
     COMMAND_MS_MAX = 10 * 60 * 1000,
     COMMAND_COMPLAINT_BYTES = 256,
     COMMAND_FAILED = -1,  /* it could not be started, or was killed */
-    COMMAND_STOPPED = -2, /* by `output`, or cancelled */
-    COMMAND_SILENT = -3,  /* for COMMAND_MS_MAX */
+    COMMAND_STOPPED = -2, /* by `output`, or by cancellation */
+    COMMAND_SILENT = -3,  /* no output for COMMAND_MS_MAX */
 };
 
 struct command {
-    const char *text;             /* for the shell */
-    const char *const *arguments; /* added to it; NULL ends them */
-    int input_fd;                 /* its standard input, borrowed; -1: empty */
-    /* Takes what it prints; false ends it. NULL: nobody reads it. */
+    const char *text;             /* passed to the shell */
+    const char *const *arguments; /* appended to it; NULL-terminated */
+    int input_fd;                 /* standard input, borrowed; -1: empty */
+    /* Receives standard output; returning false stops the command. If NULL, output is discarded. */
     bool (*output)(void *owner, struct slice bytes);
     void *owner;
     const atomic_bool *is_cancelled;
 };
 
-/* Returns the exit status, or one of the negative numbers above. The complaint is one line, "" when
- * there was none. */
+/* Returns the exit status, or one of the negative values above. ret_stderr_line is the last line of
+ * standard error, or "". */
 int command_run(const struct command *command, char ret_complaint[COMMAND_COMPLAINT_BYTES]);
 
 #endif

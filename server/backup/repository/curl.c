@@ -26,7 +26,7 @@ static const struct {
 
 static void load(void)
 {
-    void *handle = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL); /* stays for good */
+    void *handle = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL); /* never unloaded */
     is_loaded = handle != NULL;
     for (size_t i = 0; i < sizeof functions / sizeof functions[0] && is_loaded; i++) {
         void *function = dlsym(handle, functions[i].name);

@@ -1,6 +1,6 @@
-/* curl.h: libcurl, loaded when it is first needed. It brings two dozen libraries with it (for
- * Kerberos, LDAP, SSH …). Linked as usual, they would double the time in which each program starts,
- * and be in the memory of members that never call S3.
+/* curl.h: loads libcurl on first use. It depends on two dozen libraries (Kerberos, LDAP, SSH …).
+ * Linking it normally would double the startup time of every program, and cost memory on members
+ * that never use S3.
  *
  * Thread: any. */
 #ifndef SERVER_BACKUP_REPOSITORY_CURL_H
@@ -8,7 +8,7 @@
 
 #include <curl/curl.h>
 
-/* Each is called like the function of this name behind "curl_". */
+/* Each member is the libcurl function of the same name, without the "curl_" prefix. */
 struct curl_library {
     __typeof__(curl_easy_init) *easy_init;
     __typeof__(curl_easy_cleanup) *easy_cleanup;
@@ -21,7 +21,7 @@ struct curl_library {
     __typeof__(curl_slist_free_all) *slist_free_all;
 };
 
-/* NULL: it is not installed. */
+/* Returns NULL if libcurl is not installed. */
 const struct curl_library *curl_library(void);
 
 #endif

@@ -1,14 +1,14 @@
-/* A place that only a command of the operator's knows how to reach. The shell runs
+/* exec:COMMAND: a repository that is accessed through an operator-supplied command. The shell runs:
  *
- *   COMMAND create NAME              keeps its standard input, if there is no object of this name
- *   COMMAND replace NAME             keeps it in any case
- *   COMMAND get NAME OFFSET SIZE     prints the object's size, a newline, and this part of it
- *   COMMAND list PREFIX AFTER        prints "SIZE NAME" lines, sorted by the names' bytes; it may
- *                                    print more than was asked for
- *   COMMAND remove NAME              also succeeds when there is none
+ *   COMMAND create NAME            stores standard input, unless the object exists
+ *   COMMAND replace NAME           stores standard input unconditionally
+ *   COMMAND get NAME OFFSET SIZE   prints the object's size, a newline, and the requested range
+ *   COMMAND list PREFIX AFTER      prints "SIZE NAME" lines in byte order; it may print more
+ *                                  than was requested
+ *   COMMAND remove NAME            succeeds even if the object does not exist
  *
- * and the exit status says how it went (enum status). The input is a whole file: a command that
- * ends too early, or is killed, never takes half of it for all. */
+ * The exit status is the result (enum status). Standard input is a complete file rather than a
+ * pipe, so a command can never mistake truncated input for the whole object. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -26,7 +26,7 @@ enum status {
     STATUS_EXISTS = 41,
     STATUS_DENIED = 42,
     STATUS_FULL = 43,
-    STATUS_AWAY = 44, /* it may be tried again */
+    STATUS_AWAY = 44, /* may be retried */
 };
 
 struct exec_repository {
@@ -36,7 +36,7 @@ struct exec_repository {
 
 struct exec_put {
     struct repository_put base;
-    int fd; /* a file without a name, until the command gets it */
+    int fd; /* an anonymous temporary file that buffers the object */
 };
 
 /* ---- open and close ---- */
@@ -52,8 +52,8 @@ static enum repository_err exec_open(struct repository **ret_repository, const c
     }
     error_set(error, "%s",
               r == NULL   ? "out of memory"
-              : size == 0 ? "write the command behind exec:"
-                          : "the command behind exec: is too long; put it in a script");
+              : size == 0 ? "exec: must be followed by a command"
+                          : "the command after exec: is too long; move it to a script");
     free(r);
     return size == 0 && r == NULL ? REPOSITORY_E_NOMEM : REPOSITORY_E_URL;
 }
@@ -63,7 +63,7 @@ static void exec_close(struct repository *repository)
     free(repository);
 }
 
-/* ---- running it ---- */
+/* ---- running the command ---- */
 
 static enum repository_err judge(struct exec_repository *r, int status, const char *verb,
                                  const char *name, const char *complaint)
@@ -83,9 +83,9 @@ static enum repository_err judge(struct exec_repository *r, int status, const ch
     if (atomic_load(&r->base.is_cancelled))
         err = REPOSITORY_E_CANCELLED;
     if (status == COMMAND_SILENT)
-        complaint = "the command did nothing for ten minutes";
+        complaint = "the command produced no output for ten minutes";
     if (status == COMMAND_STOPPED)
-        complaint = "the command prints more than it was asked for";
+        complaint = "the command printed more than was requested";
     return repository_fail(&r->base, err, "cannot %s %s: %s", verb,
                            name[0] != '\0' ? name : "the repository",
                            complaint[0] != '\0' ? complaint : repository_strerror(err));
@@ -122,8 +122,8 @@ static enum repository_err exec_put_begin(struct repository *repository, const c
     put->fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     if (put->fd < 0) {
         free(put);
-        return repository_fail(repository, REPOSITORY_E_IO, "cannot make a file in %s: %s", folder,
-                               strerror(errno));
+        return repository_fail(repository, REPOSITORY_E_IO,
+                               "cannot create a temporary file in %s: %s", folder, strerror(errno));
     }
     *ret_put = &put->base;
     return REPOSITORY_OK;
@@ -135,9 +135,9 @@ static enum repository_err exec_put_write(struct repository_put *base, struct sl
     while (bytes.size > 0) {
         ssize_t written = write(put->fd, bytes.data, bytes.size);
         if (written < 0 && errno != EINTR)
-            return repository_fail(base->repository,
-                                   errno == ENOSPC ? REPOSITORY_E_FULL : REPOSITORY_E_IO,
-                                   "cannot write the file for %s: %s", base->name, strerror(errno));
+            return repository_fail(
+                base->repository, errno == ENOSPC ? REPOSITORY_E_FULL : REPOSITORY_E_IO,
+                "cannot write the temporary file for %s: %s", base->name, strerror(errno));
         size_t size = written > 0 ? (size_t)written : 0;
         bytes = slice_of(bytes.data + size, bytes.size - size);
     }
@@ -150,8 +150,9 @@ static enum repository_err exec_put_commit(struct repository_put *base)
     const char *verb = base->mode == REPOSITORY_IF_ABSENT ? "create" : "replace";
     const char *const arguments[] = { verb, base->name, NULL };
     if (lseek(put->fd, 0, SEEK_SET) != 0)
-        return repository_fail(base->repository, REPOSITORY_E_IO, "cannot read the file for %s: %s",
-                               base->name, strerror(errno));
+        return repository_fail(base->repository, REPOSITORY_E_IO,
+                               "cannot read the temporary file for %s: %s", base->name,
+                               strerror(errno));
     return run((struct exec_repository *)base->repository, arguments, put->fd, NULL, NULL);
 }
 
@@ -198,14 +199,15 @@ static enum repository_err exec_get(struct repository *repository, const char *n
     uint64_t total = strtoull(total_text, &end, 10);
     if (!part.has_size || end == total_text || *end != '\0')
         return repository_fail(repository, REPOSITORY_E_IO,
-                               "the command did not print the size and this part of %s", name);
+                               "the command did not print the size and the requested range of %s",
+                               name);
     *ret_got = (struct repository_got){ .size = part.content.size, .total = total };
     return REPOSITORY_OK;
 }
 
 /* ---- list ---- */
 
-enum { SKIPPED_BYTES_MAX = 1 << 28 }; /* ends a command that prints junk forever */
+enum { SKIPPED_BYTES_MAX = 1 << 28 }; /* stops a command that prints junk forever */
 
 struct listing {
     repository_visit_fn *visit;
@@ -214,8 +216,8 @@ struct listing {
     struct buffer text;   /* in line */
     bool is_too_long;     /* the current line */
     size_t skipped_bytes; /* which the limit of repository_list does not cover */
-    bool has_entry;       /* a line was well-formed */
-    bool has_other;       /* a line was not */
+    bool has_entry;       /* some line was well-formed */
+    bool has_other;       /* some line was malformed */
     bool is_over;
 };
 

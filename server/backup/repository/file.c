@@ -1,8 +1,8 @@
-/* file:///path: objects are files below a folder.
+/* file:///path: a repository whose objects are files in a directory tree.
  *
- * An object is written to .unfinished/, synced, and then linked to its name, which fails if the
- * name exists. Its writer holds a lock on the unfinished file; the first put of a later writer
- * removes those that nobody has locked.
+ * An object is written to .unfinished/, synced, and then hard-linked to its name, which fails if
+ * the name exists. The writer holds a lock on the unfinished file, and each writer's first put
+ * removes any unlocked ones.
  *
  * Other writers of the repository are not trusted, so no symbolic link below the root is followed.
  * Every system call takes a directory descriptor and a single path component; parent_open resolves
@@ -28,12 +28,12 @@
 enum {
     PLACE_BYTES_MAX = 256,      /* of the path in messages */
     UNFINISHED_NAME_BYTES = 17, /* 16 hexadecimal digits */
-    UNFINISHED_TRIES_MAX = 16,  /* an honest sweep rarely wins the race even once */
-    /* For the names of a listing. Each level of directories may take half of what is left. */
+    UNFINISHED_TRIES_MAX = 16,  /* a legitimate sweep rarely wins the race even once */
+    /* For the names in a listing. Each directory level may use half of what is left. */
     LIST_BYTES_MAX = 32 << 20,
     /* Directory entries that a listing reads, in all passes. The largest log takes 800 million. */
     LIST_READS_MAX = 1 << 30,
-    /* The umask decides about the group. Other users never have access. */
+    /* The umask determines group access. Other users never have access. */
     FILE_MODE = 0660,
     FOLDER_MODE = 0770,
 };
@@ -43,23 +43,24 @@ struct file_repository {
     char place[PLACE_BYTES_MAX];
     char path[PATH_MAX];
     int root_fd;
-    uint32_t put_count;                      /* open ones */
-    int unfinished_fd;                       /* -1 until the first put */
-    char durable[REPOSITORY_NAME_BYTES_MAX]; /* a folder whose own name is known to be durable */
+    uint32_t put_count; /* open puts */
+    int unfinished_fd;  /* -1 until the first put */
+    /* a directory whose own entry is known to be durable */
+    char durable[REPOSITORY_NAME_BYTES_MAX];
 };
 
 struct file_put {
     struct repository_put base;
     int fd;
-    char unfinished[UNFINISHED_NAME_BYTES]; /* empty: no longer there */
+    char unfinished[UNFINISHED_NAME_BYTES]; /* empty: already renamed */
 };
 
 static const char *advice(enum repository_err err)
 {
     if (err == REPOSITORY_E_DENIED)
-        return "; give this user the right to read and write there";
+        return "; grant this user read and write access";
     if (err == REPOSITORY_E_FULL)
-        return "; make room, or shorten the retention with `holdfastctl backup prune`";
+        return "; free some space, or shorten the retention with `holdfastctl backup prune`";
     return "";
 }
 
@@ -81,12 +82,13 @@ static enum repository_err file_open(struct repository **ret_repository, const c
 {
     if (place[0] != '/')
         return FAIL(error, REPOSITORY_E_URL,
-                    "file://%.200s: the path begins with a third slash: file:///srv/backup", place);
+                    "file://%.200s: the path must be absolute, as in file:///srv/backup", place);
     int root_fd = open(place, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (root_fd < 0) {
         int number = errno;
         error_set(error, "cannot open the repository %.200s: %s%s", place, strerror(number),
-                  number == ENOENT ? "; mount its disk, or make the folder with mkdir" : "");
+                  number == ENOENT ? "; mount its file system, or create the directory with mkdir"
+                                   : "");
         return repository_err_of_errno(number);
     }
     struct file_repository *r = calloc(1, sizeof *r);
@@ -111,8 +113,9 @@ static void file_close(struct repository *repository)
     free(r);
 }
 
-/* The repository is the folder that has the path now: a restore looks there. It may be another one
- * than was opened, after it was restored from a backup of its own, or mounted anew. */
+/* Reopens the root if its path now names another directory, for example after a remount or after
+ * the repository itself was restored. A restore would read that directory, not the one we
+ * opened. */
 static enum repository_err root_renew(struct file_repository *r)
 {
     struct stat named;
@@ -133,7 +136,7 @@ static enum repository_err root_renew(struct file_repository *r)
     return REPOSITORY_OK;
 }
 
-/* ---- folders ---- */
+/* ---- directories ---- */
 
 static void close_keeping_errno(int fd)
 {
@@ -142,7 +145,7 @@ static void close_keeping_errno(int fd)
     errno = number;
 }
 
-/* NULL: out of memory, or the folder cannot be read; errno says which. Takes over fd. */
+/* Takes ownership of fd. Returns NULL and sets errno on failure. */
 static DIR *folder_read(int fd)
 {
     DIR *folder = fd < 0 ? NULL : fdopendir(fd);
@@ -151,10 +154,10 @@ static DIR *folder_read(int fd)
     return folder;
 }
 
-/* root first tries it as the owner of the repository. Otherwise, after one `sudo holdfastctl
- * backup`, there would be folders that the members cannot write and files that they cannot read. A
- * chown afterwards would follow links that this owner has made. setfsuid changes this thread alone.
- * Returns what `create` returns, with errno. */
+/* When running as root, first tries to create the entry as the repository's owner. Otherwise one
+ * `sudo holdfastctl backup` would leave directories that the members cannot write and files that
+ * they cannot read. A later chown would follow links that the owner has planted. setfsuid affects
+ * only this thread. Returns the result of `create`, with its errno. */
 static int create_as_owner(const struct file_repository *r, int (*create)(int, const char *),
                            int folder_fd, const char *name)
 {
@@ -179,7 +182,7 @@ static int file_create(int folder_fd, const char *name)
     return openat(folder_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
 }
 
-/* False: errno says why. */
+/* Returns false and sets errno on failure. */
 static bool folder_make(const struct file_repository *r, int parent_fd, const char *component)
 {
     return create_as_owner(r, folder_create, parent_fd, component) == 0 || errno == EEXIST;
@@ -234,14 +237,14 @@ static int parent_open(const struct file_repository *r, const char *name, enum w
     return fd;
 }
 
-/* Whether unfinished_make could have chosen the name. */
+/* Whether unfinished_make could have generated the name. */
 static bool is_unfinished_name(const char *name)
 {
     size_t digits = strspn(name, "0123456789abcdef");
     return digits == UNFINISHED_NAME_BYTES - 1 && name[digits] == '\0';
 }
 
-/* Removes what writers left that died. One that lives has its file locked. */
+/* Removes the files of crashed writers. A live writer keeps its file locked. */
 static void unfinished_sweep(struct file_repository *r)
 {
     DIR *folder = folder_read(folder_open(r->unfinished_fd, "."));
@@ -272,7 +275,7 @@ static enum repository_err unfinished_open(struct file_repository *r)
         close(r->unfinished_fd);
     r->unfinished_fd = -1;
     if (!folder_make(r, r->root_fd, UNFINISHED))
-        return fail(r, "make", UNFINISHED);
+        return fail(r, "create", UNFINISHED);
     r->unfinished_fd = folder_open(r->root_fd, UNFINISHED);
     if (r->unfinished_fd < 0)
         return fail(r, "open", UNFINISHED);
@@ -327,7 +330,7 @@ static enum repository_err file_put_begin(struct repository *repository, const c
     put->fd = unfinished_make(r, put->unfinished);
     if (put->fd < 0) {
         free(put);
-        return fail(r, "make a file for", name);
+        return fail(r, "create a file for", name);
     }
     r->put_count++;
     *ret_put = &put->base;
@@ -348,9 +351,9 @@ static enum repository_err file_put_write(struct repository_put *base, struct sl
     return REPOSITORY_OK;
 }
 
-/* The answer of a file server may be lost. It then does the link again, and reports that the name
- * exists. The inode tells whether it is ours; the link count does not, since any writer can raise
- * it. Preserves errno. */
+/* If a file server's response is lost, the client repeats the link and gets EEXIST. The inode shows
+ * whether the file is ours; the link count does not, since any writer can raise it. Preserves
+ * errno. */
 static bool is_linked(const struct file_put *put, int parent_fd, const char *component)
 {
     struct stat ours, named;
@@ -377,8 +380,8 @@ static enum repository_err name_give(struct file_repository *r, struct file_put 
         return REPOSITORY_OK;
     if (errno == EPERM || errno == EOPNOTSUPP || errno == ENOSYS)
         return repository_fail(&r->base, REPOSITORY_E_UNSUITED,
-                               "the file system of %s has no hard links, so two writers could "
-                               "replace each other's files; use another one",
+                               "the file system of %s does not support hard links, so two writers "
+                               "could overwrite each other's files; use another file system",
                                r->place);
     return fail(r, "link a file to", name);
 }
@@ -398,10 +401,10 @@ static enum repository_err file_put_commit(struct repository_put *base)
     int parent_fd = parent_open(r, folder, is_durable ? WALK_CREATE : WALK_CREATE_SYNC);
     if (parent_fd < 0 && errno == ENOTDIR)
         return repository_fail(&r->base, REPOSITORY_E_OBSTRUCTED,
-                               "cannot make %s/%s: a file is in the way; remove it", r->place,
+                               "cannot create %s/%s: a file is in the way; remove it", r->place,
                                folder);
     if (parent_fd < 0)
-        return fail(r, "make", folder);
+        return fail(r, "create", folder);
     memcpy(r->durable, folder, strlen(folder) + 1);
     enum repository_err err = name_give(r, put, parent_fd);
     if (err == REPOSITORY_OK && fsync(parent_fd) != 0)
@@ -482,16 +485,16 @@ struct listing {
     const char *after;
     repository_visit_fn *visit;
     void *owner;
-    bool lists_folders; /* those directly below the prefix, instead of objects */
+    bool lists_folders; /* list the prefix's subdirectories instead of objects */
     int parent_fd;     /* of the objects being visited, or -1; just one, however deep the tree is */
     size_t read_count; /* of directory entries */
     bool is_over;
-    /* Of the current entry. That of a folder ends with a slash, which gives it its place in the
-     * order. */
+    /* The path of the current entry. That of a directory ends with a slash, so it sorts
+     * correctly. */
     char path[REPOSITORY_NAME_BYTES_MAX];
 };
 
-/* Whether an object at or below `path` is asked for. */
+/* Whether the listing may include an object at or below `path`. */
 static bool is_wanted(const struct listing *l, const char *path)
 {
     size_t path_bytes = strlen(path);
@@ -512,8 +515,8 @@ static bool is_folder(int fd, const struct dirent *entry)
     return fstatat(fd, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(st.st_mode);
 }
 
-/* Makes l->path that of an entry in the folder that its first folder_bytes name. False: the entry
- * is not asked for, or cannot be an object's. */
+/* Appends the entry's name to the first dir_bytes of l->path. Returns false if the entry is outside
+ * the listing or is not a valid name. */
 static bool entry_select(struct listing *l, size_t folder_bytes, int fd, const struct dirent *entry)
 {
     size_t size = strlen(entry->d_name);
@@ -527,7 +530,7 @@ static bool entry_select(struct listing *l, size_t folder_bytes, int fd, const s
     return is_wanted(l, l->path);
 }
 
-/* One pass over the folder l->path, which selects the smallest names from `from` on. */
+/* Makes one pass over the directory l->path, and selects the smallest names starting at `from`. */
 static enum repository_err batch_read(struct listing *l, const char *from, struct name_batch *batch)
 {
     struct file_repository *r = l->repository;
@@ -558,7 +561,7 @@ static enum repository_err batch_read(struct listing *l, const char *from, struc
     }
     closedir(folder);
     if (err == REPOSITORY_OK && !(ok && name_batch_sort(batch)))
-        err = repository_fail(&r->base, REPOSITORY_E_NOMEM, "out of memory for a list");
+        err = repository_fail(&r->base, REPOSITORY_E_NOMEM, "out of memory for a listing");
     return err;
 }
 
@@ -587,7 +590,7 @@ static void listing_parent_close(struct listing *l)
 
 static enum repository_err folder_visit(struct listing *l, size_t free_bytes);
 
-/* Listing folders opens none of them, so one that is unreadable does not hide the others. */
+/* Listing directories opens none of them, so an unreadable one does not hide the others. */
 static enum repository_err entry_visit(struct listing *l, size_t free_bytes)
 {
     enum repository_err err = repository_check_cancelled(&l->repository->base);
@@ -601,7 +604,7 @@ static enum repository_err entry_visit(struct listing *l, size_t free_bytes)
     return REPOSITORY_OK;
 }
 
-/* Visits the folder l->path. Recursion ends with the length of a name. */
+/* Visits the directory l->path. The maximum name length bounds the recursion. */
 static enum repository_err folder_visit(struct listing *l, size_t free_bytes)
 {
     char from[NAME_BATCH_NAME_BYTES] = "";

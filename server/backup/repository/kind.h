@@ -1,8 +1,8 @@
-/* kind.h: what a kind of repository provides; repository.c lists the kinds.
+/* kind.h: the interface of a repository back end ("kind"). repository.c lists the kinds.
  *
- * A kind's own structs begin with the ones below. repository.c has checked names and prefixes, and
- * that nothing is cancelled, before it calls a kind. It also validates the results of `get` and
- * `list`, so a kind passes on what it receives and may list more than was asked for. */
+ * A kind's own structs start with the ones below. Before calling a kind, repository.c validates
+ * names and prefixes and checks for cancellation. It also validates the results of `get` and
+ * `list`, so a kind passes on whatever it receives and may list more than was requested. */
 #ifndef SERVER_BACKUP_REPOSITORY_KIND_H
 #define SERVER_BACKUP_REPOSITORY_KIND_H
 
@@ -17,7 +17,7 @@ struct repository_kind;
 struct repository {
     const struct repository_kind *kind;
     const struct backup_keys *keys;
-    atomic_bool is_cancelled; /* a kind that waits looks at it */
+    atomic_bool is_cancelled; /* a kind polls this while it waits */
     struct error error;
 };
 
@@ -28,11 +28,11 @@ struct repository_put {
 };
 
 struct repository_kind {
-    const char *scheme; /* with what follows it in every URL: "file://" */
-    const char *form;   /* for people */
+    const char *scheme; /* including the separator: "file://" */
+    const char *form;   /* the URL syntax, for error messages */
 
-    /* `place` is the URL behind the scheme. The kind allocates its struct with calloc and fills
-     * what is its own. After an error it returns nothing. */
+    /* `location` is the URL after the scheme. The kind allocates its struct with calloc and sets
+     * its own fields. It returns nothing after an error. */
     enum repository_err (*open)(struct repository **ret_repository, const char *place,
                                 struct error *error);
     void (*close)(struct repository *repository);
@@ -42,20 +42,20 @@ struct repository_kind {
                                      enum repository_mode mode, struct repository_put **ret_put);
     enum repository_err (*put_write)(struct repository_put *put, struct slice bytes);
     enum repository_err (*put_commit)(struct repository_put *put); /* does not free */
-    void (*put_free)(struct repository_put *put); /* undoes what was not committed */
+    void (*put_free)(struct repository_put *put);                  /* discards an uncommitted put */
 
     enum repository_err (*get)(struct repository *repository, const char *name, uint64_t offset,
                                uint8_t *to, size_t size, struct repository_got *ret_got);
     enum repository_err (*list)(struct repository *repository, const char *prefix,
                                 const char *after, repository_visit_fn *visit, void *owner);
-    /* NULL: folders are derived from `list`. */
+    /* NULL: directories are derived from `list`. */
     enum repository_err (*list_folders)(struct repository *repository, const char *prefix,
                                         const char *after, repository_visit_fn *visit, void *owner);
-    /* Objects that cost as much to list as it costs to begin a new listing at any name. 0: a new
-     * listing may cost as much as a whole one. */
+    /* The number of objects that cost as much to list as starting a new listing at any name. 0: a
+     * new listing may cost as much as a complete one. */
     size_t list_page_objects;
     enum repository_err (*remove)(struct repository *repository, const char *name);
-    /* NULL: it locks nothing. */
+    /* NULL: object lock is not supported. */
     enum repository_err (*lock_days)(struct repository *repository, uint32_t *ret_days);
 };
 
@@ -67,14 +67,14 @@ extern const struct repository_kind repository_exec_kind;
 enum repository_err repository_fail(struct repository *repository, enum repository_err err,
                                     const char *format, ...) PRINTF_FORMAT(3, 4);
 
-/* The same for a listing that exceeds REPOSITORY_LIST_OBJECTS_MAX. */
+/* Likewise, for a listing that exceeds REPOSITORY_LIST_OBJECTS_MAX. */
 enum repository_err repository_fail_long_list(struct repository *repository, const char *prefix);
 
 /* For long loops: fails with REPOSITORY_E_CANCELLED after repository_cancel. */
 enum repository_err repository_check_cancelled(struct repository *repository);
 
-/* Whether an object may have this name: segments of letters, digits and -_.+=, none of which begins
- * with a dot. */
+/* Whether this is a valid object name: path components of letters, digits and -_.+=, none of which
+ * starts with a dot. */
 bool repository_name_is_valid(const char *name);
 
 /* Classifies the errno of a file system call. */

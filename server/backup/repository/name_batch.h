@@ -1,12 +1,12 @@
 /* name_batch.h: selects the smallest names of an unsorted sequence, in bounded memory.
  *
- * A directory of any size can be listed in order by reading it once per batch: each pass begins at
- * the `next` of the batch before.
+ * A directory of any size can be listed in order by reading it once per batch: each pass starts at
+ * the `next` of the previous batch.
  *
  * Owner:    the caller, in place; name_batch_done frees what it holds.
  * Thread:   one at a time.
  * Bounds:   bytes_max, which covers the names and the space to sort them.
- * Errors:   false: out of memory. */
+ * Errors:   false if out of memory. */
 #ifndef SERVER_BACKUP_REPOSITORY_NAME_BATCH_H
 #define SERVER_BACKUP_REPOSITORY_NAME_BATCH_H
 

@@ -15,10 +15,10 @@ static enum repository_err failed(const struct repository *r, enum repository_er
 
 static enum repository_err unsuited(struct error *error, const char *why)
 {
-    return FAIL(error, REPOSITORY_E_UNSUITED, "this place cannot hold a backup: %s", why);
+    return FAIL(error, REPOSITORY_E_UNSUITED, "this repository is not safe for backups: %s", why);
 }
 
-/* Of two writers of a name, the first has to win. */
+/* Of two writers of the same name, the first must win. */
 static enum repository_err writers_check(struct repository *r, const char *name,
                                          struct error *error)
 {
@@ -27,8 +27,8 @@ static enum repository_err writers_check(struct repository *r, const char *name,
         return failed(r, err, error);
     err = repository_put(r, name, REPOSITORY_IF_ABSENT, slice_of_text("second"));
     if (err == REPOSITORY_OK)
-        return unsuited(error, "it replaces files that must not be replaced (it ignores "
-                               "If-None-Match); use another server, or a newer version of it");
+        return unsuited(error, "it ignores conditional writes (If-None-Match) and overwrites "
+                               "existing files; use another server, or upgrade it");
     return err == REPOSITORY_E_EXISTS ? REPOSITORY_OK : failed(r, err, error);
 }
 
@@ -42,7 +42,7 @@ static enum repository_err content_check(struct repository *r, const char *name,
         return failed(r, err, error);
     return got.total == 5 && slice_equal(slice_of(bytes, got.size), slice_of_text("irst"))
                ? REPOSITORY_OK
-               : unsuited(error, "it does not return what was put");
+               : unsuited(error, "it does not return the data that was written");
 }
 
 static bool on_entry(void *owner, const struct repository_entry *entry)
@@ -58,7 +58,7 @@ static enum repository_err list_check(struct repository *r, const char *name, st
     enum repository_err err = repository_list(r, name, "", on_entry, &count);
     if (err != REPOSITORY_OK)
         return failed(r, err, error);
-    return count == 1 ? REPOSITORY_OK : unsuited(error, "a new file is not in its list");
+    return count == 1 ? REPOSITORY_OK : unsuited(error, "a new file is missing from its listing");
 }
 
 enum repository_err probe_run(struct repository *r, struct error *error)
@@ -66,13 +66,13 @@ enum repository_err probe_run(struct repository *r, struct error *error)
     char name[64];
     uint64_t random;
     if (getrandom(&random, sizeof random, 0) != sizeof random)
-        return unsuited(error, "this machine has no random numbers");
+        return unsuited(error, "cannot generate a random name");
     snprintf(name, sizeof name, "probe/%016" PRIx64, random);
     enum repository_err err = writers_check(r, name, error);
     if (err == REPOSITORY_OK)
         err = content_check(r, name, error);
     if (err == REPOSITORY_OK)
         err = list_check(r, name, error);
-    IGNORE(repository_remove(r, name), "whoever writes backups need not be allowed to remove them");
+    IGNORE(repository_remove(r, name), "a backup writer need not have permission to delete");
     return err;
 }

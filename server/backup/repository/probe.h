@@ -1,8 +1,11 @@
-/* probe.h: finds out whether a repository keeps what it promises, before a backup depends on it.
+/* probe.h: checks that a repository provides the required guarantees, before a backup depends on
+ * it.
  *
- * Some servers accept a condition and ignore it. Then two members would replace each other's files,
- * and nobody would see it before the restore. Thread: that of the repository's handle; blocks.
- * Errors: an enum, and one line in `error`. */
+ * Some servers accept a conditional write but ignore the condition. Two members would then
+ * overwrite each other's files, which would go unnoticed until a restore.
+ *
+ * Thread:   that of the repository handle; blocking.
+ * Errors:   an enum, with a message in `error`. */
 #ifndef SERVER_BACKUP_REPOSITORY_PROBE_H
 #define SERVER_BACKUP_REPOSITORY_PROBE_H
 
@@ -10,7 +13,8 @@
 #include "base/error.h"
 #include "server/backup/repository/repository.h"
 
-/* Puts a small object, reads, lists and removes it. It may stay when removing is not allowed. */
+/* Writes, reads, lists and removes a small object. The object remains if removal is not
+ * permitted. */
 enum repository_err probe_run(struct repository *repository, struct error *error) MUST_USE;
 
 #endif

@@ -14,7 +14,7 @@ static const struct repository_kind *const kinds[] = {
     &repository_exec_kind,
 };
 
-enum { FIRST_GET_BYTES = 1 << 20 }; /* a segment of the log is rarely larger */
+enum { FIRST_GET_BYTES = 1 << 20 }; /* a log segment is rarely larger */
 
 const char *repository_strerror(enum repository_err err)
 {
@@ -35,7 +35,7 @@ void repository_text_sanitize(char *text)
             *at = '?';
 }
 
-/* ---- for the kinds ---- */
+/* ---- helpers for back ends ---- */
 
 enum repository_err repository_fail(struct repository *repository, enum repository_err err,
                                     const char *format, ...)
@@ -51,8 +51,8 @@ enum repository_err repository_fail(struct repository *repository, enum reposito
 enum repository_err repository_fail_long_list(struct repository *repository, const char *prefix)
 {
     return repository_fail(repository, REPOSITORY_E_TOO_LARGE,
-                           "cannot list \"%.200s\": more than %d objects; remove foreign files "
-                           "and the oldest segments from there",
+                           "cannot list \"%.200s\": more than %d objects; remove foreign files and "
+                           "the oldest segments",
                            prefix, REPOSITORY_LIST_OBJECTS_MAX);
 }
 
@@ -70,11 +70,11 @@ static bool is_name_byte(char c)
            (c != '\0' && strchr("-_.+=", c) != NULL);
 }
 
-/* A prefix may end anywhere in a name. Neither begins with '-', which a command would take for an
- * option. */
+/* A prefix may end anywhere in a name. Neither may start with '-', which a command would parse as
+ * an option. */
 static bool is_prefix(const char *text)
 {
-    bool begins = true; /* a segment */
+    bool begins = true; /* at the start of a path component */
     for (const char *at = text; *at != '\0'; at++) {
         if (*at == '/' ? begins : !is_name_byte(*at) || (begins && *at == '.'))
             return false;
@@ -93,7 +93,7 @@ bool repository_name_is_valid(const char *name)
 
 static enum repository_err unknown_kind(const char *url, struct error *error)
 {
-    error_set(error, "\"%.200s\" is no URL of a repository; write", url);
+    error_set(error, "invalid repository URL \"%.200s\"; expected", url);
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++)
         error_append(error, "%s %s", i == 0 ? "" : " or", kinds[i]->form);
     return REPOSITORY_E_URL;
@@ -149,8 +149,8 @@ static enum repository_err check(struct repository *repository, const char *name
     if (err != REPOSITORY_OK)
         return err;
     if (!repository_name_is_valid(name))
-        return repository_fail(repository, REPOSITORY_E_NAME,
-                               "\"%.200s\" cannot be the name of an object", name);
+        return repository_fail(repository, REPOSITORY_E_NAME, "invalid object name \"%.200s\"",
+                               name);
     return REPOSITORY_OK;
 }
 
@@ -228,7 +228,7 @@ enum repository_err repository_get(struct repository *repository, const char *na
     return REPOSITORY_OK;
 }
 
-/* Reads what is missing behind the first got.size bytes. */
+/* Reads the rest of the object, after the first got->size bytes. */
 static enum repository_err get_rest(struct repository *repository, const char *name,
                                     uint8_t **bytes, struct repository_got *got)
 {
@@ -243,7 +243,7 @@ static enum repository_err get_rest(struct repository *repository, const char *n
         return err;
     if (rest.total != got->total)
         return repository_fail(repository, REPOSITORY_E_IO,
-                               "%s was replaced while it was read; read it again", name);
+                               "%s was replaced while it was being read; try again", name);
     got->size += rest.size;
     return REPOSITORY_OK;
 }
@@ -286,7 +286,7 @@ static bool on_lookup_name(void *owner, const struct repository_entry *entry)
     return false;
 }
 
-/* Tells a lasting obstruction from a failure of the repository. Listings show only objects. */
+/* Distinguishes a permanent obstruction from a repository failure. Listings show only objects. */
 static enum repository_err unreadable_classify(struct repository *repository, const char *name,
                                                enum repository_err read_err)
 {
@@ -319,7 +319,8 @@ enum repository_err repository_create(struct repository *repository, const char 
     free(found);
     return is_same ? REPOSITORY_OK
                    : repository_fail(repository, REPOSITORY_E_EXISTS,
-                                     "cannot create %s: it exists with other content", name);
+                                     "cannot create %s: it already exists with different content",
+                                     name);
 }
 
 /* ---- list and remove ---- */
@@ -360,7 +361,7 @@ enum repository_err repository_list(struct repository *repository, const char *p
         return err;
     if (!is_prefix(prefix) || !is_prefix(after))
         return repository_fail(repository, REPOSITORY_E_NAME,
-                               "no name of an object begins with \"%.200s\"",
+                               "invalid object name prefix \"%.200s\"",
                                is_prefix(prefix) ? after : prefix);
     struct checked_list list = { .prefix = prefix, .after = after, .visit = visit, .owner = owner };
     err = repository->kind->list(repository, prefix, after, on_unchecked_entry, &list);
@@ -374,14 +375,14 @@ enum repository_err repository_list(struct repository *repository, const char *p
     return err;
 }
 
-/* Derives folders from the names of their objects. */
+/* Derives directories from the names of their objects. */
 struct folder_list {
     size_t prefix_bytes;
-    size_t objects_max; /* of one folder, before a new listing skips the rest; 0: no limit */
+    size_t objects_max; /* per directory, before a new listing skips the rest; 0: no limit */
     repository_visit_fn *visit;
     void *owner;
-    char folder[REPOSITORY_NAME_BYTES_MAX]; /* the one that was visited last */
-    size_t objects;                         /* in that folder */
+    char folder[REPOSITORY_NAME_BYTES_MAX]; /* the last one visited */
+    size_t objects;                         /* in that directory */
     bool skips;
 };
 
@@ -421,7 +422,7 @@ enum repository_err repository_list_folders(struct repository *repository, const
         char from[REPOSITORY_NAME_BYTES_MAX];
         memcpy(from, list.folder, sizeof from);
         if (from[0] != '\0')
-            from[strlen(from) - 1] = '0'; /* follows '/', and so all names in the folder */
+            from[strlen(from) - 1] = '0'; /* follows '/', so it sorts after the whole directory */
         list.skips = false;
         err = repository_list(repository, prefix, from, on_folder_object, &list);
         if (err != REPOSITORY_OK || !list.skips)

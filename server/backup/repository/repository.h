@@ -1,19 +1,19 @@
-/* repository.h: objects by name, in a place outside the cluster.
+/* repository.h: an object store outside the cluster.
  *
- * A URL names the place; repository.c lists the kinds:
- *   file:///srv/backup   a folder of a local or network file system
- *   s3://bucket/prefix   objects of S3, or of a server that speaks its protocol
- *   exec:COMMAND         anything else: a command keeps and returns them
- * Names are like relative paths: "cluster/line/log/0001.seg". An object appears as a whole or not
- * at all, and is durable when the call that put it returns REPOSITORY_OK.
+ * A URL selects the back end; repository.c lists the kinds:
+ *   file:///srv/backup   a directory on a local or network file system
+ *   s3://bucket/prefix   a bucket on S3 or an S3-compatible server
+ *   exec:COMMAND         anything else, through an external command
+ * Names look like relative paths: "cluster/timeline/log/0001.seg". An object appears atomically,
+ * and is durable once the call that stores it returns REPOSITORY_OK.
  *
  * Owner:    the caller of repository_open.
- * Lifetime: open .. close; every put has ended before the close.
- * Thread:   one at a time per handle; several handles of one place may be in use at once. Every
- * call blocks, so the event loop uses them in jobs only. repository_cancel is for any thread.
- * Bounds:   memory is that of the caller's buffers, a few MiB for a put, and at most 33 MiB for
- *           a list, whatever the repository holds.
- * Errors:   an enum, and repository_error: one line that names the object and says what to do. */
+ * Lifetime: open .. close; all puts must be finished before the close.
+ * Thread:   one at a time per handle; several handles of one repository may be used concurrently.
+ *           Every call blocks, so the loop uses jobs. repository_cancel is safe from any thread.
+ * Bounds:   memory: the caller's buffers, a few MiB per put, and at most 33 MiB per listing,
+ *           whatever the repository holds.
+ * Errors:   an enum; repository_error has a message that names the object and suggests a fix. */
 #ifndef SERVER_BACKUP_REPOSITORY_REPOSITORY_H
 #define SERVER_BACKUP_REPOSITORY_REPOSITORY_H
 
@@ -29,19 +29,19 @@ enum {
 
 #define REPOSITORY_ERRORS(X)                                                                      \
     X(REPOSITORY_OK, "ok")                                                                        \
-    X(REPOSITORY_E_ABSENT, "the repository has no such object")                                   \
-    X(REPOSITORY_E_EXISTS, "the repository has an object of this name already")                   \
+    X(REPOSITORY_E_ABSENT, "no such object in the repository")                                    \
+    X(REPOSITORY_E_EXISTS, "the object already exists")                                           \
     X(REPOSITORY_E_OBSTRUCTED, "the name is occupied by something that is not a readable object") \
-    X(REPOSITORY_E_NAME, "this cannot be the name of an object")                                  \
-    X(REPOSITORY_E_URL, "the URL of the repository is wrong")                                     \
-    X(REPOSITORY_E_DENIED, "the repository denies access")                                        \
-    X(REPOSITORY_E_LOCKED, "the repository still has to keep the object")                         \
+    X(REPOSITORY_E_NAME, "invalid object name")                                                   \
+    X(REPOSITORY_E_URL, "invalid repository URL")                                                 \
+    X(REPOSITORY_E_DENIED, "access to the repository was denied")                                 \
+    X(REPOSITORY_E_LOCKED, "the object is protected by a retention lock")                         \
     X(REPOSITORY_E_FULL, "the repository is full")                                                \
-    X(REPOSITORY_E_UNAVAILABLE, "the repository cannot be reached; the call may be repeated")     \
-    X(REPOSITORY_E_UNSUITED, "the repository cannot keep an existing object from being replaced") \
+    X(REPOSITORY_E_UNAVAILABLE, "the repository is temporarily unavailable")                      \
+    X(REPOSITORY_E_UNSUITED, "the repository does not support conditional writes")                \
     X(REPOSITORY_E_IO, "the repository failed")                                                   \
     X(REPOSITORY_E_TOO_LARGE, "the object is larger than expected")                               \
-    X(REPOSITORY_E_CANCELLED, "the call was cancelled")                                           \
+    X(REPOSITORY_E_CANCELLED, "the operation was cancelled")                                      \
     X(REPOSITORY_E_NOMEM, "out of memory")
 
 #define REPOSITORY_ENUM_ENTRY(name, text) name,
@@ -55,37 +55,38 @@ void repository_text_sanitize(char *text);
 
 struct repository;
 
-/* Makes nothing: a folder that does not exist may be a disk that is not mounted. `error` is
- * written only after an error. */
+/* Never creates the repository, since a missing directory may be an unmounted disk. `error` is
+ * written only on failure. */
 enum repository_err repository_open(struct repository **ret_repository, const char *url,
                                     struct error *error) MUST_USE;
 
-void repository_close(struct repository *repository); /* NULL is fine */
+void repository_close(struct repository *repository); /* accepts NULL */
 
-/* The keys with which objects are sealed. The repository only remembers them, for whoever packs and
- * unpacks what it holds. Borrowed; NULL at first. */
+/* The keys that seal objects. The repository only stores the pointer, for the code that packs and
+ * unpacks its objects. Borrowed; initially NULL. */
 struct backup_keys;
 void repository_keys_set(struct repository *repository, const struct backup_keys *keys);
 const struct backup_keys *repository_keys(const struct repository *repository);
 
-/* What the last failed call met, in printable ASCII. Valid until the next call. */
+/* Returns the message of the last failed call, in printable ASCII. Valid until the next call. */
 const char *repository_error(const struct repository *repository);
 
-/* The running call and all later ones end soon with REPOSITORY_E_CANCELLED; closing still works. */
+/* Makes the running call and all later ones fail with REPOSITORY_E_CANCELLED. Closing still
+ * works. */
 void repository_cancel(struct repository *repository);
 
-/* ---- putting ---- */
+/* ---- writing ---- */
 
 enum repository_mode {
-    REPOSITORY_IF_ABSENT, /* of several writers one succeeds, the others get REPOSITORY_E_EXISTS */
+    REPOSITORY_IF_ABSENT, /* only one writer succeeds; the others get REPOSITORY_E_EXISTS */
     REPOSITORY_REPLACE,
 };
 
 enum repository_err repository_put(struct repository *repository, const char *name,
                                    enum repository_mode mode, struct slice bytes) MUST_USE;
 
-/* Stores a new object; every object of the archive is written with this function. "Already exists"
- * is never success on a guess, so whatever has the name is read back:
+/* Stores a new object; every archive object is written with this function. If the name exists, its
+ * content is read back rather than assumed to be ours:
  *   REPOSITORY_OK            the name holds exactly these bytes, from this call or an earlier one
  *   REPOSITORY_E_EXISTS      it holds another object, which counts only if the caller verifies it
  *   REPOSITORY_E_OBSTRUCTED  it is occupied by a directory, a link or an unreadable file
@@ -95,7 +96,7 @@ enum repository_err repository_create(struct repository *repository, const char 
                                       struct slice bytes) MUST_USE;
 
 /* For objects that do not fit in memory: begin, any number of writes, then commit or abort, both of
- * which free the put. After a failed write only abort may follow. Several puts may be open. */
+ * which free the put. After a failed write, only abort is allowed. Several puts may be open. */
 struct repository_put;
 
 enum repository_err repository_put_begin(struct repository *repository, const char *name,
@@ -103,21 +104,22 @@ enum repository_err repository_put_begin(struct repository *repository, const ch
     MUST_USE;
 enum repository_err repository_put_write(struct repository_put *put, struct slice bytes) MUST_USE;
 enum repository_err repository_put_commit(struct repository_put *put) MUST_USE;
-void repository_put_abort(struct repository_put *put); /* NULL is fine */
+void repository_put_abort(struct repository_put *put); /* accepts NULL */
 
-/* ---- getting ---- */
+/* ---- reading ---- */
 
 struct repository_got {
-    size_t size;    /* read; less than asked for only where the object ends */
-    uint64_t total; /* bytes of the whole object */
+    size_t size;    /* bytes read; less than requested only at the end of the object */
+    uint64_t total; /* size of the whole object */
 };
 
-/* Reads up to `size` bytes from `offset` on. An offset behind the end reads nothing. */
+/* Reads up to `size` bytes at `offset`. An offset past the end reads nothing. */
 enum repository_err repository_get(struct repository *repository, const char *name, uint64_t offset,
                                    uint8_t *to, size_t size, struct repository_got *ret_got)
     MUST_USE;
 
-/* Reads a whole object; the caller frees *ret_bytes. REPOSITORY_E_TOO_LARGE past size_max. */
+/* Reads a whole object; the caller frees *ret_bytes. Returns REPOSITORY_E_TOO_LARGE if it exceeds
+ * size_max. */
 enum repository_err repository_get_whole(struct repository *repository, const char *name,
                                          size_t size_max, uint8_t **ret_bytes, size_t *ret_size)
     MUST_USE;
@@ -129,30 +131,30 @@ struct repository_entry {
     uint64_t bytes;
 };
 
-/* Returns false to end the list. It may use other handles of the repository, but not this one. */
+/* Returns false to stop the listing. It may use other handles of the repository, but not this
+ * one. */
 typedef bool repository_visit_fn(void *owner, const struct repository_entry *entry);
 
-/* Visits the objects whose names begin with `prefix` and come after `after`, in the order of their
- * names' bytes. Both may be "". This holds even for a hostile server: other names and invalid ones
- * are skipped, and a listing fails if it is out of order or exceeds REPOSITORY_LIST_OBJECTS_MAX.
- * Names and sizes are not authenticated. */
+/* Visits, in byte order, the objects whose names start with `prefix` and sort after `after`. Both
+ * may be "". This holds even for a hostile server: other names and invalid ones are skipped, and a
+ * listing fails if it is out of order or exceeds REPOSITORY_LIST_OBJECTS_MAX. Names and sizes are
+ * not authenticated. */
 enum repository_err repository_list(struct repository *repository, const char *prefix,
                                     const char *after, repository_visit_fn *visit, void *owner)
     MUST_USE;
 
-/* Visits the folders directly below `prefix`, which is "" or ends with a slash, in the same order
- * and under the same limit. Their names include the prefix and end with a slash; empty folders may
- * be among them. The cost is at most linear in the number of objects. After an error, the names
- * that were visited are valid but incomplete. `after` is "" or the name of such a folder. */
+/* Visits the directories directly below `prefix`, which is "" or ends with a slash, in the same
+ * order and under the same limit. Their names include the prefix and end with a slash; they may be
+ * empty. The cost is at most linear in the number of objects. After an error, the names that were
+ * visited are valid but incomplete. `after` is "" or the name of such a directory. */
 enum repository_err repository_list_folders(struct repository *repository, const char *prefix,
                                             const char *after, repository_visit_fn *visit,
                                             void *owner) MUST_USE;
 
-/* Removing what is not there succeeds. After a power cut a removed object may be back. */
+/* Succeeds if the object does not exist. A removed object may reappear after a power failure. */
 enum repository_err repository_remove(struct repository *repository, const char *name) MUST_USE;
 
-/* For how many days the place keeps each new object, whoever wants to remove or replace it. 0: for
- * none. */
+/* Gets the number of days for which object lock protects each new object; 0: none. */
 enum repository_err repository_lock_days(struct repository *repository, uint32_t *ret_days)
     MUST_USE;
 

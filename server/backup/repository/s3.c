@@ -1,5 +1,4 @@
-/* A bucket of S3, or of a server that speaks its protocol: where it is, reading, listing, removing.
- */
+/* s3://bucket/prefix: a repository on S3 or a compatible server. Writes are in s3_put.c. */
 #include "server/backup/repository/s3.h"
 
 #include <inttypes.h>
@@ -15,7 +14,7 @@ enum {
     /* Pages may be short or empty, so the limit on objects alone would not end a listing. */
     LIST_PAGES_MAX = REPOSITORY_LIST_OBJECTS_MAX / 500,
     LOCK_BYTES = 4096,
-    LOCK_DAYS_MAX = 400, /* nobody can undo it, and the storage has to be paid */
+    LOCK_DAYS_MAX = 400, /* a lock cannot be undone, and storage costs money */
 };
 
 /* ---- errors ---- */
@@ -64,11 +63,10 @@ struct place {
 
 static enum repository_err wrong(struct error *error, const char *what, const char *word)
 {
-    return FAIL(
-        error, REPOSITORY_E_URL,
-        "%s \"%.200s\" in the URL; write s3://bucket/prefix?endpoint=https://host:port, and "
-        "also region=, credentials=FILE, lock=DAYS where they are needed",
-        what, word);
+    return FAIL(error, REPOSITORY_E_URL,
+                "%s \"%.200s\" in the URL; expected s3://bucket/prefix?endpoint=https://host:port, "
+                "optionally with region=, credentials=FILE or lock=DAYS",
+                what, word);
 }
 
 static bool option_take(struct place *place, char *option)
@@ -93,7 +91,7 @@ static bool option_take(struct place *place, char *option)
     return false;
 }
 
-/* False: it is no number of days. */
+/* Returns false unless the text is a number from 1 to LOCK_DAYS_MAX. */
 static bool days_read(const char *text, uint32_t *ret_days)
 {
     char *end;
@@ -116,7 +114,7 @@ static enum repository_err place_parse(struct place *place, const char *text, st
                              .endpoint = "",
                              .region = region != NULL && region[0] != '\0' ? region : "us-east-1" };
     if (strlen(text) >= sizeof place->text)
-        return wrong(error, "there is too much", text);
+        return wrong(error, "overlong text", text);
     memcpy(place->text, text, strlen(text) + 1);
     char *rest = place->text;
     char *location = strsep(&rest, "?");
@@ -127,10 +125,10 @@ static enum repository_err place_parse(struct place *place, const char *text, st
     if (location != NULL)
         place->prefix = location;
     if (!bucket_is_valid(place->bucket))
-        return wrong(error, "no name of a bucket:", place->bucket);
+        return wrong(error, "invalid bucket name", place->bucket);
     if (place->endpoint[0] != '\0' && strncmp(place->endpoint, "http://", 7) != 0 &&
         strncmp(place->endpoint, "https://", 8) != 0)
-        return wrong(error, "no http:// or https:// in the endpoint", place->endpoint);
+        return wrong(error, "missing http:// or https:// in endpoint", place->endpoint);
     return REPOSITORY_OK;
 }
 
@@ -174,9 +172,9 @@ static enum repository_err s3_open(struct repository **ret_repository, const cha
                                         .credentials_file = place.credentials,
                                         .is_cancelled = &r->base.is_cancelled };
     if (!prefix_set(r, place.prefix))
-        err = wrong(error, "no prefix for names:", place.prefix);
+        err = wrong(error, "invalid prefix", place.prefix);
     else if (place.lock != NULL && !days_read(place.lock, &r->lock_days))
-        err = wrong(error, "no number of days from 1 to 400:", place.lock);
+        err = wrong(error, "invalid lock duration (1 to 400 days)", place.lock);
     else
         err = judge(s3_client_open(&r->client, &options, error));
     if (err == REPOSITORY_OK)
@@ -186,7 +184,7 @@ static enum repository_err s3_open(struct repository **ret_repository, const cha
     return err;
 }
 
-/* ---- calls ---- */
+/* ---- keys ---- */
 
 struct s3_key s3_key_of(const struct s3_repository *r, const char *name)
 {
@@ -200,7 +198,7 @@ _Static_assert(2 * (int)REPOSITORY_NAME_BYTES_MAX <= (int)S3_KEY_BYTES_MAX, "");
 
 /* ---- get ---- */
 
-/* "bytes 0-9/200": the number behind the slash. */
+/* Parses the total size from a Content-Range such as "bytes 0-9/200". */
 static bool total_read(const char *range, uint64_t *ret_total)
 {
     const char *slash = range != NULL ? strchr(range, '/') : NULL;
@@ -234,15 +232,15 @@ static enum repository_err s3_get(struct repository *repository, const char *nam
         .method = "GET", .key = key.text, .range = range, .to = to, .room = size
     };
     enum s3_err err = s3_call(r->client, &call, &answer);
-    if (answer.status == 416) /* the object ends before */
+    if (answer.status == 416) /* the offset is past the end */
         return size_get(r, name, key.text, ret_got);
     if (err != S3_OK)
         return s3_fail(r, err, "read", name);
-    uint64_t total = answer.size; /* of a whole object */
+    uint64_t total = answer.size; /* correct if the whole object was returned */
     if (answer.status == 206 ? !total_read(s3_header(r->client, "content-range"), &total)
                              : offset > 0)
         return repository_fail(repository, REPOSITORY_E_UNSUITED,
-                               "the server cannot read a part of an object");
+                               "the server does not support range requests");
     *ret_got = (struct repository_got){ .size = answer.size, .total = total };
     return REPOSITORY_OK;
 }
@@ -250,9 +248,9 @@ static enum repository_err s3_get(struct repository *repository, const char *nam
 /* ---- list ---- */
 
 struct page {
-    char next[S3_QUERY_BYTES_MAX / 2]; /* where the next page begins */
+    char next[S3_QUERY_BYTES_MAX / 2]; /* the continuation token */
     bool is_last;
-    bool is_over; /* the visitor wants no more */
+    bool is_over; /* the visitor stopped the listing */
 };
 
 /* Skips keys outside the repository. */
@@ -273,13 +271,13 @@ static void page_read(const struct s3_repository *r, struct slice xml, struct pa
     struct xml_element element;
     while (!page->is_over && xml_next(&xml, &element)) {
         if (xml_is(&element, "Key") && !xml_text(&element, key, sizeof key))
-            key[0] = '\0'; /* no name of ours is so long */
+            key[0] = '\0'; /* too long to be one of ours */
         if (xml_is(&element, "Size"))
-            IGNORE(xml_text(&element, number, sizeof number), "no size is so long");
+            IGNORE(xml_text(&element, number, sizeof number), "a valid size always fits");
         if (xml_is(&element, "Contents"))
             page->is_over = !entry_visit(r, key, strtoull(number, NULL, 10), visit, owner);
         if (xml_is(&element, "IsTruncated"))
-            IGNORE(xml_text(&element, is_cut, sizeof is_cut), "it is true or false");
+            IGNORE(xml_text(&element, is_cut, sizeof is_cut), "\"true\" and \"false\" always fit");
         if (xml_is(&element, "NextContinuationToken") &&
             !xml_text(&element, page->next, sizeof page->next))
             page->next[0] = '\0';
@@ -320,7 +318,7 @@ static enum repository_err s3_list(struct repository *repository, const char *pr
     size_t size = 0;
     uint8_t *xml = malloc(LIST_BYTES);
     if (xml == NULL)
-        return repository_fail(repository, REPOSITORY_E_NOMEM, "out of memory for a list");
+        return repository_fail(repository, REPOSITORY_E_NOMEM, "out of memory for a listing");
     enum repository_err err = REPOSITORY_OK;
     for (size_t pages = 0; err == REPOSITORY_OK && !page.is_last && !page.is_over; pages++) {
         err = pages < LIST_PAGES_MAX ? page_get(r, prefix, after, &page, xml, &size)
@@ -329,8 +327,9 @@ static enum repository_err s3_list(struct repository *repository, const char *pr
         if (err == REPOSITORY_OK)
             page_read(r, slice_of(xml, size), &page, visit, owner);
         if (err == REPOSITORY_OK && !page.is_last && !page.is_over && page.next[0] == '\0')
-            err = repository_fail(repository, REPOSITORY_E_IO,
-                                  "the server does not say where its list goes on");
+            err =
+                repository_fail(repository, REPOSITORY_E_IO,
+                                "the server sent a truncated listing without a continuation token");
     }
     free(xml);
     return err;
@@ -360,9 +359,10 @@ static enum repository_err s3_remove(struct repository *repository, const char *
                : failed;
 }
 
-/* ---- locks ---- */
+/* ---- object lock ---- */
 
-/* <DefaultRetention><Mode>…</Mode><Days>14</Days></DefaultRetention>, or Years. */
+/* Parses <DefaultRetention><Mode>…</Mode><Days>14</Days></DefaultRetention>, or the same with
+ * Years. */
 static uint32_t lock_read(struct slice xml)
 {
     char number[16] = "";
@@ -390,10 +390,10 @@ static enum repository_err s3_lock_days(struct repository *repository, uint32_t 
     if (r->lock_days > 0)
         return REPOSITORY_OK;
     enum s3_err err = s3_call(r->client, &call, &answer);
-    if (err == S3_E_ABSENT || err == S3_E_UNSUITED) /* the bucket or the server has no locks */
+    if (err == S3_E_ABSENT || err == S3_E_UNSUITED) /* no object lock on this bucket or server */
         return REPOSITORY_OK;
     if (err != S3_OK)
-        return s3_fail(r, err, "read", "the lock of the bucket");
+        return s3_fail(r, err, "read", "the bucket's object lock configuration");
     *ret_days = lock_read(slice_of(xml, answer.size));
     return REPOSITORY_OK;
 }

@@ -1,4 +1,4 @@
-/* s3.h: what the two halves of a bucket's repository share. */
+/* s3.h: declarations shared by s3.c and s3_put.c. */
 #ifndef SERVER_BACKUP_REPOSITORY_S3_H
 #define SERVER_BACKUP_REPOSITORY_S3_H
 
@@ -9,7 +9,7 @@ struct s3_repository {
     struct repository base;
     struct s3_client *client;
     char prefix[REPOSITORY_NAME_BYTES_MAX]; /* "" or ends with a slash */
-    uint32_t lock_days;                     /* of new objects; 0: as the bucket has it */
+    uint32_t lock_days;                     /* for new objects; 0: the bucket's default */
 };
 
 struct s3_key {
@@ -22,7 +22,7 @@ struct s3_key s3_key_of(const struct s3_repository *r, const char *name);
 enum repository_err s3_fail(struct s3_repository *r, enum s3_err err, const char *verb,
                             const char *name);
 
-/* Whether there is such an object, and nobody can remove or replace it yet. */
+/* Whether the object exists and is still protected by object lock. */
 bool s3_object_is_locked(struct s3_repository *r, const struct s3_key *key);
 
 /* ---- s3_put.c ---- */

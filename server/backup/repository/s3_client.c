@@ -17,8 +17,8 @@
 
 enum {
     TRIES = 5,
-    TRIES_MS_MAX = 20000, /* later than that no other try begins */
-    FIRST_PAUSE_MS = 100, /* then twice as long each time */
+    TRIES_MS_MAX = 20000, /* no attempt starts later than this */
+    FIRST_PAUSE_MS = 100, /* doubles with each retry */
     HOST_BYTES_MAX = 512,
     MD5_BYTES = 16,
     DATE_BYTES = 24,
@@ -31,18 +31,18 @@ struct s3_client {
     struct exchange *exchange;
     const atomic_bool *is_cancelled;
     bool is_secure;
-    char host[HOST_BYTES_MAX];   /* with the port, as in the header Host */
-    char folder[HOST_BYTES_MAX]; /* "/bucket", or "" when the host's name has the bucket */
+    char host[HOST_BYTES_MAX];   /* with the port, as in the Host header */
+    char folder[HOST_BYTES_MAX]; /* "/bucket", or "" if the host name includes the bucket */
     char region[64];
-    char *credentials_file; /* NULL: none is named */
+    char *credentials_file; /* NULL: not configured */
     struct credentials credentials;
     struct error error;
 };
 
 /* ---- open and close ---- */
 
-/* With AWS, the bucket is part of the host's name. Elsewhere that needs names in the DNS that few
- * have. */
+/* Uses virtual-hosted addressing for AWS, and path-style addressing for other servers, which rarely
+ * have the necessary DNS records. */
 static bool place_set(struct s3_client *c, const struct s3_options *options)
 {
     const char *endpoint = options->endpoint;
@@ -69,7 +69,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
     if (c == NULL)
         return S3_E_NOMEM;
     if (curl_library() == NULL) {
-        error_set(error, "S3 needs libcurl: install the package libcurl4");
+        error_set(error, "S3 requires libcurl: install the libcurl4 package");
         free(c);
         return S3_E_UNSUITED;
     }
@@ -82,7 +82,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
         return S3_E_NOMEM;
     }
     if (!place_set(c, options)) {
-        error_set(error, "the names of endpoint, bucket and region are too long");
+        error_set(error, "the endpoint, bucket or region name is too long");
         s3_client_close(c);
         return S3_E_REFUSED;
     }
@@ -102,7 +102,8 @@ void s3_client_close(struct s3_client *c)
 
 /* ---- encoding ---- */
 
-/* Appends the text, with all but letters, digits, `-._~` and those in `also` as %XX. */
+/* Appends the text, percent-encoding all but letters, digits, `-._~` and the characters in
+ * `also`. */
 static bool encoded_add(struct buffer *out, const char *text, const char *also)
 {
     for (; *text != '\0'; text++) {
@@ -136,7 +137,7 @@ struct signed_request {
     size_t header_count;
 };
 
-/* In the order of the names. */
+/* Headers must be added in alphabetical order. */
 PRINTF_FORMAT(2, 3) static void header_add(struct signed_request *r, const char *format, ...)
 {
     ASSERT(r->header_count < SIGV4_HEADERS_MAX);
@@ -149,7 +150,7 @@ PRINTF_FORMAT(2, 3) static void header_add(struct signed_request *r, const char 
     r->headers[r->header_count++] = text;
 }
 
-/* Buckets with object lock ask for it. Where MD5 is forbidden, it is left out. */
+/* Buckets with object lock require Content-MD5. It is omitted where MD5 is disabled. */
 static void md5_add(struct signed_request *r, struct slice body)
 {
     uint8_t hash[MD5_BYTES];
@@ -160,15 +161,15 @@ static void md5_add(struct signed_request *r, struct slice body)
     header_add(r, "content-md5:%s", text);
 }
 
-/* So many days from now, as locks name it: "2026-12-21T04:01:02Z". Such texts sort by time. */
+/* Formats the time `days` from now for object lock: "2026-12-21T04:01:02Z". These sort by time. */
 static void date_make(char ret_date[DATE_BYTES], uint32_t days)
 {
     struct timespec now = { 0 };
     struct tm utc = { 0 };
-    IGNORE(clock_gettime(CLOCK_REALTIME, &now) != 0, "it always works");
+    IGNORE(clock_gettime(CLOCK_REALTIME, &now) != 0, "it cannot fail");
     time_t then = now.tv_sec + (time_t)days * 24 * 60 * 60;
     IGNORE(gmtime_r(&then, &utc) == NULL, "the year has four digits");
-    IGNORE(strftime(ret_date, DATE_BYTES, "%Y-%m-%dT%H:%M:%SZ", &utc) == 0, "so it fits");
+    IGNORE(strftime(ret_date, DATE_BYTES, "%Y-%m-%dT%H:%M:%SZ", &utc) == 0, "the date always fits");
 }
 
 static void headers_make(struct signed_request *r, const struct s3_client *c,
@@ -237,9 +238,9 @@ static bool request_sign(struct signed_request *r, const struct s3_client *c,
     return size < (int)sizeof r->url;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-/* What S3 says about an error: a code and a sentence. */
+/* The body of an S3 error response. */
 struct complaint {
     char code[64];
     char message[256];
@@ -251,9 +252,11 @@ static struct complaint complaint_read(struct slice xml)
     struct xml_element element;
     while (xml_next(&xml, &element)) {
         if (xml_is(&element, "Code"))
-            IGNORE(xml_text(&element, complaint.code, sizeof complaint.code), "cut is fine");
+            IGNORE(xml_text(&element, complaint.code, sizeof complaint.code),
+                   "truncation is harmless");
         if (xml_is(&element, "Message"))
-            IGNORE(xml_text(&element, complaint.message, sizeof complaint.message), "cut is fine");
+            IGNORE(xml_text(&element, complaint.message, sizeof complaint.message),
+                   "truncation is harmless");
     }
     return complaint;
 }
@@ -310,12 +313,12 @@ static enum s3_err answer_judge(struct s3_client *c, const struct exchange_answe
         return FAIL(&c->error, S3_E_REFUSED,
                     "the bucket is in another region: add region=%.64s to the URL", region);
     if (strcmp(complaint.code, "NoSuchBucket") == 0)
-        return FAIL(&c->error, S3_E_REFUSED, "there is no such bucket; make it first");
+        return FAIL(&c->error, S3_E_REFUSED, "no such bucket; create it first");
     if (strcmp(complaint.code, "RequestTimeTooSkewed") == 0)
-        return FAIL(&c->error, err, "the clock of this machine is wrong by more than 15 minutes");
+        return FAIL(&c->error, err, "this machine's clock is off by more than 15 minutes");
     if (complaint.code[0] == '\0')
-        return FAIL(&c->error, err, "%s answers with status %ld", c->host, answer->status);
-    return FAIL(&c->error, err, "%s answers %s: %s", c->host, complaint.code, complaint.message);
+        return FAIL(&c->error, err, "%s returned HTTP status %ld", c->host, answer->status);
+    return FAIL(&c->error, err, "%s returned %s: %s", c->host, complaint.code, complaint.message);
 }
 
 static enum s3_err exchange_judge(struct s3_client *c, enum exchange_err err)
@@ -326,23 +329,23 @@ static enum s3_err exchange_judge(struct s3_client *c, enum exchange_err err)
         return S3_OK;
     case EXCHANGE_E_UNSENT:
     case EXCHANGE_E_UNCERTAIN:
-        return FAIL(&c->error, S3_E_UNAVAILABLE, "%s does not answer: %s", c->host, detail);
+        return FAIL(&c->error, S3_E_UNAVAILABLE, "no response from %s: %s", c->host, detail);
     case EXCHANGE_E_TRUST:
         return FAIL(&c->error, S3_E_REFUSED,
-                    "the certificate of %s is not trusted (%s); AWS_CA_BUNDLE may name the file "
-                    "with its authority",
+                    "the certificate of %s is not trusted (%s); set AWS_CA_BUNDLE to the file with "
+                    "its CA certificate",
                     c->host, detail);
     case EXCHANGE_E_TOO_LARGE:
-        return FAIL(&c->error, S3_E_TOO_LARGE, "%s answers with more than was asked for", c->host);
+        return FAIL(&c->error, S3_E_TOO_LARGE, "%s returned more data than was requested", c->host);
     case EXCHANGE_E_CANCELLED:
-        return FAIL(&c->error, S3_E_CANCELLED, "the call was cancelled");
+        return FAIL(&c->error, S3_E_CANCELLED, "the operation was cancelled");
     case EXCHANGE_E_NOMEM:
         break;
     }
     return FAIL(&c->error, S3_E_NOMEM, "out of memory");
 }
 
-/* ---- calls ---- */
+/* ---- requests ---- */
 
 static bool credentials_get(const struct s3_client *c, struct credentials *ret_credentials,
                             struct error *error)
@@ -381,13 +384,13 @@ static enum s3_err try_once(struct s3_client *c, const struct s3_call *call,
     return answer_judge(c, &got);
 }
 
-/* In slices, because the call may be cancelled meanwhile. Members that were refused together do not
- * come back together. */
+/* Backs off with jitter, so that members do not retry in lockstep. Sleeps in short steps, to notice
+ * cancellation. */
 static void pause_before(int try, const atomic_bool *is_cancelled)
 {
     enum { SLICE_MS = 20 };
     uint8_t random = 0;
-    IGNORE(getrandom(&random, sizeof random, GRND_NONBLOCK), "then it is the shortest pause");
+    IGNORE(getrandom(&random, sizeof random, GRND_NONBLOCK), "the pause then has no jitter");
     int pause_ms = (FIRST_PAUSE_MS << (try - 1)) * (256 + random) / 256;
     const struct timespec slice = { .tv_nsec = SLICE_MS * 1000000L };
     for (int passed_ms = 0; passed_ms < pause_ms && !atomic_load(is_cancelled);
@@ -395,7 +398,7 @@ static void pause_before(int try, const atomic_bool *is_cancelled)
         nanosleep(&slice, NULL);
 }
 
-/* Somebody may have replaced the keys since they were read. */
+/* Reloads the credentials, which may have been rotated. Returns whether they have changed. */
 static bool credentials_are_new(struct s3_client *c)
 {
     struct credentials found;
@@ -412,7 +415,7 @@ static bool credentials_are_new(struct s3_client *c)
 static uint64_t now_ms(void)
 {
     struct timespec now = { 0 };
-    IGNORE(clock_gettime(CLOCK_MONOTONIC, &now) != 0, "it always works");
+    IGNORE(clock_gettime(CLOCK_MONOTONIC, &now) != 0, "it cannot fail");
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 

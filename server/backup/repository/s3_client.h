@@ -1,9 +1,10 @@
-/* s3_client.h: signed calls to one bucket. A call is repeated while the server is away or busy.
+/* s3_client.h: signed requests to one bucket, retried while the server is unreachable or busy.
  *
  * Owner:    the caller.
- * Thread:   one at a time. Calls block: TRIES_MS_MAX, and as long as a last try takes
- * (s3_exchange.h). Bounds:   the caller's buffer. Errors:   an enum, and s3_error: one line for
- * people, without the object's name. */
+ * Thread:   one at a time. A call blocks for up to TRIES_MS_MAX plus the duration of the last
+ *           attempt (s3_exchange.h).
+ * Bounds:   the caller's buffer.
+ * Errors:   an enum; s3_error has a message, which does not include the object's name. */
 #ifndef SERVER_BACKUP_REPOSITORY_S3_CLIENT_H
 #define SERVER_BACKUP_REPOSITORY_S3_CLIENT_H
 
@@ -21,13 +22,13 @@ enum {
 enum s3_err {
     S3_OK,
     S3_E_ABSENT,      /* no such object or upload */
-    S3_E_EXISTS,      /* a condition of the call was not met */
-    S3_E_DENIED,      /* the keys are missing or wrong, or may not do this */
-    S3_E_FULL,        /* a quota is used up */
-    S3_E_UNAVAILABLE, /* no answer, or only that the server is busy */
-    S3_E_UNSUITED,    /* the server does not know this kind of call */
+    S3_E_EXISTS,      /* a precondition failed */
+    S3_E_DENIED,      /* the credentials are missing, wrong or lack permission */
+    S3_E_FULL,        /* a quota is exhausted */
+    S3_E_UNAVAILABLE, /* no response, or the server is busy */
+    S3_E_UNSUITED,    /* the server does not implement this request */
     S3_E_REFUSED,     /* anything else */
-    S3_E_TOO_LARGE,   /* the answer does not fit */
+    S3_E_TOO_LARGE,   /* the response does not fit */
     S3_E_CANCELLED,
     S3_E_NOMEM,
 };
@@ -42,46 +43,45 @@ struct s3_options {
 
 struct s3_client;
 
-/* Copies the texts. */
+/* Copies the strings in `options`. */
 enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_options *options,
                            struct error *error) MUST_USE;
-void s3_client_close(struct s3_client *client); /* NULL is fine */
+void s3_client_close(struct s3_client *client); /* accepts NULL */
 
 struct s3_call {
     const char *method;
     const char *key;    /* of the object; "": the bucket itself */
-    const char *query;  /* as s3_query_add makes it, sorted by name; NULL: none */
+    const char *query;  /* built with s3_query_add, sorted by name; NULL: none */
     const char *range;  /* "bytes=0-9"; NULL: all */
-    const char *mark;   /* kept with the object, for s3_mark; NULL: none */
+    const char *mark;   /* stored as object metadata, for s3_put_id; NULL: none */
     bool if_absent;     /* only if no object has this key */
-    uint32_t lock_days; /* in which nobody can remove the new object; 0: as the bucket has it */
+    uint32_t lock_days; /* object lock for the new object; 0: the bucket's default */
     struct slice body;
-    uint8_t *to; /* for the body of the answer */
+    uint8_t *to; /* receives the response body */
     size_t room;
 };
 
 struct s3_answer {
     int status;
     size_t size;       /* of the body */
-    bool is_uncertain; /* an earlier try may have done what was asked, too */
+    bool is_uncertain; /* an earlier attempt may also have taken effect */
 };
 
 enum s3_err s3_call(struct s3_client *client, const struct s3_call *call,
                     struct s3_answer *ret_answer) MUST_USE;
 
-/* A header of the last answer; NULL: there was none. Valid until the next call. */
+/* Returns a header of the last response, or NULL. Valid until the next call. */
 const char *s3_header(struct s3_client *client, const char *name);
 
-/* The mark with which an object was put, in the answer to a GET or HEAD; NULL: none. */
+/* Returns the object's put ID from the last response to a GET or HEAD, or NULL. */
 const char *s3_mark(struct s3_client *client);
 
-/* Whether the object of the last answer to a HEAD is locked: nobody can remove or replace it yet.
- */
+/* Whether the last response to a HEAD shows that the object is still locked. */
 bool s3_is_locked(struct s3_client *client);
 
 const char *s3_error(const struct s3_client *client);
 
-/* Appends "name=value", encoded, to a query or form. False: it, or an earlier one, did not fit. */
+/* Appends an encoded "name=value" to a query. Returns false if the buffer has overflowed. */
 bool s3_query_add(struct buffer *query, const char *name, const char *value);
 
 #endif

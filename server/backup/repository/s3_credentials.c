@@ -10,7 +10,7 @@ static const char *environment(const char *name)
     return value != NULL && value[0] != '\0' ? value : NULL;
 }
 
-/* ---- a file ---- */
+/* ---- credentials files ---- */
 
 static char *trimmed(char *text)
 {
@@ -30,7 +30,7 @@ static bool value_take(char *to, size_t size, const char *value)
     return true;
 }
 
-/* False: the value is too long. */
+/* Returns false if the value is too long. */
 static bool line_take(struct credentials *c, char *line)
 {
     char *value = strchr(line, '=');
@@ -77,14 +77,13 @@ static bool file_find(struct credentials *c, const char *path, struct error *err
     bool ok = profile_read(c, file, profile);
     fclose(file);
     return ok ||
-           error_set(error,
-                     "%s has no aws_access_key_id and aws_secret_access_key in its section [%s]",
+           error_set(error, "%s lacks aws_access_key_id or aws_secret_access_key in section [%s]",
                      path, profile);
 }
 
-/* ---- all places ---- */
+/* ---- all sources ---- */
 
-/* *ret_is_there stays false when the environment has no keys at all. */
+/* *ret_is_there is false if the environment has no credentials at all. */
 static bool environment_find(struct credentials *c, bool *ret_is_there, struct error *error)
 {
     const char *key_id = environment("AWS_ACCESS_KEY_ID");

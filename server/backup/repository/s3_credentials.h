@@ -1,12 +1,13 @@
-/* s3_credentials.h: finds the keys with which requests to S3 are signed.
+/* s3_credentials.h: finds static credentials for S3. See s3_role.h for IAM roles.
  *
- * The first of these places that has any (s3_role.h has those of AWS's services):
- *   - the file that the options name
+ * The sources, in order of precedence:
+ *   - the file named in the options
  *   - the environment: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN
  *   - AWS_SHARED_CREDENTIALS_FILE, or else ~/.aws/credentials
- * Such a file has a section for each profile, and AWS_PROFILE says which one is used.
+ * A file has one section per profile, and AWS_PROFILE selects one.
  *
- * Thread: any, while nobody changes the environment. Errors: false, and one line in `error`. */
+ * Thread:   any, provided that the environment is not modified.
+ * Errors:   false, with a message in `error`. */
 #ifndef SERVER_BACKUP_REPOSITORY_S3_CREDENTIALS_H
 #define SERVER_BACKUP_REPOSITORY_S3_CREDENTIALS_H
 

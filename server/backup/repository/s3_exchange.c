@@ -12,7 +12,7 @@ struct exchange {
     CURL *handle;
     const atomic_bool *is_cancelled;
     char detail[CURL_ERROR_SIZE];
-    /* During a run. */
+    /* Valid during exchange_run. */
     const struct exchange_request *request;
     size_t header_bytes;
     struct buffer body;
@@ -44,7 +44,7 @@ static size_t on_header(char *data, size_t one, size_t size, void *owner)
     return e->header_bytes <= HEADER_BYTES_MAX ? size : 0;
 }
 
-/* Called at least once a second. Anything but 0 ends the transfer. */
+/* Called at least once a second. A nonzero result aborts the transfer. */
 static int on_progress(void *owner, curl_off_t down_total, curl_off_t down, curl_off_t up_total,
                        curl_off_t up)
 {
@@ -103,10 +103,10 @@ void exchange_close(struct exchange *e)
     free(e);
 }
 
-/* ---- a run ---- */
+/* ---- requests ---- */
 
-/* Takes away what libcurl would add by itself: it is not signed, and waiting for "100 Continue"
- * costs time. NULL: no memory. */
+/* Suppresses the headers that libcurl adds by default: they are not signed, and waiting for "100
+ * Continue" costs time. Returns NULL if out of memory. */
 static struct curl_slist *headers_make(const struct curl_library *curl,
                                        const struct exchange_request *request)
 {
@@ -133,7 +133,7 @@ static bool request_set(struct exchange *e, struct curl_slist *headers)
     bool has_body = strcmp(request->method, "PUT") == 0 || strcmp(request->method, "POST") == 0;
     const struct curl_library *curl = e->curl;
     CURL *handle = e->handle;
-    return curl->easy_setopt(handle, CURLOPT_HTTPGET, 1L) == CURLE_OK && /* forgets the last one */
+    return curl->easy_setopt(handle, CURLOPT_HTTPGET, 1L) == CURLE_OK && /* resets the method */
            curl->easy_setopt(handle, CURLOPT_NOBODY, (long)is_head) == CURLE_OK &&
            (!has_body ||
             (curl->easy_setopt(handle, CURLOPT_POST, 1L) == CURLE_OK &&
@@ -155,7 +155,7 @@ static enum exchange_err judge(const struct exchange *e, CURLcode result)
         return EXCHANGE_E_TOO_LARGE;
     if (atomic_load(e->is_cancelled))
         return EXCHANGE_E_CANCELLED;
-    long request_bytes = 0; /* 0 as long as there was no connection */
+    long request_bytes = 0; /* 0 if no connection was established */
     e->curl->easy_getinfo(e->handle, CURLINFO_REQUEST_SIZE, &request_bytes);
     if (result == CURLE_OUT_OF_MEMORY)
         return EXCHANGE_E_NOMEM;

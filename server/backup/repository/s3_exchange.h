@@ -1,10 +1,9 @@
-/* s3_exchange.h: sends an HTTP request and waits for the answer, over libcurl. Connections are kept
- * for later requests.
+/* s3_exchange.h: a blocking HTTP client on top of libcurl, with connection reuse.
  *
  * Owner:    the caller.
- * Thread:   one at a time. exchange_run blocks: for as long as bytes move, else STALL_S.
- * Bounds:   the caller's buffer, and EXCHANGE_ERROR_BYTES of an answer that says what went wrong.
- * Errors:   an enum, and exchange_detail. An answer of any status is no error here. */
+ * Thread:   one at a time. exchange_run blocks until the transfer ends or stalls for STALL_S.
+ * Bounds:   the caller's buffer, and EXCHANGE_ERROR_BYTES of an error response.
+ * Errors:   an enum, and exchange_detail. No HTTP status counts as an error here. */
 #ifndef SERVER_BACKUP_REPOSITORY_S3_EXCHANGE_H
 #define SERVER_BACKUP_REPOSITORY_S3_EXCHANGE_H
 
@@ -18,8 +17,8 @@ enum { EXCHANGE_ERROR_BYTES = 4096 };
 enum exchange_err {
     EXCHANGE_OK,
     EXCHANGE_E_UNSENT,    /* the server was not reached */
-    EXCHANGE_E_UNCERTAIN, /* no answer: the server may have done what was asked */
-    EXCHANGE_E_TOO_LARGE, /* the answer does not fit in the buffer */
+    EXCHANGE_E_UNCERTAIN, /* no response: the request may have taken effect */
+    EXCHANGE_E_TOO_LARGE, /* the response does not fit in the buffer */
     EXCHANGE_E_CANCELLED,
     EXCHANGE_E_TRUST, /* the server's certificate is not valid */
     EXCHANGE_E_NOMEM,
@@ -29,14 +28,14 @@ struct exchange;
 
 struct exchange_options {
     const atomic_bool *is_cancelled; /* borrowed */
-    const char *ca_file;             /* NULL: the system's certificates */
-    long connect_ms;                 /* 0: the usual time */
-    bool is_direct;                  /* without a proxy, although the environment names one */
+    const char *ca_file;             /* NULL: the system's CA certificates */
+    long connect_ms;                 /* 0: the default */
+    bool is_direct;                  /* bypass any proxy that the environment sets */
 };
 
 struct exchange *exchange_open(
-    const struct exchange_options *options);    /* NULL: no memory, or no libcurl */
-void exchange_close(struct exchange *exchange); /* NULL is fine */
+    const struct exchange_options *options);    /* NULL: out of memory, or no libcurl */
+void exchange_close(struct exchange *exchange); /* accepts NULL */
 
 struct exchange_request {
     const char *method;
@@ -44,23 +43,23 @@ struct exchange_request {
     const char *const *headers; /* "name:value" */
     size_t header_count;
     struct slice body;
-    uint8_t *to; /* where the body of an answer with a status below 300 goes */
+    uint8_t *to; /* receives the body if the status is below 300 */
     size_t room;
 };
 
 struct exchange_answer {
     long status;
     size_t size;        /* of the body */
-    struct slice error; /* the body of any other answer, perhaps cut. Valid until the next run */
+    struct slice error; /* the body otherwise, possibly truncated; valid until the next run */
 };
 
 enum exchange_err exchange_run(struct exchange *exchange, const struct exchange_request *request,
                                struct exchange_answer *ret_answer) MUST_USE;
 
-/* A header of the last answer. NULL: there was none. Valid until the next run. */
+/* Returns a header of the last response, or NULL. Valid until the next run. */
 const char *exchange_header(struct exchange *exchange, const char *name);
 
-/* What went wrong in the last run, for people. */
+/* Returns the error message of the last run. */
 const char *exchange_detail(const struct exchange *exchange);
 
 #endif

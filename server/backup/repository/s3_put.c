@@ -1,10 +1,10 @@
-/* Puts an object into a bucket.
+/* Uploads an object to a bucket.
  *
- * A small object is put in one call. A larger one goes in parts, which the last call makes an
- * object. The server sees to it that of several writers one wins (If-None-Match). Each put has a
- * mark: when the answer to a call was lost, and the next one says that the object exists, the mark
- * tells whether it is ours. What a writer leaves that dies between the parts, the bucket's life
- * cycle rules have to remove (docs/backup.md). */
+ * A small object takes one PUT, and a larger one a multipart upload. If-None-Match ensures that
+ * only one of several writers succeeds. Each put stores a random ID with the object: if a response
+ * is lost and the retry finds that the object exists, the ID shows whether it is ours. Multipart
+ * uploads left by a crashed writer must be removed by the bucket's lifecycle rules
+ * (docs/backup.md). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,8 +28,8 @@ struct s3_put {
     struct repository_put base;
     char mark[MARK_BYTES];
     struct buffer part;              /* being filled */
-    char upload_id[UPLOAD_ID_BYTES]; /* "": there is only one part so far */
-    struct buffer parts;             /* the body of the last call, which lists them */
+    char upload_id[UPLOAD_ID_BYTES]; /* "": no multipart upload has started */
+    struct buffer parts;             /* the body of CompleteMultipartUpload */
     int part_count;
     bool is_whole;
 };
@@ -54,7 +54,7 @@ enum repository_err s3_put_begin(struct repository *repository, const char *name
     return REPOSITORY_OK;
 }
 
-/* Whether the object is this put's: then an answer was lost. */
+/* Whether the object was created by this put, in an attempt whose response was lost. */
 static bool is_ours(struct s3_repository *r, const struct s3_put *put, const struct s3_key *key)
 {
     struct s3_answer answer;
@@ -65,7 +65,7 @@ static bool is_ours(struct s3_repository *r, const struct s3_put *put, const str
     return mark != NULL && strcmp(mark, put->mark) == 0;
 }
 
-/* Ends a put with the call that makes the object. */
+/* Sends the request that creates the object. */
 static enum repository_err object_make(struct s3_put *put, const struct s3_key *key,
                                        struct s3_call *call)
 {
@@ -79,18 +79,18 @@ static enum repository_err object_make(struct s3_put *put, const struct s3_key *
                        is_ours(r, put, key);
         if (is_done)
             return REPOSITORY_OK;
-        /* Some servers find the lock of the object that is there before they look at the condition.
-         */
+        /* Some servers check the existing object's lock before they evaluate the condition. */
         bool is_taken = call->if_absent && err == S3_E_DENIED && s3_object_is_locked(r, key);
         return is_taken ? REPOSITORY_E_EXISTS : failed;
     }
-    /* S3 may find out late that the parts cannot be joined, and says so with status 200. */
+    /* CompleteMultipartUpload can fail after S3 has sent status 200. */
     struct slice xml = slice_of(call->to, answer.size);
     struct xml_element element;
     while (xml_next(&xml, &element))
         if (xml_is(&element, "Error"))
             return repository_fail(&r->base, REPOSITORY_E_UNAVAILABLE,
-                                   "cannot put %s: its parts were not joined", put->base.name);
+                                   "cannot put %s: the multipart upload could not be completed",
+                                   put->base.name);
     return REPOSITORY_OK;
 }
 
@@ -115,10 +115,10 @@ static enum repository_err upload_begin(struct s3_put *put, const struct s3_key 
         if (xml_is(&element, "UploadId") &&
             xml_text(&element, put->upload_id, sizeof put->upload_id))
             return REPOSITORY_OK;
-    return repository_fail(&r->base, REPOSITORY_E_IO, "the answer of the server names no upload");
+    return repository_fail(&r->base, REPOSITORY_E_IO, "the server's response has no upload ID");
 }
 
-/* Writes down what the last call has to say about a part. */
+/* Adds a part to the body of CompleteMultipartUpload. */
 static bool part_note(struct s3_put *put, const char *etag)
 {
     if (put->parts.size == 0)
@@ -142,8 +142,7 @@ static enum repository_err part_put(struct s3_put *put)
     snprintf(number, sizeof number, "%d", ++put->part_count);
     if (!s3_query_add(&parameters, "partNumber", number) ||
         !s3_query_add(&parameters, "uploadId", put->upload_id))
-        return repository_fail(&r->base, REPOSITORY_E_IO,
-                               "the server's name of an upload is too long");
+        return repository_fail(&r->base, REPOSITORY_E_IO, "the server's upload ID is too long");
     struct s3_answer answer;
     const struct s3_call call = {
         .method = "PUT", .key = key.text, .query = query, .body = buffer_slice(&put->part)
@@ -153,7 +152,8 @@ static enum repository_err part_put(struct s3_put *put)
         return s3_fail(r, err, "put", put->base.name);
     const char *etag = s3_header(r->client, "etag");
     if (etag == NULL || !part_note(put, etag))
-        return repository_fail(&r->base, REPOSITORY_E_IO, "the server does not name a part of %s",
+        return repository_fail(&r->base, REPOSITORY_E_IO,
+                               "the server returned no valid ETag for a part of %s",
                                put->base.name);
     buffer_truncate(&put->part, 0);
     return REPOSITORY_OK;
@@ -173,7 +173,7 @@ enum repository_err s3_put_write(struct repository_put *base, struct slice bytes
     return REPOSITORY_OK;
 }
 
-/* Makes an object of the parts. */
+/* Uploads the last part, and completes the multipart upload. */
 static enum repository_err parts_join(struct s3_put *put, const struct s3_key *key)
 {
     enum repository_err err = part_put(put);
@@ -218,7 +218,8 @@ static void upload_abort(struct s3_put *put)
     struct s3_answer answer;
     const struct s3_call call = { .method = "DELETE", .key = key.text, .query = query };
     if (s3_query_add(&parameters, "uploadId", put->upload_id))
-        IGNORE(s3_call(r->client, &call, &answer), "the bucket's life cycle rules remove the rest");
+        IGNORE(s3_call(r->client, &call, &answer),
+               "the bucket's lifecycle rules clean up otherwise");
 }
 
 void s3_put_free(struct repository_put *base)

@@ -11,12 +11,12 @@ enum {
     ANSWER_BYTES = 16 << 10,
     TOKEN_BYTES = 8192,
     URL_BYTES = 1024,
-    QUICK_MS = 1000, /* a metadata service is next door, or there is none */
+    QUICK_MS = 1000, /* a metadata service is local, if it exists at all */
 };
 
 struct asking {
     struct exchange *exchange;
-    char answer[ANSWER_BYTES]; /* with a NUL */
+    char answer[ANSWER_BYTES]; /* NUL-terminated */
     struct error *error;
 };
 
@@ -26,7 +26,7 @@ static const char *environment(const char *name)
     return value != NULL && value[0] != '\0' ? value : NULL;
 }
 
-/* ---- one question ---- */
+/* ---- requests ---- */
 
 /* `header` may be NULL. */
 static bool ask(struct asking *a, const char *method, const char *url, const char *header,
@@ -47,7 +47,7 @@ static bool ask(struct asking *a, const char *method, const char *url, const cha
     return true;
 }
 
-/* Reads a text from a flat JSON object. Keys and tokens need no escapes but that of a slash. */
+/* Reads a string from a flat JSON object. Only slashes are ever escaped in credentials. */
 static bool json_text(const char *json, const char *name, char *to, size_t size)
 {
     char quoted[64];
@@ -83,7 +83,7 @@ static bool file_read(const char *path, char *to, size_t size)
     return got > 0;
 }
 
-/* ---- the token service ---- */
+/* ---- STS ---- */
 
 static bool xml_take(struct credentials *c, const char *text)
 {
@@ -101,7 +101,7 @@ static bool xml_take(struct credentials *c, const char *text)
     return ok && c->key_id[0] != '\0' && c->secret[0] != '\0';
 }
 
-/* The letters of a role's name and of a token need no encoding in a form, but for these. */
+/* Role names and tokens contain no other characters that need encoding. */
 static void form_add(struct buffer *form, const char *name, const char *value)
 {
     buffer_add_format(form, "&%s=", name);
@@ -118,7 +118,7 @@ static bool web_identity_ask(struct asking *a, struct credentials *c, const char
     const char *endpoint = environment("AWS_ENDPOINT_URL_STS");
     char token[TOKEN_BYTES], form[TOKEN_BYTES + 2048], url[URL_BYTES];
     if (role == NULL)
-        return error_set(a->error, "AWS_ROLE_ARN is missing beside AWS_WEB_IDENTITY_TOKEN_FILE");
+        return error_set(a->error, "AWS_WEB_IDENTITY_TOKEN_FILE is set, but AWS_ROLE_ARN is not");
     if (!file_read(path, token, sizeof token))
         return error_set(a->error, "cannot read AWS_WEB_IDENTITY_TOKEN_FILE %s", path);
     struct buffer fields = buffer_text(form, sizeof form);
@@ -134,10 +134,10 @@ static bool web_identity_ask(struct asking *a, struct credentials *c, const char
         snprintf(url, sizeof url, "https://sts.%s.amazonaws.com/", region);
     return (ask(a, "POST", url, "content-type:application/x-www-form-urlencoded", form) &&
             xml_take(c, a->answer)) ||
-           error_set(a->error, "%s gives no keys for the role %s", url, role);
+           error_set(a->error, "%s returned no credentials for role %s", url, role);
 }
 
-/* ---- containers and machines ---- */
+/* ---- containers and instances ---- */
 
 static bool container_ask(struct asking *a, struct credentials *c)
 {
@@ -152,10 +152,10 @@ static bool container_ask(struct asking *a, struct credentials *c)
         token = file_read(path, read, sizeof read) ? read : NULL;
     snprintf(header, sizeof header, "authorization:%s", token != NULL ? token : "");
     return (ask(a, "GET", url, token != NULL ? header : NULL, "") && json_take(c, a->answer)) ||
-           error_set(a->error, "%s gives no keys for this container", url);
+           error_set(a->error, "%s returned no credentials for this container", url);
 }
 
-/* A token first, then the name of the machine's role, then its keys. */
+/* IMDSv2: requests a session token, then the instance's role name, then its credentials. */
 static bool machine_ask(struct asking *a, struct credentials *c)
 {
     static const char folder[] = "latest/meta-data/iam/security-credentials/";
@@ -171,14 +171,15 @@ static bool machine_ask(struct asking *a, struct credentials *c)
     snprintf(header, sizeof header, "x-aws-ec2-metadata-token:%.512s", a->answer);
     snprintf(url, sizeof url, "%s/%s", endpoint, folder);
     if (!ask(a, "GET", url, header, ""))
-        return error_set(a->error, "this machine has no role; give it one that may use the bucket");
+        return error_set(a->error,
+                         "this instance has no IAM role; attach one that has access to the bucket");
     snprintf(role, sizeof role, "%.*s", (int)strcspn(a->answer, "\r\n"), a->answer);
     snprintf(url, sizeof url, "%s/%s%s", endpoint, folder, role);
     return (ask(a, "GET", url, header, "") && json_take(c, a->answer)) ||
-           error_set(a->error, "%s gives no keys for the role %s", endpoint, role);
+           error_set(a->error, "%s returned no credentials for role %s", endpoint, role);
 }
 
-/* ---- all of them ---- */
+/* ---- choosing the source ---- */
 
 bool role_find(struct credentials *ret_credentials, const char *region,
                const atomic_bool *is_cancelled, struct error *error)

@@ -1,11 +1,13 @@
-/* s3_role.h: asks a service for the keys of a role: what runs at AWS needs no keys of its own.
+/* s3_role.h: obtains temporary credentials for an IAM role. The environment selects the source:
  *
- *   AWS_WEB_IDENTITY_TOKEN_FILE, AWS_ROLE_ARN                 the token service (a pod of
- * Kubernetes) AWS_CONTAINER_CREDENTIALS_FULL_URI, …_RELATIVE_URI        the agent of a container
- *   neither                                                   the machine's own metadata service
+ *   AWS_WEB_IDENTITY_TOKEN_FILE, AWS_ROLE_ARN            STS, for a Kubernetes pod
+ *   AWS_CONTAINER_CREDENTIALS_FULL_URI, …_RELATIVE_URI   the container's agent
+ *   neither                                              the instance metadata service
  *
- * The keys are valid for hours. When they have expired, the server refuses them, and the caller
- * asks again. Thread: any, while nobody changes the environment; blocks. */
+ * The credentials last for hours. Once they expire, the server rejects them and the caller requests
+ * new ones.
+ *
+ * Thread:   any, provided that the environment is not modified; blocking. */
 #ifndef SERVER_BACKUP_REPOSITORY_S3_ROLE_H
 #define SERVER_BACKUP_REPOSITORY_S3_ROLE_H
 
@@ -14,8 +16,8 @@
 #include "base/error.h"
 #include "server/backup/repository/s3_credentials.h"
 
-/* False: there is no such service, or it refuses. `error` is written if the environment names one.
- */
+/* Returns false if the service does not exist or refuses. Sets `error` only if there is a
+ * service. */
 bool role_find(struct credentials *ret_credentials, const char *region,
                const atomic_bool *is_cancelled, struct error *error) MUST_USE;
 

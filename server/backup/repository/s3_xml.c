@@ -2,7 +2,7 @@
 
 #include "base/buffer.h"
 
-/* Skips what begins with "<?" and "<!": their ends look like those of tags. */
+/* Only closing and self-closing tags yield an element; all others are skipped. */
 bool xml_next(struct slice *rest, struct xml_element *ret_element)
 {
     const uint8_t *end = rest->data + rest->size;
@@ -31,7 +31,7 @@ bool xml_is(const struct xml_element *element, const char *name)
     return slice_equal(element->name, slice_of_text(name));
 }
 
-/* Returns how long the entity at the beginning is, or 0 when there is none. */
+/* Returns the length of the entity at the start of `text`, or 0 if there is none. */
 static size_t entity_read(struct slice text, char *ret_byte)
 {
     static const struct {

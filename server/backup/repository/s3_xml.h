@@ -1,6 +1,6 @@
-/* s3_xml.h: reads the XML in which S3 answers: elements that hold either elements or text.
+/* s3_xml.h: a minimal parser for S3's XML, in which an element holds either elements or text.
  *
- * Thread: any; no state. What is no XML has no elements. */
+ * Thread: any; no state. Input that is not XML yields no elements. */
 #ifndef SERVER_BACKUP_REPOSITORY_S3_XML_H
 #define SERVER_BACKUP_REPOSITORY_S3_XML_H
 
@@ -9,16 +9,16 @@
 
 struct xml_element {
     struct slice name;
-    struct slice text; /* since the last tag: all of it when the element holds no others */
+    struct slice text; /* since the previous tag: the whole content, for a leaf element */
 };
 
-/* Reads up to the end of the next element, the inner ones first, and shortens *rest. False: there
- * is none. */
+/* Consumes *rest up to the next closing tag, so inner elements come first. Returns false at the
+ * end. */
 bool xml_next(struct slice *rest, struct xml_element *ret_element);
 
 bool xml_is(const struct xml_element *element, const char *name);
 
-/* Copies the element's text, with "&lt;" and the like replaced. False: it does not fit. */
+/* Copies the element's text, decoding entities such as "&lt;". Returns false if it does not fit. */
 bool xml_text(const struct xml_element *element, char *to, size_t size) MUST_USE;
 
 #endif

@@ -26,7 +26,7 @@ bool sigv4_hash(struct slice bytes, char ret_hash[SIGV4_HASH_BYTES])
     return true;
 }
 
-/* The names of all headers: "host;x-amz-date". */
+/* Writes the list of signed headers: "host;x-amz-date". */
 static void names_write(const struct sigv4_request *request, char to[NAMES_BYTES])
 {
     struct buffer names = buffer_text(to, NAMES_BYTES);
@@ -47,7 +47,7 @@ static bool line_add(EVP_MD_CTX *context, const char *text)
     return text_add(context, text) && text_add(context, "\n");
 }
 
-/* The hash of the request in its canonical form: everything that the signature covers. */
+/* Hashes the canonical request, which is everything that the signature covers. */
 static bool request_hash(const struct sigv4_request *request, const char *names,
                          char ret_hash[SIGV4_HASH_BYTES])
 {
@@ -71,7 +71,7 @@ static bool hmac(uint8_t key[HASH_BYTES], size_t key_bytes, struct slice text)
     return HMAC(EVP_sha256(), key, (int)key_bytes, text.data, text.size, key, NULL) != NULL;
 }
 
-/* The key of a day, region and service, from the secret. */
+/* Derives the signing key for the date, region and service from the secret. */
 static bool key_derive(const struct sigv4_signer *signer, uint8_t ret_key[HASH_BYTES])
 {
     char secret[256];

@@ -1,7 +1,6 @@
-/* sigv4.h: signs a request as AWS asks for it (Signature Version 4), so that the server knows who
- * sends it, and that nobody has changed it.
+/* sigv4.h: signs a request with AWS Signature Version 4.
  *
- * Thread: any; no state. Errors: false: libcrypto failed. */
+ * Thread: any; no state. Errors: false if libcrypto fails. */
 #ifndef SERVER_BACKUP_REPOSITORY_SIGV4_H
 #define SERVER_BACKUP_REPOSITORY_SIGV4_H
 
@@ -17,9 +16,9 @@ enum {
 
 struct sigv4_request {
     const char *method;
-    const char *path;           /* as it is sent: encoded */
-    const char *query;          /* as it is sent: encoded, and sorted by name; "" */
-    const char *const *headers; /* all that are signed: "name:value", in lower case, sorted */
+    const char *path;           /* encoded, as sent */
+    const char *query;          /* encoded and sorted by name, as sent; may be "" */
+    const char *const *headers; /* the signed headers: "name:value", in lower case, sorted */
     size_t header_count;        /* at most SIGV4_HEADERS_MAX */
     const char *body_hash;
 };
@@ -29,12 +28,12 @@ struct sigv4_signer {
     const char *secret;
     const char *region;
     const char *service; /* "s3" */
-    const char *time;    /* also in the header x-amz-date */
+    const char *time;    /* must match the x-amz-date header */
 };
 
 bool sigv4_hash(struct slice bytes, char ret_hash[SIGV4_HASH_BYTES]) MUST_USE;
 
-/* Makes the value of the header Authorization. */
+/* Computes the value of the Authorization header. */
 bool sigv4_sign(const struct sigv4_request *request, const struct sigv4_signer *signer,
                 char ret_authorization[SIGV4_AUTHORIZATION_BYTES]) MUST_USE;
 

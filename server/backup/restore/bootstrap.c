@@ -9,15 +9,15 @@
 #include "server/backup/restore/worker_pool.h"
 #include "storage/disk/timeline_file.h"
 
-enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the process needs later */
+enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the node needs later */
 
 struct seed {
     const struct bootstrap_options *options;
-    struct loop *loop; /* of its own: nobody is served yet, so its jobs need not yield */
+    struct loop *loop; /* private: no clients are served yet, so its jobs need not yield */
     struct repository *handles[WORKER_POOL_HANDLES_MAX];
     struct catalog catalog;
     struct plan plan;
-    bool is_fork; /* its log is played, too */
+    bool is_fork; /* the log is replayed too */
     struct error *error;
 };
 
@@ -25,7 +25,7 @@ static bool repository_begin(struct seed *s)
 {
     const struct loop_options options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
     if (loop_open(&s->loop, &options, s->error) != LOOP_OK)
-        return error_wrap(s->error, "cannot make an event loop");
+        return error_wrap(s->error, "cannot create an event loop");
     return worker_pool_handles_open(s->handles, s->options->url, s->options->keys, s->error);
 }
 
@@ -39,7 +39,7 @@ static bool catalog_begin(struct seed *s)
 static void on_warning(void *owner, const char *text)
 {
     (void)owner;
-    LOG_WARNF("the archive lacks something for this copy", log_text("what", text));
+    LOG_WARNF("the archive is incomplete for this copy", log_text("what", text));
 }
 
 static bool store_make(struct seed *s, const struct directory *d, struct raft_pos *ret_applied)

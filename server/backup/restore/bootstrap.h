@@ -1,8 +1,7 @@
-/* bootstrap.h: the data directory of a node that is no member, from the archive: a standby, or a
- * fork, which shows a past moment.
+/* bootstrap.h: creates the data directory of a standby or a fork from the archive.
  *
  * Thread:   one at a time; blocking.
- * Errors:   false, and `error` says what is wrong and what to do. Nothing is left then. */
+ * Errors:   false, with a message and a hint in `error`. Nothing is left on disk. */
 #ifndef SERVER_BACKUP_RESTORE_BOOTSTRAP_H
 #define SERVER_BACKUP_RESTORE_BOOTSTRAP_H
 
@@ -18,17 +17,17 @@ struct bootstrap_options {
     struct history_pos replaces; /* a standby's copy must be later than this; zero: a first copy */
 };
 
-/* The base backup that bootstrap_standby would copy. Without a readable timeline record its history
- * is zero, which replaces nothing. */
+/* Returns the base backup that bootstrap_standby would copy. Without a readable timeline record,
+ * its history ID is zero, so it replaces nothing. */
 struct history_pos seed_newest_base(const struct catalog *c);
 
-/* The newest complete state, from which a standby goes on. *ret_is_early: there is none yet, or the
- * repository does not answer. */
+/* Copies the newest base backup. Sets *ret_is_early if there is none yet, or if the repository is
+ * unreachable. */
 bool bootstrap_standby(const struct bootstrap_options *options, struct history_pos *ret_made,
                        bool *ret_is_early, struct error *error) MUST_USE;
 
-/* A moment (recovery_target.h), or the name of a mark. The history since the complete state before
- * it can be read, too. */
+/* `target` is a recovery target (recovery_target.h) or the name of a restore point. The fork also
+ * has the history since the preceding base backup. */
 bool bootstrap_fork(const struct bootstrap_options *options, const char *target, uint64_t now_ms,
                     struct error *error) MUST_USE;
 

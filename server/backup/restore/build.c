@@ -6,7 +6,7 @@
 #include "storage/snapshot/switch.h"
 
 enum {
-    STORE_DIRTY_BYTES = 64 << 20, /* no other work waits for the disk meanwhile */
+    STORE_DIRTY_BYTES = 64 << 20, /* no other work is waiting for the disk */
     MEMTABLE_BYTES = 32 << 20,
 };
 #define MAP_BYTES ((uint64_t)4 << 40)
@@ -56,7 +56,7 @@ bool build_store(const struct build_options *o, struct error *error)
     if (!wait_for(&wait))
         return error_set(error, "the event loop failed");
     if (ok && store_switch(o->data_dir) != STORE_OK)
-        return error_set(error, "cannot write %.200s: the store cannot be put in its place",
+        return error_set(error, "cannot write %.200s: the new store cannot be moved into place",
                          o->data_dir);
     return ok;
 }

@@ -1,9 +1,9 @@
-/* build.h: builds the store of a data directory from the chunks of a snapshot, as a member does
- * with those of its leader.
+/* build.h: builds the store of a data directory from snapshot chunks, as a member does when it
+ * receives a snapshot from the leader.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   those of a snapshot_sink.
- * Errors:   false, and one line in `error`. */
+ * Errors:   false, with a message in `error`. */
 #ifndef SERVER_BACKUP_RESTORE_BUILD_H
 #define SERVER_BACKUP_RESTORE_BUILD_H
 
@@ -16,11 +16,11 @@ struct loop;
 struct build_options {
     struct loop *loop;    /* borrowed */
     const char *data_dir; /* exists, and has no store */
-    uint64_t snapshot_id; /* in the chunks, as is the next one */
+    uint64_t snapshot_id; /* must match the chunks, as must cluster_id */
     uint64_t cluster_id;
     const struct cipher_keys *keys; /* as in store_options */
-    /* Returns the next chunk, which is valid until the next call. False: it has written the reason
-     * to the error. */
+    /* Yields the next chunk, which is valid until the next call. On failure it sets the error and
+     * returns false. */
     bool (*next)(void *owner, struct slice *ret_chunk, bool *ret_last);
     void *owner;
 };

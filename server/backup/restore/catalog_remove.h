@@ -1,7 +1,7 @@
-/* catalog_remove.h: removes files of the log from a repository, several at a time.
+/* catalog_remove.h: removes log files from a repository, in parallel.
  *
  * Thread:   one at a time; blocking.
- * Errors:   false, and a message. The result still counts what was removed. */
+ * Errors:   false, with a message in `error`. The result still counts what was removed. */
 #ifndef SERVER_BACKUP_RESTORE_CATALOG_REMOVE_H
 #define SERVER_BACKUP_RESTORE_CATALOG_REMOVE_H
 
@@ -11,10 +11,10 @@
 struct catalog_removed {
     size_t files;
     uint64_t bytes;
-    size_t locked; /* they stay: the repository still has to keep them */
+    size_t locked; /* not removed because of object lock */
 };
 
-/* Removes files of the log, by their numbers in the catalog. */
+/* Removes the log files at these positions in the catalog. */
 bool catalog_log_remove(const struct catalog *c, const struct worker_pool *worker_pool,
                         const size_t *numbers, size_t count, struct catalog_removed *ret_removed,
                         struct error *error) MUST_USE;

@@ -19,7 +19,7 @@
 
 enum {
     DIRECTORIES_OPEN = 8,
-    SEGMENT_BYTES = 16 << 20, /* the journal keeps them; enough for requests of almost that size */
+    SEGMENT_BYTES = 16 << 20, /* the journal keeps this size, which fits the largest requests */
     SEGMENTS_MAX = 4,
 };
 
@@ -83,7 +83,7 @@ static int entry_remove(const char *path, const struct stat *st, int kind, struc
 void directory_remove(const char *path)
 {
     IGNORE(nftw(path, entry_remove, DIRECTORIES_OPEN, FTW_DEPTH | FTW_PHYS) != 0,
-           "it is not there, or making it again fails and says why");
+           "either it does not exist, or creating it again reports the error");
 }
 
 static bool keys_make(struct directory *d)
@@ -107,7 +107,7 @@ bool directory_begin(struct directory *d)
         return error_set(d->error, "data-dir \"%.200s\" not empty or could not be read", data_dir);
     size_t name_bytes = strlen(data_dir);
     while (name_bytes > 1 && data_dir[name_bytes - 1] == '/')
-        name_bytes--; /* the unfinished directory is to stand beside it, not within it */
+        name_bytes--; /* the temporary directory must be a sibling, not a child */
     int size = name_bytes < sizeof d->path
                    ? snprintf(d->path, sizeof d->path, "%.*s" UNFINISHED, (int)name_bytes, data_dir)
                    : -1;
@@ -115,10 +115,10 @@ bool directory_begin(struct directory *d)
         d->path[0] = '\0';
         return error_set(d->error, "the path of --data-dir is too long");
     }
-    directory_remove(d->path); /* what an interrupted restore left */
+    directory_remove(d->path); /* left by an interrupted restore */
     d->dir_fd = identity_dir_open(d->io, d->path);
     if (d->dir_fd < 0)
-        return error_set(d->error, "cannot make %.200s: %s", d->path, strerror(-d->dir_fd));
+        return error_set(d->error, "cannot create %.200s: %s", d->path, strerror(-d->dir_fd));
     return keys_make(d);
 }
 
@@ -151,7 +151,7 @@ static enum journal_err reset_write(const struct directory *d, struct journal *j
     const struct journal_batch batch = {
         .reset = JOURNAL_RESET_DROP,
         .reset_pos = applied,
-        /* A restored cluster is another one than that which the state is of (era.h). */
+        /* A restored cluster starts a new era (era.h). */
         .hard = { .term = d->is_copy ? applied.term : era_next(applied.term),
                   .commit = applied.index },
         .prev = applied,
@@ -163,8 +163,7 @@ static enum journal_err reset_write(const struct directory *d, struct journal *j
     return wait_for(&written.wait) ? written.err : JOURNAL_E_IO;
 }
 
-/* Makes a journal which says that a snapshot replaced everything before, as after a snapshot from a
- * leader. */
+/* Creates a journal that records a reset to `applied`, as after a snapshot from the leader. */
 static bool journal_make(const struct directory *d, struct raft_pos applied)
 {
     const struct journal_options options = {
@@ -192,7 +191,7 @@ static bool journal_make(const struct directory *d, struct raft_pos applied)
            error_set(d->error, "cannot write %.200s: %s", d->path, journal_strerror(err));
 }
 
-/* ---- the end ---- */
+/* ---- finishing ---- */
 
 static bool identity_make(const struct directory *d)
 {
@@ -221,7 +220,7 @@ static bool role_make(const struct directory *d)
     return err == 0 || error_set(d->error, "cannot write %.200s: %s", d->path, strerror(-err));
 }
 
-/* Gives the directory its own name, which means that it is complete. */
+/* Renames the directory to its final name, which marks it as complete. */
 static bool name_give(struct directory *d)
 {
     const char *data_dir = d->options->data_dir;
@@ -230,7 +229,7 @@ static bool name_give(struct directory *d)
         return error_set(d->error, "cannot rename %.200s to %.200s: %s", d->path, data_dir,
                          strerror(-err));
     d->path[0] = '\0';
-    int fd = identity_dir_open(d->io, data_dir); /* syncs its name */
+    int fd = identity_dir_open(d->io, data_dir); /* syncs the directory entry */
     if (fd < 0)
         return error_set(d->error, "cannot sync %.200s: %s", data_dir, strerror(-fd));
     d->io->ops->file_close(d->io, fd);

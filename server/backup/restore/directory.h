@@ -1,18 +1,19 @@
-/* directory.h: the data directory of a new cluster's member, which begins with a given state.
+/* directory.h: creates the data directory for a member of a new cluster that starts from a given
+ * state.
  *
- * Each member is made separately, with the same state and the same flags. All get equal stores, and
- * a journal that begins where the store ends; each gets its own identity. Then the cluster forms
- * like a blank one, but only from members that begin with the same state
+ * Each member is restored separately, with the same state and flags. All get identical stores and a
+ * journal that starts where the store ends, but each gets its own identity. The cluster then
+ * bootstraps like an empty one, except that all members must have the same state
  * (server/members/formation.h).
  *
- * The directory has another name until it is complete. So an interruption leaves nothing that a
- * member would start from.
+ * The directory has a temporary name until it is complete, so a member can never start from an
+ * interrupted restore.
  *
- *   directory_begin, then the caller makes the store in `path`, then directory_finish;
- *   directory_done in any case.
  * Owner:    the caller, in place.
+ * Lifetime: directory_begin; the caller builds the store in `path`; directory_finish. Always call
+ *           directory_done.
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
- * Errors:   false, and `error` says what is wrong and what to do. */
+ * Errors:   false, with a message and a hint in `error`. */
 #ifndef SERVER_BACKUP_RESTORE_DIRECTORY_H
 #define SERVER_BACKUP_RESTORE_DIRECTORY_H
 
@@ -26,13 +27,13 @@ enum { DIRECTORY_PATH_BYTES_MAX = 4096 };
 struct loop;
 
 struct directory_options {
-    struct loop *loop;    /* borrowed, like the texts */
-    const char *data_dir; /* blank, or does not exist yet */
+    struct loop *loop;    /* borrowed, as are the strings */
+    const char *data_dir; /* must be empty or not exist */
     const char *name;     /* of this member */
     const char *initial_cluster;
     const char *initial_cluster_token;
     const char *initial_advertise_peer_urls;
-    const char *encryption_key; /* as for keyring_owner_read; NULL or "": it is not encrypted */
+    const char *encryption_key; /* as for keyring_owner_read; NULL or "": not encrypted */
 };
 
 struct directory {
@@ -43,28 +44,28 @@ struct directory {
     uint64_t cluster_id;
     uint64_t member_id;
     bool is_copy;
-    char path[DIRECTORY_PATH_BYTES_MAX]; /* while it is unfinished; empty: not made */
+    char path[DIRECTORY_PATH_BYTES_MAX]; /* the temporary name; empty: not created */
     int dir_fd;
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
     struct cipher_keys made_keys;
-    const struct cipher_keys *keys; /* for the store; NULL: it is not encrypted */
+    const struct cipher_keys *keys; /* for the store; NULL: not encrypted */
 };
 
-/* Only reads the flags: nothing is on the disk yet. */
+/* Only parses the options, and writes nothing. */
 bool directory_open(struct directory *d, const struct directory_options *options,
                     struct error *error) MUST_USE;
 
-/* For a copy of a cluster (server/backup/standby/standby.h): it is no member, and needs no flag but
- * data_dir. */
+/* For a standby or fork (server/backup/standby/standby.h), which is not a member and needs no
+ * option other than data_dir. */
 void directory_open_copy(struct directory *d, const struct directory_options *options,
                          uint64_t cluster_id, struct error *error);
 
 bool directory_begin(struct directory *d) MUST_USE;
 
-/* Adds everything but the store. `applied` is the store's position. */
+/* Writes everything except the store. `applied` is the store's position. */
 bool directory_finish(struct directory *d, struct raft_pos applied) MUST_USE;
 
-/* Removes what is unfinished. */
+/* Removes the directory if it is unfinished. */
 void directory_done(struct directory *d);
 
 /* Removes a directory and everything in it. */

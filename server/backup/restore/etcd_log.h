@@ -1,13 +1,13 @@
-/* etcd_log.h: whether the database of a stopped etcd contains everything that was acknowledged.
+/* etcd_log.h: checks whether the database of a stopped etcd has every acknowledged write.
  *
- * etcd writes its database every 100 ms. Later changes are only in its write-ahead log, until etcd
- * is stopped in an orderly way or starts again.
+ * etcd commits its database every 100 ms. Later changes exist only in its write-ahead log until
+ * etcd shuts down cleanly or restarts.
  *
- *   member/wal/SEQ-INDEX.wal: one record after the other: length (8, LE; the highest byte is
- *   padding) | Record (proto/etcd_log.proto) | padding. Zeros end a file.
+ *   member/wal/SEQ-INDEX.wal is a sequence of records, terminated by zeros:
+ *   length (8, LE; the top byte encodes the padding) | Record (proto/etcd_log.proto) | padding
  *
  * Thread:   one at a time; blocking.
- * Bounds:   memory: one record, and a byte for each entry that the database does not have, up to
+ * Bounds:   memory: one record, and a byte for each entry that the database lacks, up to
  *           ETCD_LOG_ENTRIES_MAX. A damaged log is counted up to the damage. */
 #ifndef SERVER_BACKUP_RESTORE_ETCD_LOG_H
 #define SERVER_BACKUP_RESTORE_ETCD_LOG_H

@@ -12,7 +12,7 @@ struct parts {
     struct memtable *rows;
     int64_t row_count;
     uint64_t auth_revision;
-    struct memtable *keys; /* keys that ever had a lease, each with its present lease */
+    struct memtable *keys; /* keys that ever had a lease, each with its current lease */
 };
 
 static bool row_add(struct parts *p, enum keyspace_table table, struct slice key, struct slice row)
@@ -54,7 +54,7 @@ static enum bolt_err granted_read(struct parts *p, bool *ret_any)
             break;
         *ret_any = true;
         if (!lease_from_etcd(key, value, &lease)) {
-            error_set(&p->file->bolt.error, "a lease makes no sense");
+            error_set(&p->file->bolt.error, "invalid lease record");
             err = BOLT_E_DAMAGED;
             break;
         }
@@ -113,7 +113,7 @@ static enum bolt_err keys_attach(struct parts *p)
     return BOLT_OK;
 }
 
-/* ---- users and roles: their rows are etcd's ---- */
+/* ---- users and roles, whose rows have etcd's format ---- */
 
 static bool row_is_sound(const struct etcd_table *table, struct slice key, struct slice value)
 {
@@ -144,8 +144,7 @@ static enum bolt_err bucket_copy(struct parts *p, const struct etcd_table *table
             break;
         if (!row_is_sound(table, key, value)) {
             error_set(&p->file->bolt.error,
-                      "a row of the bucket %s makes no sense, or its name is too long",
-                      table->bucket);
+                      "bucket %s has an invalid row, or a name that is too long", table->bucket);
             err = BOLT_E_DAMAGED;
         } else if (table->number == KEYSPACE_TABLE_AUTH && value.size == sizeof p->auth_revision &&
                    slice_equal(key, slice_of_text(AUTH_REVISION_KEY))) {

@@ -1,5 +1,5 @@
-/* etcd_tables.h: what an etcd database has beside the keys, as rows: leases with the keys that are
- * attached to them, users, roles, and whether these count.
+/* etcd_tables.h: converts the non-key data of an etcd database to table rows: leases and their
+ * attached keys, users, roles, and whether authentication is enabled.
  *
  * Thread:   one at a time; blocking.
  * Bounds:   memory for every row, and for every key that ever had a lease. */
@@ -9,8 +9,8 @@
 #include "storage/memory/memtable.h"
 #include "storage/snapshot/etcd_file.h"
 
-/* Returns rows with the keys of the `part` tree. The caller must unref *ret_rows, which is NULL
- * after an error. file->bolt.error says where damage is. */
+/* Returns rows keyed as in the `part` tree. The caller must unref *ret_rows, which is NULL after an
+ * error. file->bolt.error then locates the damage. */
 enum bolt_err backup_etcd_parts_read(struct etcd_file *file, struct memtable **ret_rows) MUST_USE;
 
 #endif

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* An older state does not help against a full disk, or a repository that does not answer. */
+/* An older base backup does not help if the disk is full or the repository is unreachable. */
 static bool is_damaged(struct repository *r, const struct base *base, struct error *error)
 {
     enum stored_err err = STORED_OK;
@@ -23,16 +23,16 @@ static bool fail_without_older(const struct catalog *c, const struct base *wante
 {
     if (wanted == &c->bases[c->base_count - 1])
         return error_set(error,
-                         "%s; this line has no other complete state that can be read: nothing "
-                         "can be restored from it",
+                         "%s; this timeline has no other readable base backup, so nothing can be "
+                         "restored from it",
                          damage);
     return error_set(error,
-                     "%s; no older complete state can be read; the next one can be restored: "
-                     "--revision %" PRId64,
+                     "%s; no older base backup is readable, but the next one can be restored: "
+                     "--revision %" PRId64 PRId64,
                      damage, wanted[1].revision);
 }
 
-/* Plays the log up to the wanted state. */
+/* Replays the log up to the position of the wanted base backup. */
 static bool catch_up(struct replay *replay, const struct base *wanted,
                      const struct play_options *play, struct error *error)
 {
@@ -46,14 +46,15 @@ static bool catch_up(struct replay *replay, const struct base *wanted,
     const struct machine_state *state = replay_state(replay);
     if (!ok && !played.is_broken)
         return false;
-    /* The entries that the log lacks may have made no revision. */
+    /* The missing entries may not have changed the revision. */
     if (state->applied.index == wanted->pos.index ||
         (play->recovery_target.kind == RECOVERY_TARGET_REVISION &&
          play->recovery_target.revision == state->revision))
         return replay_save(replay);
-    return ok &&
-           error_set(error, "the log ends too early; its end can be restored: --revision %" PRId64,
-                     state->revision);
+    return ok && error_set(error,
+                           "the log ends too early; everything up to its end can be restored: "
+                           "--revision %" PRId64 PRId64,
+                           state->revision);
 }
 
 bool fallback_open(struct replay **ret_replay, const struct replay_options *options,
@@ -75,12 +76,13 @@ bool fallback_open(struct replay **ret_replay, const struct replay_options *opti
         if (!catch_up(replay, options->base, play, error)) {
             replay_close(replay);
             cause = *error;
-            return error_set(error, "%.400s; an older state cannot replace it: %s", damage.message,
-                             cause.message);
+            return error_set(error, "%.400s; cannot fall back to an older base backup: %s",
+                             damage.message, cause.message);
         }
         bool lacks_entries = replay_state(replay)->applied.index < options->base->pos.index;
         error_set(&c->fallback,
-                  "%.600s; the older state of revision %" PRId64 " and the log were used instead%s",
+                  "%.600s; used the older base backup at revision %" PRId64
+                  " and the log instead%s",
                   damage.message, older.base->revision,
                   lacks_entries ? "; leases and users may be older than the keys" : "");
     }

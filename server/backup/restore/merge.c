@@ -10,19 +10,19 @@ struct merge {
     const struct merge_options *options;
     struct catalog *catalog;
     struct merge_result result;
-    size_t old_count;    /* the files of the catalog that may be replaced: all but the newest */
+    size_t old_count;    /* catalog files that may be replaced: all but the newest */
     size_t newest_count; /* valid files after those */
-    size_t *numbers;     /* in the catalog: the single segments at work */
+    size_t *numbers;     /* catalog positions of the segments being processed */
     size_t count;
-    struct bundle bundle; /* being made */
+    struct bundle bundle; /* being built */
     bool is_full;         /* the next segment does not fit, or cannot be read */
-    bool is_read;         /* false: the repository has failed before that */
-    struct slice file;    /* that has the single segments, too */
-    size_t same;          /* so many are equal to what it has */
+    bool is_read;         /* false: the repository failed first */
+    struct slice file;    /* an existing bundle that should contain the segments */
+    size_t same;          /* how many of them it contains byte for byte */
     struct error *error;
 };
 
-/* A single segment, as it is stored. */
+/* A segment as stored. */
 struct single {
     enum stored_err err;
     struct segment segment;
@@ -50,7 +50,7 @@ static bool singles_read(struct merge *m, bool (*take)(void *owner, size_t numbe
     return worker_pool_run(&m->options->worker_pool, &task, m->error);
 }
 
-/* A later run removes what is still locked: spares_remove. */
+/* A later run removes segments that are still locked (duplicates_remove). */
 static bool singles_remove(struct merge *m, size_t count)
 {
     struct catalog_removed removed;
@@ -58,7 +58,7 @@ static bool singles_remove(struct merge *m, size_t count)
                               m->error);
 }
 
-/* ---- which files stay ---- */
+/* ---- which files to leave alone ---- */
 
 /* Numbers count back from the end of the log. */
 static void head_read(void *owner, struct repository *r, size_t number, void *item)
@@ -97,7 +97,7 @@ static bool old_count_find(struct merge *m)
            m->newest_count == m->options->segments_max;
 }
 
-/* ---- making a file ---- */
+/* ---- building a bundle ---- */
 
 static bool on_single(void *owner, size_t number, void *item)
 {
@@ -114,7 +114,7 @@ static bool on_single(void *owner, size_t number, void *item)
     return !m->is_full;
 }
 
-/* The bundle is built from verified segments, and read back before they go. */
+/* The bundle is built from verified segments, and read back before they are removed. */
 static bool file_put(struct merge *m)
 {
     uint8_t *bytes;
@@ -133,10 +133,10 @@ static bool file_put(struct merge *m)
     bool is_it = slice_equal(slice_of(bytes, size), file);
     free(bytes);
     return is_it ||
-           error_set(m->error, "%s: it is damaged; remove it, and run this again", name.text);
+           error_set(m->error, "%s is damaged; remove it and run this command again", name.text);
 }
 
-/* Takes as many of the segments as fit. */
+/* Bundles as many of the segments as fit. */
 static bool file_make(struct merge *m)
 {
     m->is_full = false;
@@ -153,7 +153,7 @@ static bool file_make(struct merge *m)
     return ok;
 }
 
-/* Single segments that follow each other in the catalog. */
+/* Collects consecutive unbundled segments, starting at position `from`. */
 static void singles_find(struct merge *m, size_t from)
 {
     const struct catalog *c = m->catalog;
@@ -177,7 +177,7 @@ static bool files_make(struct merge *m)
     return ok;
 }
 
-/* ---- what an interrupted run has left ---- */
+/* ---- leftovers of an interrupted run ---- */
 
 static bool on_spare(void *owner, size_t number, void *item)
 {
@@ -235,7 +235,7 @@ bool merge_run(const struct merge_options *options, struct merge_result *ret_res
     m.numbers = calloc(room, sizeof *m.numbers);
     bool ok = m.numbers != NULL || error_set(error, "out of memory");
     ok = ok && old_count_find(&m);
-    /* The newest segments stay, even if another writer has bundled them. */
+    /* The newest segments are kept, even if another writer has bundled them. */
     for (size_t i = 0; i < m.old_count && ok; i++)
         if (c->segments[i].file.last_index > 0)
             ok = spares_remove(&m, c->segments[i].file);

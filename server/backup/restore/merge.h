@@ -1,18 +1,18 @@
-/* merge.h: puts many segments of the log into one file (server/backup/format/bundle.h).
+/* merge.h: merges log segments into bundles (server/backup/format/bundle.h).
  *
- * The leader puts a segment each second, and may not remove any. So whoever prunes the backup does
- * this, too. First the large file is put and read back, then the single segments go. Whenever that
- * is interrupted, each entry is in at least one of them, and the next run removes the rest. Whoever
- * reads meanwhile looks again when a segment is gone.
+ * The leader uploads a segment every second and may not have permission to delete, so `backup
+ * prune` does the merging. It uploads a bundle and reads it back before removing the segments.
+ * After an interruption, every entry is thus in at least one file, and the next run removes the
+ * leftovers. Concurrent readers list the log again when a segment disappears.
  *
  * Segments are removed only for a bundle whose whole content stored_log_file has verified (the rule
  * in prune.h).
  *
- * The newest segments stay as they are: the leader looks for them (find.c).
+ * The newest segments are never merged, because the leader checks for them (archiver/scan.c).
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
- * Bounds:   memory: one large file twice, and a segment for each handle.
- * Errors:   false, and one line in `error`. */
+ * Bounds:   memory: two copies of a bundle, and one segment per handle.
+ * Errors:   false, with a message in `error`. */
 #ifndef SERVER_BACKUP_RESTORE_MERGE_H
 #define SERVER_BACKUP_RESTORE_MERGE_H
 
@@ -20,16 +20,16 @@
 #include "server/backup/format/catalog.h"
 #include "server/backup/restore/worker_pool.h"
 
-enum { MERGE_SEGMENTS = 3600 }; /* while clients write all the time, those of an hour */
+enum { MERGE_SEGMENTS = 3600 }; /* one hour of continuous writes */
 
 struct merge_options {
-    struct catalog *catalog;        /* the list of its log is read anew */
+    struct catalog *catalog;        /* its log is listed again */
     struct worker_pool worker_pool; /* of the catalog's repository */
-    size_t segments_max;            /* in a file; as many of the newest ones stay single */
+    size_t segments_max;            /* per bundle; this many of the newest are left unmerged */
 };
 
 struct merge_result {
-    size_t segments; /* that are in larger files now */
+    size_t segments; /* merged into bundles */
     size_t files;
 };
 

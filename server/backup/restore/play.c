@@ -32,8 +32,8 @@ static bool log_has(const struct catalog *c, uint64_t index)
            head.last.index >= index;
 }
 
-/* Pruning and a long outage leave a gap that ends at a complete state, or at the file that has its
- * last entry. Only that place is looked at: `backup check` finds other gaps. */
+/* Pruning or a long outage leaves a gap that ends at a base backup, or at the file with its last
+ * entry. Only that spot is checked; `backup check` finds other gaps. */
 static bool log_leads_to(const struct catalog *c, const struct base *base)
 {
     uint64_t from = base[-1].pos.index;
@@ -44,7 +44,7 @@ static bool log_leads_to(const struct catalog *c, const struct base *base)
     return before <= from || log_has(c, before);
 }
 
-/* The oldest complete state since which the log is kept. */
+/* Returns the oldest base backup after which the log is complete. */
 static const struct base *window_begin(const struct catalog *c)
 {
     const struct base *base = &c->bases[c->base_count - 1];
@@ -65,10 +65,9 @@ static const char *window_text(const struct catalog *c, char text[WINDOW_TEXT_BY
         snprintf(revision, sizeof revision, " to %" PRId64, end.revision);
     if (begin > c->bases)
         snprintf(older, sizeof older,
-                 ", and only some moments before that, back to revision %" PRId64,
+                 ", and only isolated points before that, back to revision %" PRId64 PRId64,
                  c->bases[0].revision);
-    snprintf(text, WINDOW_TEXT_BYTES,
-             "it can restore any moment from %s to %s, revisions from %" PRId64 "%s%s",
+    snprintf(text, WINDOW_TEXT_BYTES, "the recovery window is %s to %s, revisions %" PRId64 "%s%s",
              time_spec_format(begin->wall_ms, from), time_spec_format(end.wall_ms, to),
              begin->revision, revision, older);
     return text;
@@ -91,7 +90,8 @@ bool plan_make(const struct catalog *c, const struct recovery_target *target, st
         if (target->fork_index == 0 || c->bases[i].pos.index <= target->fork_index)
             plan.base = &c->bases[i];
     if (plan.base == NULL || is_after_end(target, &plan.end))
-        return error_set(error, "the archive does not reach there: %s", window_text(c, window));
+        return error_set(error, "the recovery target is outside the archive: %s",
+                         window_text(c, window));
     size_t i = catalog_find(c, plan.base->pos.index + 1);
     for (i = i < c->segment_count ? i : 0; i < c->segment_count; i++)
         plan.log_bytes += c->segments[i].bytes;
@@ -115,12 +115,11 @@ bool plan_check_timeline(const struct catalog *c, const struct recovery_target *
          timelines_is_abandoned(c->repository, &newer, &present, &is_abandoned) == REPOSITORY_OK &&
          is_abandoned))
         return true;
-    return error_set(
-        error,
-        "since %s the cluster goes on in another line, of which the archive has no "
-        "complete state yet: try again in some minutes, or add --timeline %s for what was "
-        "before (holdfastd: choose an earlier time)",
-        time_spec_format(c->first_newer.began_ms, time), c->timeline.id.name);
+    return error_set(error,
+                     "the cluster started a new timeline at %s, which has no base backup yet: try "
+                     "again in a few minutes, or add --timeline %s to restore the previous "
+                     "timeline (holdfastd: choose an earlier time)",
+                     time_spec_format(c->first_newer.began_ms, time), c->timeline.id.name);
 }
 
 void plan_warn(const struct catalog *c, const struct plan *plan,
@@ -129,26 +128,26 @@ void plan_warn(const struct catalog *c, const struct plan *plan,
     char window[WINDOW_TEXT_BYTES];
     struct error text;
     if (error_is_set(&c->damaged)) {
-        error_set(&text, "%.600s; this complete state is not used", c->damaged.message);
+        error_set(&text, "%.600s; skipping this base backup", c->damaged.message);
         warn(owner, text.message);
     }
     if (plan->recovery_target.kind != RECOVERY_TARGET_TIME)
         return;
     if (plan->recovery_target.wall_ms > plan->end.wall_ms)
         error_set(&text,
-                  "the archive ends before this time: %s. Either nothing was written later, or the "
-                  "archive lacks it",
+                  "the archive ends before this time: %s. Either nothing was written later, or it "
+                  "was not archived",
                   window_text(c, window));
     else if (plan->base < &c->bases[c->base_count - 1] && plan->base < window_begin(c))
-        error_set(&text, "the archive may lack this time: %s", window_text(c, window));
+        error_set(&text, "the archive may not cover this time: %s", window_text(c, window));
     else
         return;
     warn(owner, text.message);
 }
 
-/* ---- reading ahead ---- */
+/* ---- read-ahead ---- */
 
-/* Reads one segment at a time, over a handle of its own. */
+/* Reads one log file at a time, using its own handle. */
 struct reader {
     const struct play_options *options;
     struct repository *repository;
@@ -190,12 +189,12 @@ static void reader_begin(struct reader *r, size_t at)
     io_offload(loop_io(r->options->loop), &r->job);
 }
 
-/* Lets go of what was read in vain. */
+/* Discards a read-ahead that was not needed. */
 static void reader_end(struct reader *r)
 {
     if (!r->is_used)
         return;
-    IGNORE(!wait_for(&r->wait), "nothing of it is used");
+    IGNORE(!wait_for(&r->wait), "the result is discarded");
     if (r->err == STORED_OK)
         free(r->entries);
 }
@@ -213,9 +212,9 @@ static size_t readers_init(struct reader readers[PLAY_HANDLES_MAX],
     return count;
 }
 
-/* ---- playing ---- */
+/* ---- applying ---- */
 
-/* An entry that made a revision. */
+/* An entry that created a revision. */
 struct maker {
     int64_t revision;
     struct entry_header header;
@@ -226,20 +225,20 @@ struct play {
     struct replay *replay;
     struct error *error;
     struct play_result result;
-    uint64_t sum; /* of the log so far; 0: not known */
+    uint64_t sum; /* of the log so far; 0: unknown */
     bool has_sum;
     bool is_over;
     uint64_t done_bytes;
-    size_t state;          /* the next complete one in the catalog */
-    uint64_t looked_index; /* the catalog was last read again at this entry */
-    bool is_stale;         /* it has to be read again */
-    /* For on_change: the entries of the present segment. */
+    size_t state;          /* the next base backup in the catalog */
+    uint64_t looked_index; /* the applied index at which the log was last relisted */
+    bool is_stale;         /* the log must be listed again */
+    /* For on_change: the entries of the current segment. */
     struct maker *makers;
     size_t maker_count;
     struct arena arena;
 };
 
-/* What the operator can do when the log does not go on. */
+/* Fails because the log is broken, and tells the operator what can still be restored. */
 static bool fail_with_rest(struct play *p, const char *what)
 {
     char time[TIME_SPEC_TEXT_BYTES];
@@ -248,7 +247,7 @@ static bool fail_with_rest(struct play *p, const char *what)
     p->result.is_broken = true;
     return error_set(p->error,
                      "%.600s; everything before that can be restored: --revision %" PRId64 "%s%s",
-                     what, state->revision, wall_ms > 0 ? " is of " : "",
+                     what, state->revision, wall_ms > 0 ? ", written at " : "",
                      wall_ms > 0 ? time_spec_format(wall_ms, time) : "");
 }
 
@@ -269,7 +268,7 @@ static bool is_behind_recovery_target(const struct play *p, const struct entry_h
     return true;
 }
 
-/* Compares with the complete state that was taken here, if one was. */
+/* Compares the state with the base backup that was taken at this entry, if any. */
 static bool state_check(struct play *p)
 {
     const struct catalog *c = p->options->catalog;
@@ -292,7 +291,7 @@ static bool is_expiry(struct slice payload)
     return is;
 }
 
-/* For a command that has changed the data. */
+/* Call for a command that has changed the state. */
 static void change_note(struct play *p, uint64_t index, struct slice payload)
 {
     uint64_t kind = machine_command_case(payload);
@@ -306,14 +305,14 @@ static void change_note(struct play *p, uint64_t index, struct slice payload)
 static bool entry_play(struct play *p, const struct entry_header *header, struct slice payload)
 {
     if (header->pos.index <= replay_state(p->replay)->applied.index)
-        return true; /* the base has it */
+        return true; /* already in the base backup */
     uint64_t fork_index = p->options->recovery_target.fork_index;
     p->is_over =
         is_behind_recovery_target(p, header) || (fork_index > 0 && header->pos.index > fork_index);
     if (p->is_over)
         return true;
     if (p->makers != NULL && p->maker_count == 0)
-        replay_keep_history(p->replay); /* until changes_tell has read it */
+        replay_keep_history(p->replay); /* until changes_report has read it */
     int64_t before = replay_state(p->replay)->revision;
     uint64_t hash_before = replay_state(p->replay)->state_hash;
     if (!replay_apply(p->replay, header, payload) || !state_check(p))
@@ -327,7 +326,7 @@ static bool entry_play(struct play *p, const struct entry_header *header, struct
     return true;
 }
 
-/* A few at a time, whose keys are looked up together. */
+/* Applies entries in small batches, whose keys are prefetched together. */
 static bool entries_play(struct play *p, struct slice entries)
 {
     while (entries.size > 0 && !p->is_over) {
@@ -382,7 +381,7 @@ static bool changes_tell(struct play *p)
 
 /* ---- segments ---- */
 
-/* Only a segment that was replaced or lost breaks the chain of sums. */
+/* Only a replaced or lost segment breaks the chain of checksums. */
 static bool chain_check(struct play *p, const struct segment *segment, struct slice entries)
 {
     char what[REPOSITORY_NAME_BYTES_MAX + 64];
@@ -390,12 +389,12 @@ static bool chain_check(struct play *p, const struct segment *segment, struct sl
     bool holds = !p->has_sum || segment_goes_on(segment, entries, index, p->sum);
     p->sum = segment->sum;
     p->has_sum = true;
-    snprintf(what, sizeof what, "%s: it does not continue the log before it",
+    snprintf(what, sizeof what, "%s: the file does not continue the preceding log",
              path_segment(&segment->timeline, segment->first_index).text);
     return holds || fail_with_rest(p, what);
 }
 
-/* Then the rest of the log is not needed: it may be damaged, or removed. */
+/* Once the target is reached, the rest of the log may be damaged or missing. */
 static bool recovery_target_is_reached(const struct play *p)
 {
     const struct recovery_target *target = &p->options->recovery_target;
@@ -411,9 +410,9 @@ static bool segment_play(struct play *p, const struct segment *segment, struct s
     char what[REPOSITORY_NAME_BYTES_MAX + 64];
     uint64_t next = replay_state(p->replay)->applied.index + 1;
     if (segment->last.index < next)
-        return true; /* the base, or a larger segment before, has all of it */
+        return true; /* covered by the base backup or an earlier, larger file */
     if (segment->first_index > next) {
-        snprintf(what, sizeof what, "%s: it is missing",
+        snprintf(what, sizeof what, "%s: the file is missing",
                  path_segment(&segment->timeline, next).text);
         return fail_with_rest(p, what);
     }
@@ -433,7 +432,7 @@ static bool segment_play(struct play *p, const struct segment *segment, struct s
     return replay_check(p->replay, segment->state_hash);
 }
 
-/* Plays what a damaged file still has at its beginning. Behind that the log has a gap. */
+/* Applies the intact start of a damaged bundle. The log has a gap after that. */
 static bool damaged_play(struct play *p, const struct reader *got)
 {
     const struct timeline_id *timeline = &p->options->catalog->timeline.id;
@@ -449,8 +448,8 @@ static bool damaged_play(struct play *p, const struct reader *got)
     return fail_with_rest(p, got->error.message);
 }
 
-/* A segment that is gone may be in a larger file since then (merge.h). If it is still missing after
- * another look, segment_play says so. */
+/* A missing segment may have been merged into a bundle (merge.h), so the log is listed again once
+ * before it is reported. */
 static bool got_play(struct play *p, const struct reader *got)
 {
     uint64_t index = replay_state(p->replay)->applied.index;
@@ -485,7 +484,7 @@ static bool files_play(struct play *p, struct reader *readers, size_t reader_cou
         if (!wait_for(&reader->wait))
             return error_set(p->error, "the event loop failed");
         struct reader got = *reader;
-        if (got.err == STORED_OK) /* otherwise this ends, and its handle may still be needed */
+        if (got.err == STORED_OK) /* after a failure, the handle may be needed for salvaging */
             reader_begin(reader, at + reader_count);
         ok = got_play(p, &got);
         if (got.err == STORED_OK)
@@ -511,7 +510,7 @@ static bool log_play(struct play *p, struct reader *readers, size_t reader_count
     return ok;
 }
 
-/* Plays the tail if it continues `*end`, which then moves to its last entry. */
+/* Applies the tail if it continues `*end`, and then advances `*end` to its last entry. */
 static bool tail_play(struct play *p, const struct tail *tail, struct segment *end)
 {
     const struct catalog *c = p->options->catalog;
@@ -525,7 +524,7 @@ static bool tail_play(struct play *p, const struct tail *tail, struct segment *e
     bool ok = true;
     if (segment_goes_on(&segment, entries, end->last.index, end->sum)) {
         *end = segment;
-        p->has_sum = false; /* it has just been compared */
+        p->has_sum = false; /* already compared above */
         ok = segment_play(p, &segment, entries);
     }
     free(bytes);
@@ -571,10 +570,11 @@ static bool end_check(struct play *p)
         return fail_with_rest(p, "the log ends before the restore point");
     if (target->kind == RECOVERY_TARGET_RESTORE_POINT && recovery_target_is_reached(p) &&
         state->revision != target->revision)
-        return error_set(p->error,
-                         "the restore point was made on another timeline: it has revision "
-                         "%" PRId64 ", but the archive has revision %" PRId64 " at its entry",
-                         target->revision, state->revision);
+        return error_set(
+            p->error,
+            "the restore point was created on another timeline: it has revision %" PRId64
+            ", but the archive has revision %" PRId64 " at its entry",
+            target->revision, state->revision);
     if (p->is_over || recovery_target_is_reached(p) || state->applied.index >= known_index)
         return true;
     snprintf(what, sizeof what,

@@ -15,14 +15,14 @@ struct prune {
     struct retention_base *bases; /* as in the catalog */
     struct retention_restore_point *restore_points;
     size_t restore_point_count;
-    uint64_t accepted; /* the revision of the alarm that this run ends; 0: none */
+    uint64_t accepted; /* the revision of the alarm that this run clears; 0: none */
     bool has_new_window;
-    size_t *old_log; /* the files of the log that go, by their numbers in the catalog */
+    size_t *old_log; /* catalog positions of the log files to remove */
     size_t old_log_count;
     struct error *error;
 };
 
-/* ---- whether anything may go ---- */
+/* ---- preconditions ---- */
 
 static bool remember(struct prune *p, const char *note, uint64_t value)
 {
@@ -51,13 +51,13 @@ static bool alarm_check(struct prune *p)
         return true;
     p->result.is_held = true;
     return error_set(p->error,
-                     "nothing is removed: since the mark %s, %s%s; if that was planned or is "
-                     "repaired, add --force once",
+                     "nothing is removed: since restore point %s, %s%s; if that was intended or "
+                     "has been repaired, run once with --force",
                      alarm.restore_point.name, alarm.restore_point.reason,
                      alarm.count > 1 ? "; `backup status` lists earlier alarms" : "");
 }
 
-/* A shorter window is mostly a typing error or a forgotten flag, and what is gone is gone. */
+/* A shorter window is usually a typo or a forgotten flag, and removal cannot be undone. */
 static bool window_check(struct prune *p)
 {
     struct repository *r = p->catalog->repository;
@@ -66,14 +66,13 @@ static bool window_check(struct prune *p)
         return error_set(p->error, "%s", repository_error(r));
     if (window_ms < before_ms && !p->options->is_forced)
         return error_set(
-            p->error,
-            "the window has been %gh, and this --window is shorter; add --force if you mean it",
+            p->error, "--window is shorter than the previous window of %gh; add --force to confirm",
             (double)before_ms / 3600000);
     p->has_new_window = window_ms != before_ms;
     return true;
 }
 
-/* Notes are put last: a full repository has room for them only then. */
+/* Notes are stored last, because a full repository has no space for them until then. */
 static bool notes_put(struct prune *p)
 {
     return (p->accepted == 0 || remember(p, NOTE_ACCEPTED, p->accepted)) &&
@@ -82,8 +81,9 @@ static bool notes_put(struct prune *p)
 
 /* ---- what is kept ---- */
 
-/* The end of the log that leads from a complete state to a revision. Segments that were put long
- * after their entries do not know their revision: then all of it up to the next state is kept. */
+/* Finds the last entry needed to reach a revision from a base backup. Segments that were uploaded
+ * long after their entries do not record a revision; the whole log up to the next base backup is
+ * then kept. */
 static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t *ret_index)
 {
     const struct catalog *c = p->catalog;
@@ -108,7 +108,8 @@ static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t 
     return true;
 }
 
-/* A mark at a complete state needs no log. One before the first state cannot be restored: 0. */
+/* Finds the last entry that a restore point needs. One at a base backup needs no log, and one
+ * before the first base backup cannot be restored (0). */
 static bool restore_point_path(struct prune *p, const struct restore_point *restore_point,
                                uint64_t *ret_index)
 {
@@ -190,7 +191,7 @@ static bool on_file(void *owner, const struct repository_entry *entry)
     return files->count < sizeof files->names / sizeof files->names[0];
 }
 
-/* The state in the catalog with this index; NULL: its manifest is not there, or cannot be read. */
+/* Returns the base backup with this index, or NULL if its manifest is missing or unreadable. */
 static const struct retention_base *base_find(const struct prune *p, uint64_t index)
 {
     for (size_t i = 0; i < p->catalog->base_count; i++)
@@ -200,8 +201,8 @@ static const struct retention_base *base_find(const struct prune *p, uint64_t in
 }
 
 struct states {
-    uint64_t newest; /* it may be on its way, so it stays */
-    uint64_t kept;   /* its manifest is locked, or cannot be read: so all of it stays */
+    uint64_t newest; /* may still be uploading, so it is kept */
+    uint64_t kept;   /* its manifest is locked or unreadable, so all its files are kept */
 };
 
 static bool on_state(void *owner, const struct repository_entry *entry)
@@ -213,7 +214,7 @@ static bool on_state(void *owner, const struct repository_entry *entry)
     return true;
 }
 
-/* Names come in their order, so a manifest before the other files of its state. */
+/* Names arrive in order, so a manifest precedes the other files of its base backup. */
 static bool file_goes(const struct prune *p, struct states *states, const char *name)
 {
     uint64_t index;
@@ -237,7 +238,7 @@ static bool state_file_remove(struct prune *p, struct states *states, const char
     return true;
 }
 
-/* Removes old states, and what uploads have left that did not end. */
+/* Removes expired base backups, and the leftovers of unfinished uploads. */
 static bool bases_remove(struct prune *p)
 {
     struct repository *r = p->catalog->repository;
@@ -269,11 +270,11 @@ static int number_compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Returns which files of the log may go; NULL: no memory. The newest one always stays: its
- * successor has to continue it.
+/* Returns the log files that may be removed, or NULL if out of memory. The newest file is always
+ * kept, because the next one must continue it.
  *
- * A file seems to end where the next name begins, but names are not signed. So the last readable
- * file before one that stays is judged by its own header. */
+ * A file appears to end where the next name starts, but names are not signed. The last readable
+ * file before one that is kept is therefore checked against its own header. */
 static size_t *old_log_find(const struct prune *p, size_t *ret_count)
 {
     const struct catalog *c = p->catalog;
@@ -323,9 +324,8 @@ static bool removes_log_before(const struct prune *p, size_t number)
     return false;
 }
 
-/* Decides which files of the log go, and verifies the base backups that take the place of anything:
- * each one that follows a removed base backup or removed log, and the one that begins the window.
- */
+/* Decides which log files to remove, and verifies every base backup that replaces something: each
+ * one that follows a removed base backup or removed log, and the one that starts the window. */
 static bool replacements_verify(struct prune *p)
 {
     const struct catalog *c = p->catalog;
@@ -369,7 +369,7 @@ static bool on_verification(void *owner, const struct repository_entry *entry)
     return !path_parse_numbered(entry->name, "verifications", &wall_ms) || on_file(owner, entry);
 }
 
-/* Of the proofs only the last one says something, and the last of a drill, which is not empty. */
+/* Keeps only the newest verification record and that of the newest drill, which is not empty. */
 static bool proofs_remove(struct prune *p)
 {
     struct repository *r = p->catalog->repository;

@@ -16,7 +16,7 @@ static void on_log_progress(void *owner, uint64_t bytes)
         o->progress(o->owner, true, bytes, o->plan->log_bytes);
 }
 
-/* Makes the store, and returns its position. */
+/* Builds the store, and returns its position. */
 static bool store_make(const struct recovery_options *o, const struct directory *d,
                        struct recovery_result *result, struct raft_pos *ret_applied)
 {

@@ -1,10 +1,10 @@
-/* recovery.h: makes a new member's data directory (server/backup/restore/directory.h) from the
- * archive.
+/* recovery.h: restores a new member's data directory (directory.h) from the archive.
  *
- * All members of the new cluster are made with the same moment and the same flags.
+ * All members of the new cluster must be restored with the same recovery target and flags.
+ *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
- * Bounds:   those of replay.h and play.h.
- * Errors:   false, and `error` says what is wrong and what to do. Nothing is left then. */
+ * Bounds:   those of replay.h and redo.h.
+ * Errors:   false, with a message and a hint in `error`. Nothing is left on disk. */
 #ifndef SERVER_BACKUP_RESTORE_RECOVERY_H
 #define SERVER_BACKUP_RESTORE_RECOVERY_H
 
@@ -14,12 +14,12 @@
 
 struct recovery_options {
     struct directory_options directory;
-    struct catalog *catalog; /* as in play.h */
+    struct catalog *catalog; /* as in redo.h */
     struct repository *const *handles;
     size_t handle_count;
     const struct plan *plan;
     uint64_t bump_revisions;
-    /* First with the bytes of the complete state, then with those of the log. May be NULL. */
+    /* Reports the bytes of the base backup, and then those of the log. May be NULL. */
     void (*progress)(void *owner, bool is_log, uint64_t bytes, uint64_t total);
     void *owner;
 };
@@ -27,10 +27,10 @@ struct recovery_options {
 struct recovery_result {
     uint64_t cluster_id;
     uint64_t member_id;
-    int64_t restored_revision; /* the newest that clients have seen of this state */
-    int64_t revision;          /* at which the cluster begins */
-    uint64_t wall_ms;          /* of the last entry of the log; 0: the state has none behind it */
-    uint64_t entries;          /* of the log that were applied */
+    int64_t restored_revision; /* the revision that was restored, before the bump */
+    int64_t revision;          /* at which the new cluster starts */
+    uint64_t wall_ms;          /* of the last applied entry; 0: none after the base backup */
+    uint64_t entries;          /* log entries applied */
 };
 
 bool recovery_run(const struct recovery_options *options, struct recovery_result *ret_result,

@@ -33,14 +33,14 @@ bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_ta
     ret_target->kind = RECOVERY_TARGET_TIME;
     if (!when_parse(text, now_ms, &ret_target->wall_ms))
         return error_set(error,
-                         "\"%.100s\" is no moment; write 2026-12-21T04:01:02Z, \"10m ago\", a "
-                         "revision, or latest",
+                         "invalid recovery target \"%.100s\": use a time such as "
+                         "2026-12-21T04:01:02Z or \"10m ago\", a revision, or latest",
                          text);
     return ret_target->wall_ms / 1000 <= now_ms / 1000 ||
            error_set(error, "\"%.100s\" is in the future", text);
 }
 
-/* ---- lines ---- */
+/* ---- timelines ---- */
 
 bool recovery_target_follows(const struct recovery_target *target, const struct base *base)
 {
@@ -86,7 +86,7 @@ bool recovery_target_timeline_find(struct recovery_target *target, struct catalo
     return true;
 }
 
-/* Reads only the named mark, so that a damaged one with another name does no harm. */
+/* Reads only the named restore point, so that damage to another one does not matter. */
 static bool restore_point_look(const char *name, const struct catalog *c,
                                struct recovery_target *target)
 {
@@ -122,9 +122,10 @@ bool recovery_target_restore_point_find(const char *name, struct catalog *c,
             return false;
     if (found && c->base_count == 0)
         return error_set(c->error,
-                         "mark %.64s is on timeline %s, which has no readable base backup", name,
-                         c->timeline.id.name);
+                         "restore point %.64s is on timeline %s, which has no readable base backup",
+                         name, c->timeline.id.name);
     return found ||
-           error_set(c->error, "there is no mark %.64s; `holdfastctl backup status` prints all",
+           error_set(c->error,
+                     "there is no restore point %.64s; `holdfastctl backup status` lists them",
                      name);
 }

@@ -13,23 +13,23 @@
 #include "storage/snapshot/switch.h"
 
 enum {
-    DIRTY_BYTES = 64 << 20,    /* no other work waits for the disk meanwhile */
-    MEMTABLE_BYTES = 96 << 20, /* each flush may write all of the key tree again */
+    DIRTY_BYTES = 64 << 20,    /* no other work is waiting for the disk */
+    MEMTABLE_BYTES = 96 << 20, /* large, since each flush may rewrite the whole key tree */
     VIEWS = 4,
     BATCH_ENTRIES = 1024, /* the view of a batch pins memory */
     MEMBERSHIP_BYTES_MAX = 1 << 20,
     CHUNK_BYTES = 256 << 10,
-    LEFT_BYTES = 128 << 20, /* with so much free, a member raises no alarm (daemon/disk_space.c) */
-    LEFT_SAMPLE = 8,        /* of the free space, if that is less */
+    LEFT_BYTES = 128 << 20, /* enough that a member raises no alarm (daemon/disk_space.c) */
+    LEFT_SAMPLE = 8,        /* reserve only 1/8 of the free space, if that is less */
 };
 #define MAP_BYTES ((uint64_t)4 << 40)
 
 struct replay {
     struct replay_options options;
     struct error *error;
-    uint64_t left_bytes;   /* free space that it does not take */
+    uint64_t left_bytes;   /* free space that must remain */
     int64_t kept_revision; /* nothing from here on is compacted */
-    /* The chunks of the base. */
+    /* The chunks of the base backup. */
     uint32_t file_number;
     uint8_t *chunks;
     size_t chunks_bytes;
@@ -41,7 +41,7 @@ struct replay {
     struct membership membership;
     struct machine *machine;
     uint32_t batch_entries; /* 0: no batch is open */
-    /* A flush runs beside the applying. */
+    /* A flush runs concurrently with apply. */
     struct store_flush flush;
     struct wait flushed;
     bool is_flushing;
@@ -50,10 +50,10 @@ struct replay {
 
 /* ---- free space ----
  *
- * Whoever can delete files from the repository chooses the base backup, and so how much is written.
- */
+ * An attacker who can delete files from the repository chooses the base backup, and thus how much
+ * is written. */
 
-/* UINT64_MAX: not known. */
+/* Returns UINT64_MAX if unknown. */
 static uint64_t free_space(const struct replay *r)
 {
     struct statvfs disk;
@@ -66,12 +66,12 @@ static bool space_check(struct replay *r, uint64_t bytes)
     return (free_bytes >= bytes && free_bytes - bytes >= r->left_bytes) ||
            error_set(r->error,
                      "not enough free space for %.200s: %llu MiB are free, the next step needs "
-                     "%llu MiB, and %llu MiB are left for others",
+                     "%llu MiB, and %llu MiB are reserved",
                      r->options.dir, (unsigned long long)free_bytes >> 20,
                      (unsigned long long)bytes >> 20, (unsigned long long)r->left_bytes >> 20);
 }
 
-/* Call while no flush runs. Free pages of the store are used first. */
+/* Call while no flush is running. The store's free pages are reused first. */
 static bool flush_space_check(struct replay *r)
 {
     struct store_usage usage = store_usage(r->store);
@@ -81,7 +81,7 @@ static bool flush_space_check(struct replay *r)
     return space_check(r, bytes > reusable ? bytes - reusable : 0);
 }
 
-/* ---- the base ---- */
+/* ---- the base backup ---- */
 
 static bool file_next(struct replay *r)
 {
@@ -90,7 +90,7 @@ static bool file_next(struct replay *r)
     r->chunks = NULL;
     r->chunks_at = 0;
     if (r->file_number == base->file_count)
-        return error_set(r->error, "%s: its files end too early",
+        return error_set(r->error, "%s: the base backup is truncated",
                          path_base_manifest(&base->timeline, base->pos.index).text);
     return stored_base_rows(r->options.repository, base, r->file_number++, &r->chunks,
                             &r->chunks_bytes, r->error) == STORED_OK;
@@ -105,7 +105,7 @@ static bool on_next_chunk(void *owner, struct slice *ret_chunk, bool *ret_last)
     size_t left = r->chunks_bytes - r->chunks_at;
     size_t size = snapshot_chunk_size(slice_of(r->chunks + r->chunks_at, left));
     if (size == 0)
-        return error_set(r->error, "%s: it is damaged",
+        return error_set(r->error, "%s: the file is damaged",
                          base_file_name(r->options.base, r->file_number - 1).text);
     *ret_chunk = slice_of(r->chunks + r->chunks_at, size);
     *ret_last = size == left && r->file_number == r->options.base->file_count;
@@ -159,13 +159,14 @@ static bool state_begin(struct replay *r)
     struct store_state state;
     if (!store_begin(r, &state))
         return false;
-    store_flush_demand(r->store, 1000); /* nobody else needs the disk */
+    store_flush_demand(r->store, 1000); /* nothing else needs the disk */
     if (kv_open(&r->kv, r->store, VIEWS) != KV_OK ||
         membership_decode(&r->membership, state.membership) != MEMBERSHIP_OK)
-        return error_set(r->error, "the state of the base cannot be read");
+        return error_set(r->error, "cannot read the state in the base backup");
     struct machine_state machine_state = machine_state_of(&state);
     if (state.feature_level > machine_level_max())
-        return error_set(r->error, "the cluster ran a newer version; install that");
+        return error_set(r->error,
+                         "the backup was written by a newer version; install that version");
     enum machine_err err = machine_open(&r->machine, r->kv, &r->membership, &machine_state);
     return err == MACHINE_OK || error_set(r->error, "%s", machine_strerror(err));
 }
@@ -223,14 +224,14 @@ static void batch_end(struct replay *r)
     r->batch_entries = 0;
 }
 
-/* An entry may be incomplete: see machine.h. */
+/* An entry may be partly applied; see machine.h. */
 static bool flush_is_due(const struct replay *r)
 {
     return kv_active_bytes(r->kv) >= r->options.memtable_bytes &&
            (!machine_has_partial_entry(r->machine) || machine_may_spill(r->machine));
 }
 
-/* Begins to write everything that was applied. The log itself is not kept. */
+/* Starts flushing everything that was applied. The log itself is not kept. */
 static bool flush_begin(struct replay *r, const struct membership *members)
 {
     batch_end(r);
@@ -266,7 +267,7 @@ static bool flush_begin(struct replay *r, const struct membership *members)
 
 static bool apply_failed(struct replay *r, uint64_t index, enum machine_err err)
 {
-    return error_set(r->error, "the entry %llu cannot be applied: %s", (unsigned long long)index,
+    return error_set(r->error, "cannot apply entry %llu: %s", (unsigned long long)index,
                      machine_strerror(err));
 }
 
@@ -297,7 +298,7 @@ bool replay_apply(struct replay *r, const struct entry_header *header, struct sl
     enum machine_err err = MACHINE_MORE;
     if (header->pos.index != replay_state(r)->applied.index + 1 ||
         header->pos.term < replay_state(r)->applied.term)
-        return error_set(r->error, "the entry %llu does not follow the state",
+        return error_set(r->error, "entry %llu does not follow the last applied entry",
                          (unsigned long long)header->pos.index);
     while (err == MACHINE_MORE) {
         if (!batch_begin(r))
@@ -315,8 +316,8 @@ bool replay_check(struct replay *r, uint64_t state_hash)
 {
     return machine_state_hash(replay_state(r)) == state_hash ||
            error_set(r->error,
-                     "the state after entry %llu is not the one that the cluster had: do not use "
-                     "it, and report this",
+                     "the state after entry %llu differs from the cluster's: do not use it, and "
+                     "report this as a bug",
                      (unsigned long long)replay_state(r)->applied.index);
 }
 
@@ -335,7 +336,7 @@ struct kv_view *replay_view(struct replay *r)
     return NULL;
 }
 
-/* ---- the end ---- */
+/* ---- finishing ---- */
 
 bool replay_save(struct replay *r)
 {
@@ -377,7 +378,7 @@ bool replay_export(struct replay *r, uint64_t id,
         *ret_progress = snapshot_source_progress(source);
     snapshot_source_close(source);
     return ok && (err == SNAPSHOT_OK ||
-                  error_set(r->error, "the state cannot be read: %s", snapshot_strerror(err)));
+                  error_set(r->error, "cannot read the state: %s", snapshot_strerror(err)));
 }
 
 bool replay_found(struct replay *r, const struct membership *members, uint64_t cluster_id,
@@ -404,7 +405,7 @@ void replay_close(struct replay *r)
         return;
     batch_end(r);
     if (r->is_flushing)
-        IGNORE(!wait_for(&r->flushed), "nothing of it is used any more");
+        IGNORE(!wait_for(&r->flushed), "the result is no longer needed");
     machine_close(r->machine);
     kv_close(r->kv);
     store_close(r->store);

@@ -6,7 +6,7 @@ bool sample_has_state(const struct sample *sample, const struct base *base)
 {
     if (sample->days == 0)
         return false;
-    /* Without a negative number, if the clock that made the state was ahead. */
+    /* Avoids a negative difference if the base backup's clock was ahead. */
     uint64_t today = sample->wall_ms / DAY_MS % sample->days;
     uint64_t made = base->wall_ms / DAY_MS % sample->days;
     return (today + sample->days - made) % sample->days == 1 % sample->days;

@@ -1,9 +1,9 @@
-/* sample.h: how much of each file a check of the backup reads.
+/* sample.h: decides how much of each file a verification reads.
  *
- * A complete state and the log that follows it are read together, since a restore needs both. They
- * are read on the day after the state was made, and then every `days` days. So a check that runs
- * each day reads a share, and everything within `days` days. What it does not read may still be
- * incomplete, which the names of the files show, and the heads of the newest ones.
+ * A base backup and the log after it are read together, since a restore needs both. They are read
+ * on the day after the base backup was taken, and then every `days` days. A daily verification thus
+ * reads a sample, and covers everything within `days` days. The remaining files are checked for
+ * gaps by name, and the newest ones by header.
  *
  * Thread: any; pure functions. */
 #ifndef SERVER_BACKUP_RESTORE_SAMPLE_H
@@ -12,27 +12,27 @@
 #include "server/backup/format/catalog.h"
 
 enum {
-    SAMPLE_HEADS_MAX = 8192, /* more than two hours: the members put a file each second at most */
+    SAMPLE_HEADS_MAX = 8192, /* over two hours, at one segment per second */
 };
 
 struct sample {
-    uint32_t days;    /* 1: everything is read; 0: nothing, only names and heads */
+    uint32_t days;    /* 1: read everything; 0: only names and headers */
     uint64_t wall_ms; /* now */
 };
 
 enum sample_depth {
     SAMPLE_NAME,
-    SAMPLE_HEAD, /* what a single segment says about itself */
+    SAMPLE_HEAD, /* the header of a segment */
     SAMPLE_WHOLE,
 };
 
 bool sample_has_state(const struct sample *sample, const struct base *base);
 
-/* `number`: of a file of the log in the catalog. */
+/* `number` is the position of a log file in the catalog. */
 enum sample_depth sample_of_log(const struct sample *sample, const struct catalog *c,
                                 size_t number);
 
-/* The newest complete state before a file of the log; the oldest one, if there is none. */
+/* Returns the newest base backup before a log file, or the oldest one if there is none. */
 const struct base *sample_state_of(const struct catalog *c, size_t number);
 
 #endif

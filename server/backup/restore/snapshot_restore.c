@@ -19,7 +19,7 @@
 enum {
     PATH_BYTES_MAX = 4096,
     MEMBERSHIP_ARENA_BYTES = 1 << 20,
-    SNAPSHOT_ID = 1, /* there is only this one */
+    SNAPSHOT_ID = 1, /* a restore has only one snapshot */
 };
 
 #define ETCD_DATABASE "/member/snap/db" /* below a data directory */
@@ -41,7 +41,7 @@ struct restore {
 
 /* ---- the file ---- */
 
-/* A running etcd keeps its database locked, and what it is about to write is not in there yet. */
+/* A running etcd keeps its database locked, and may have writes that are not in it yet. */
 static bool etcd_directory_open(struct restore *r)
 {
     char path[PATH_BYTES_MAX];
@@ -50,13 +50,13 @@ static bool etcd_directory_open(struct restore *r)
         return error_set(r->error, "the path %.100s is too long", r->options->source);
     r->source_fd = open(path, O_RDONLY | O_CLOEXEC);
     if (r->source_fd < 0)
-        return error_set(r->error, "%.200s is no data directory of etcd: %s: %s",
+        return error_set(r->error, "%.200s is not an etcd data directory: %s: %s",
                          r->options->source, ETCD_DATABASE, strerror(errno));
     r->source_lock_fd = r->io->ops->file_lock(r->io, AT_FDCWD, path);
     return r->source_lock_fd != -EWOULDBLOCK ||
            error_set(
                r->error,
-               "%.200s is in use by a running etcd; stop that first, or restore a snapshot of it",
+               "%.200s is in use by a running etcd; stop it first, or restore a snapshot instead",
                r->options->source);
 }
 
@@ -89,11 +89,10 @@ static bool hash_check(struct restore *r)
     case SEAL_INTACT:
         return true;
     case SEAL_NO_HASH:
-        return error_set(
-            r->error,
-            "%.200s has no SHA-256 at its end: it was cut off, or is a copy of a database; "
-            "for a copy use --skip-hash-check",
-            source);
+        return error_set(r->error,
+                         "%.200s has no SHA-256 at its end: it is truncated, or is a copy of a "
+                         "database file; for a copy, use --skip-hash-check",
+                         source);
     case SEAL_DAMAGED:
         return error_set(r->error, "%.200s is damaged: %s; use another snapshot", source,
                          error.message);
@@ -122,8 +121,7 @@ static void on_rows_progress(void *owner, uint64_t bytes)
         r->options->progress(r->options->progress_owner, r->stage, bytes, total);
 }
 
-/* The log begins at index 1 in term 1. It does so on every member, so this is the same as if all
- * members had applied that entry. */
+/* Every member starts as if it had applied an entry at index 1 in term 1. */
 static bool import_open(struct restore *r)
 {
     struct arena arena;
@@ -150,7 +148,7 @@ static bool import_open(struct restore *r)
     return true;
 }
 
-/* Checks only a data directory: a snapshot has everything. */
+/* Only a data directory needs this check, since a snapshot is always complete. */
 static bool log_check(struct restore *r)
 {
     const char *source = r->options->source;
@@ -158,12 +156,11 @@ static bool log_check(struct restore *r)
         return true;
     uint64_t missing = etcd_log_missing(r->io, source, r->file.applied_index);
     return missing == 0 ||
-           error_set(
-               r->error,
-               "%.150s: %llu writes are not in the database yet, as etcd was not stopped in order; "
-               "start it once more and stop it with SIGTERM, or do without them: restore "
-               "%.150s" ETCD_DATABASE " with --skip-hash-check",
-               source, (unsigned long long)missing, source);
+           error_set(r->error,
+                     "%.150s: %llu writes are not in the database yet, because etcd was not shut "
+                     "down cleanly; start it and stop it with SIGTERM, or, to discard those "
+                     "writes, restore %.150s" ETCD_DATABASE " with --skip-hash-check",
+                     source, (unsigned long long)missing, source);
 }
 
 static bool file_read(struct restore *r)
@@ -179,7 +176,7 @@ static bool file_read(struct restore *r)
     return err == BOLT_OK ? import_open(r) : file_fail(r, err);
 }
 
-/* ---- all of it ---- */
+/* ---- the restore ---- */
 
 static bool on_next_chunk(void *owner, struct slice *ret_chunk, bool *ret_last)
 {

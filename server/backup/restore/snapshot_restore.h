@@ -1,16 +1,16 @@
-/* snapshot_restore.h: makes a blank member's data directory (directory.h) from a snapshot file, as
- * with `etcdutl snapshot restore`.
+/* snapshot_restore.h: creates a new member's data directory (directory.h) from a snapshot file,
+ * like `etcdutl snapshot restore`.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   those of a snapshot_sink.
- * Errors:   false, and `error` says what is wrong and what to do. */
+ * Errors:   false, with a message and a hint in `error`. */
 #ifndef SERVER_BACKUP_RESTORE_SNAPSHOT_RESTORE_H
 #define SERVER_BACKUP_RESTORE_SNAPSHOT_RESTORE_H
 
 #include "base/error.h"
 #include "server/backup/restore/directory.h"
 
-/* So far above all revisions that clients have seen that no watch can mistake old ones for new
+/* Far enough above any revision that clients have seen that no watch can confuse old and new
  * ones. */
 #define RESTORE_BUMP_REVISIONS ((uint64_t)1000000000)
 
@@ -22,7 +22,7 @@ enum restore_stage {
 
 struct restore_options {
     struct directory_options directory;
-    const char *source;      /* a snapshot, or the data directory of an etcd that is not running */
+    const char *source;      /* a snapshot, or the data directory of a stopped etcd */
     bool skip_hash_check;    /* for a copy of a database, which has no hash */
     uint64_t bump_revisions; /* 0: revisions continue unchanged */
     /* Reports bytes out of a total; may be NULL. */
@@ -33,7 +33,7 @@ struct restore_options {
 struct restore_result {
     uint64_t cluster_id;
     uint64_t member_id;
-    int64_t revision; /* at which the cluster begins */
+    int64_t revision; /* at which the new cluster starts */
 };
 
 bool restore_run(const struct restore_options *options, struct restore_result *ret_result,

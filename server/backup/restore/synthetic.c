@@ -15,7 +15,7 @@ struct synthetic {
     struct catalog *catalog;
     struct base base;
     struct anomaly anomaly;
-    struct buffer file; /* chunks that are not put yet */
+    struct buffer file; /* chunks not yet uploaded */
     uint64_t keys_hash; /* of the new state */
     char dir[DIRECTORY_PATH_BYTES_MAX];
     struct error *error;
@@ -85,7 +85,7 @@ static bool state_put(struct synthetic *r, struct replay *replay)
     return ok;
 }
 
-/* Builds a store from the files of a state. It takes the place of the store before. */
+/* Builds a store from a base backup, replacing the previous store. */
 static bool state_open(struct synthetic *r, const struct base *base, struct replay **ret_replay)
 {
     const struct replay_options options = {
@@ -102,8 +102,8 @@ static bool state_open(struct synthetic *r, const struct base *base, struct repl
         return error_set(r->error, "the path %.200s is too long", r->options->dir);
     directory_remove(r->dir);
     if (mkdir(r->dir, 0700) != 0)
-        return error_set(r->error, "cannot make %.200s: %s", r->dir, strerror(errno));
-    if (base == &r->base) /* the new one has to be whole */
+        return error_set(r->error, "cannot create %.200s: %s", r->dir, strerror(errno));
+    if (base == &r->base) /* the new base backup must be intact */
         return replay_open(ret_replay, &options, r->error);
     return fallback_open(ret_replay, &options, r->options->play, r->error);
 }
@@ -116,7 +116,7 @@ static bool keys_hash(struct synthetic *r, struct replay *replay, uint64_t *ret_
         return false;
     enum kv_err err = kv_view_hash(view, revision, revision, NULL, ret_hash);
     kv_view_close(view);
-    return err == KV_OK || error_set(r->error, "the state cannot be read: %s", kv_strerror(err));
+    return err == KV_OK || error_set(r->error, "cannot read the state: %s", kv_strerror(err));
 }
 
 static bool state_confirm(struct synthetic *r, struct replay *replay)
@@ -133,11 +133,9 @@ static bool state_read_back(struct synthetic *r)
     uint64_t hash = 0;
     bool ok = state_open(r, &r->base, &replay) && keys_hash(r, replay, &hash);
     replay_close(replay);
-    return ok &&
-           (hash == r->keys_hash ||
-            error_set(
-                r->error,
-                "the new state has other keys when it is read back: it is not used; report this"));
+    return ok && (hash == r->keys_hash ||
+                  error_set(r->error, "the new base backup has different keys when read back, and "
+                                      "was discarded; report this as a bug"));
 }
 
 bool synthetic_run(const struct synthetic_options *options, struct synthetic_result *ret_result,

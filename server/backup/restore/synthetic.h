@@ -1,14 +1,12 @@
-/* synthetic.h: makes the next complete state of the archive from the newest one and the log behind
- * it.
+/* synthetic.h: builds a synthetic backup from the newest base backup and the log after it.
  *
- * So members need not upload theirs, and each such state is a restore that has worked: its hash was
- * compared with the one that the cluster had, and its files were read back before it became valid.
- * It takes a machine that can read the archive.
+ * This saves members from uploading base backups, and doubles as a restore test: the state hash is
+ * compared with the cluster's, and the files are read back before the backup becomes valid. It must
+ * run on a machine that can decrypt the archive.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
- * Bounds:   those of replay.h, and a file of the state twice.
- * Errors:   false, and one line in `error`. The files that were put until then are worthless;
- *           `backup prune` removes them. */
+ * Bounds:   those of replay.h, and two copies of a base backup file.
+ * Errors:   false, with a message in `error`. `backup prune` removes any files already uploaded. */
 #ifndef SERVER_BACKUP_RESTORE_SYNTHETIC_H
 #define SERVER_BACKUP_RESTORE_SYNTHETIC_H
 
@@ -17,20 +15,20 @@
 #include "server/backup/restore/play.h"
 
 struct synthetic_options {
-    const struct play_options *play; /* up to the newest moment */
-    const char *dir;                 /* exists, and is empty */
+    const struct play_options *play; /* targeting the end of the archive */
+    const char *dir;                 /* must exist and be empty */
     uint64_t id;                     /* of the snapshot; chosen at random by the caller */
     /* As in recovery.h. */
     void (*progress)(void *owner, uint64_t bytes, uint64_t total);
-    /* Gets kv_view_hash of the keys at the new state's revision, before anything is put. A false
-     * ends the run: it has written the error. May be NULL. */
+    /* Receives the kv_view_hash of the keys at the new revision, before anything is uploaded. To
+     * abort, it sets the error and returns false. May be NULL. */
     bool (*confirm)(void *owner, int64_t revision, uint64_t hash);
     void *owner;
 };
 
 struct synthetic_result {
-    struct base base;               /* the new one; file_count 0: there was nothing new */
-    struct profile_finding finding; /* whether it looks like after a disaster (anomaly.h) */
+    struct base base;               /* the new base backup; file_count 0: nothing had changed */
+    struct profile_finding finding; /* the worst anomaly (anomaly.h) */
     struct profile_findings others;
 };
 

@@ -26,7 +26,7 @@ static bool ago_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms)
     return true;
 }
 
-/* Reads ".345" as 345; without a fraction, the whole second counts. */
+/* Parses ".345" as 345. Without a fraction, yields 999 to include the whole second. */
 static const char *fraction_parse(const char *at, uint64_t *ret_ms)
 {
     uint64_t unit = 100;
@@ -39,7 +39,7 @@ static const char *fraction_parse(const char *at, uint64_t *ret_ms)
     return at;
 }
 
-/* Reads "+02:00" or "-0130". */
+/* Parses "+02:00" or "-0130". */
 static const char *offset_parse(const char *at, int64_t *ret_s)
 {
     int hours;

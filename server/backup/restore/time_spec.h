@@ -1,9 +1,10 @@
-/* time_spec.h: moments as people write them.
+/* time_spec.h: parses a point in time as an operator writes it.
  *
- *   2026-12-21T04:01:02Z     with an offset such as +02:00 instead of Z, too
- *   2026-12-21 04:01[:02]    in this machine's time zone
- *   10m ago                  a duration as in flags
- * Seconds may have a fraction. A moment is the end of what is written: 04:01:02 is 04:01:02.999.
+ *   2026-12-21T04:01:02Z     RFC 3339; an offset such as +02:00 may replace the Z
+ *   2026-12-21 04:01[:02]    in the local time zone
+ *   10m ago                  a duration, as in flags
+ * Seconds may have a fraction. Times are inclusive: 04:01:02 means 04:01:02.999.
+ *
  * Thread: any. */
 #ifndef SERVER_BACKUP_RESTORE_TIME_SPEC_H
 #define SERVER_BACKUP_RESTORE_TIME_SPEC_H
@@ -11,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* now_ms: Unix time. False: the text is none of these. */
+/* now_ms is Unix time. Returns false if the text has none of these forms. */
 bool when_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms);
 
 #endif

@@ -42,7 +42,7 @@ static bool timelines_check_unsigned(struct repository *r, struct error *error)
         if (!timeline_check_unsigned(r, &search.timeline, error))
             return false;
         after = path_folder(&search.timeline, "");
-        *strrchr(after.text, '/') = '0'; /* '0' follows '/': after all names in the folder */
+        *strrchr(after.text, '/') = '0'; /* '0' follows '/', so this skips the directory */
     }
 }
 

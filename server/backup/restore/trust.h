@@ -1,12 +1,12 @@
-/* trust.h: whether a reader may use a repository with the keys that it was given.
+/* trust.h: decides whether a reader may use a repository with the keys that it was given.
  *
  * With a signer, every object must carry that signer's signature (sealed.h), so removing or
  * replacing signatures achieves nothing. Without one, nothing can be authenticated. That is
- * acceptable only for a repository that was never meant to be signed, so any sign of the contrary
- * is an error: a key file, or a signed timeline.
+ * acceptable only for a repository that was never meant to be signed, so any evidence to the
+ * contrary, such as a key file or a signed timeline, is an error.
  *
- * Thread:   that of the repository's handle; blocks.
- * Errors:   false, and one line in `error` that says what to do. */
+ * Thread:   that of the repository handle; blocking.
+ * Errors:   false, with a message and a hint in `error`. */
 #ifndef SERVER_BACKUP_RESTORE_TRUST_H
 #define SERVER_BACKUP_RESTORE_TRUST_H
 

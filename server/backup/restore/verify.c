@@ -7,7 +7,7 @@
 
 #include "storage/snapshot/format.h"
 
-/* The chunks of all files of a base are one chain. */
+/* The chunks in all files of a base backup form one hash chain. */
 struct chain {
     uint64_t end;
     uint64_t rows;
@@ -19,18 +19,18 @@ struct verify {
     const struct verify_options *options;
     const struct catalog *catalog;
     struct verify_result result;
-    uint64_t total;       /* bytes of all objects */
-    bool *is_whole;       /* of each complete state */
-    struct segment last;  /* that was whole; last.last.index 0: none was yet */
-    bool last_has_sum;    /* more than its name was read */
-    uint64_t from_index;  /* the log has no gap behind this entry */
-    uint64_t until_index; /* the log leads from the newest whole state to this entry; 0: no state */
-    uint64_t state_index; /* of that state */
-    size_t first;         /* file of the log in the catalog that is read */
-    uint64_t looked_index; /* the catalog was last read again behind this entry */
-    bool is_stale;         /* it has to be read again */
+    uint64_t total;        /* bytes of all objects */
+    bool *is_whole;        /* for each base backup */
+    struct segment last;   /* the last intact log file; last.last.index 0: none yet */
+    bool last_has_sum;     /* more than its name was read */
+    uint64_t from_index;   /* the log has no gap after this entry */
+    uint64_t until_index;  /* reachable from the newest intact base backup; 0: there is none */
+    uint64_t state_index;  /* of that base backup */
+    size_t first;          /* catalog position of the first log file to read */
+    uint64_t looked_index; /* the entry after which the log was last relisted */
+    bool is_stale;         /* the log must be listed again */
     struct error *error;
-    /* Of the complete state that is being read. */
+    /* For the base backup that is being read. */
     const struct base *base;
     struct chain chain;
     bool is_unreadable;
@@ -51,13 +51,14 @@ static void count(struct verify *v, uint64_t bytes)
 {
     v->result.objects++;
     v->result.bytes += bytes;
-    if (v->result.bytes > v->total) /* some was read instead of a damaged file */
+    if (v->result.bytes > v->total) /* extra files were read in place of a damaged one */
         v->total = v->result.bytes;
     if (v->options->progress != NULL)
         v->options->progress(v->options->owner, v->result.bytes, v->total);
 }
 
-/* False: the repository does not answer, so nothing can be said about the object. */
+/* Reports a bad object. Returns false if the repository failed, which says nothing about the
+ * object. */
 static bool judge(struct verify *v, enum stored_err err, const char *why)
 {
     if (err == STORED_FAILED)
@@ -67,11 +68,11 @@ static bool judge(struct verify *v, enum stored_err err, const char *why)
     return true;
 }
 
-/* What was read of an object. */
+/* The result of reading an object. */
 struct item {
     enum stored_err err;
     enum sample_depth depth;
-    uint8_t *content; /* if there was no error, and it was read whole */
+    uint8_t *content; /* only after a successful full read */
     size_t size;
     struct segment segment;
     struct error why;
@@ -87,7 +88,7 @@ static bool read_all(struct verify *v, size_t count,
     return worker_pool_run(&v->options->worker_pool, &task, v->error);
 }
 
-/* ---- complete states ---- */
+/* ---- base backups ---- */
 
 static void chunks_check(struct chain *chain, struct slice chunks)
 {
@@ -128,12 +129,12 @@ static bool file_take(void *owner, size_t number, void *item)
         return true;
     }
     if (v->is_unreadable)
-        return true; /* one file too few is as bad as many */
+        return true; /* report only the first bad file */
     v->is_unreadable = true;
     return judge(v, file->err, file->why.message);
 }
 
-/* The files that the repository lists, which have to be those of the manifest. */
+/* The files in the listing, which must match the manifest. */
 struct listed {
     const struct base *base;
     struct object_path manifest;
@@ -165,11 +166,11 @@ static bool base_look(struct verify *v, size_t number)
         return error_set(v->error, "%s", repository_error(r));
     v->is_whole[number] = listed.count == base->file_count && listed.bytes == base->file_bytes;
     if (!listed.has_manifest)
-        return true; /* `backup prune` is removing it: the manifest goes first */
+        return true; /* `backup prune` is removing it, manifest first */
     if (listed.count < base->file_count)
-        problem(v, "%s: it is missing", base_file_name(base, listed.count).text);
+        problem(v, "%s: the file is missing", base_file_name(base, listed.count).text);
     else if (!v->is_whole[number])
-        problem(v, "%s: its files have another size", listed.manifest.text);
+        problem(v, "%s: the file sizes do not match the manifest", listed.manifest.text);
     return true;
 }
 
@@ -183,7 +184,7 @@ static bool base_read(struct verify *v, const struct base *base, bool *ret_is_wh
     *ret_is_whole = !v->is_unreadable && !v->chain.is_broken && v->chain.has_last &&
                     v->chain.rows == base->row_count;
     if (!*ret_is_whole && !v->is_unreadable)
-        problem(v, "%s: its files do not make a complete state",
+        problem(v, "%s: the files do not form a complete base backup",
                 path_base_manifest(&base->timeline, base->pos.index).text);
     return true;
 }
@@ -213,7 +214,7 @@ bool verify_base(const struct worker_pool *worker_pool, const struct base *base,
 
 /* ---- the log ---- */
 
-/* Where only names or heads were read, an overlap cannot be compared. */
+/* An overlap cannot be compared if only names or headers were read. */
 static bool goes_on(const struct verify *v, const struct item *item)
 {
     const struct segment *last = &v->last;
@@ -240,14 +241,15 @@ static void order_check(struct verify *v, const struct item *item)
     if (last->last.index == 0 || !is_in_window)
         return;
     if (last->last.index + 1 >= segment->first_index)
-        problem(v, "%s: it does not continue the segment before",
+        problem(v, "%s: the file does not continue the previous segment",
                 path_segment(&segment->timeline, segment->first_index).text);
     else
-        problem(v, "the log lacks the entries from %" PRIu64 " to %" PRIu64, last->last.index + 1,
-                segment->first_index - 1);
+        problem(v, "the log is missing entries %" PRIu64 " to %" PRIu64 PRIu64,
+                last->last.index + 1, segment->first_index - 1);
 }
 
-/* Follows the log behind the newest whole state up to its first gap. Call it after order_check. */
+/* Follows the log after the newest intact base backup up to its first gap. Call after
+ * order_check. */
 static void until_move(struct verify *v, const struct segment *segment)
 {
     if (v->until_index == 0 || v->from_index > v->state_index ||
@@ -259,7 +261,7 @@ static void until_move(struct verify *v, const struct segment *segment)
                              : segment->wall_max_ms;
 }
 
-/* What the names say. A single segment reaches to the next file, as far as they tell. */
+/* Derives a header from names alone, assuming that a segment extends to the next file. */
 static struct segment segment_of_name(const struct catalog *c, size_t number)
 {
     const struct path_log *file = &c->segments[number].file;
@@ -321,9 +323,8 @@ static bool segment_take(void *owner, size_t number, void *item)
     return true;
 }
 
-/* A segment that is gone may be in a larger file since then (merge.h), and what a damaged file of
- * many has may still be there as single ones. Then the catalog is read again, once at each place.
- */
+/* A missing segment may have been merged into a bundle (merge.h), and the segments of a damaged
+ * bundle may still exist. In both cases the log is listed again, once per position. */
 static bool log_verify(struct verify *v)
 {
     struct catalog *c = v->options->catalog;
@@ -340,9 +341,9 @@ static bool log_verify(struct verify *v)
     return ok;
 }
 
-/* ---- all ---- */
+/* ---- the whole timeline ---- */
 
-/* The oldest complete state from which the log leads to the newest change. */
+/* Returns the time of the oldest base backup from which the log reaches the newest change. */
 static uint64_t since_ms(const struct verify *v)
 {
     const struct catalog *c = v->catalog;

@@ -1,11 +1,11 @@
-/* verify.h: reads what a line of the archive holds, or today's share of it (sample.h), and finds
- * out whether a restore would succeed: every file is whole, genuine and in its place, and the log
- * has no gap. Before the window there may be gaps: prune.h makes them.
+/* verify.h: reads a timeline, or today's sample of it (sample.h), and checks that a restore would
+ * succeed: every file is intact, authentic and correctly named, and the log has no gap. Gaps before
+ * the retention window are expected, since pruning creates them (prune.h).
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
- * Bounds:   memory: an object for each handle.
- * Errors:   what is wrong with the backup goes to `problem`. False: the repository did not answer,
- * and `error` has one line. */
+ * Bounds:   memory: one object per handle.
+ * Errors:   defects in the backup are passed to `problem`. If the repository itself fails, the
+ *           result is false, with a message in `error`. */
 #ifndef SERVER_BACKUP_RESTORE_VERIFY_H
 #define SERVER_BACKUP_RESTORE_VERIFY_H
 
@@ -15,22 +15,21 @@
 #include "server/backup/restore/worker_pool.h"
 
 struct verify_options {
-    struct catalog *catalog;        /* read again if `backup prune` merges what was to be read */
+    struct catalog *catalog;        /* listed again if `backup prune` merges segments meanwhile */
     struct worker_pool worker_pool; /* of the catalog's repository */
     struct sample sample;
-    uint64_t window_ms; /* before the newest change */
+    uint64_t window_ms; /* ends at the newest change */
     void (*problem)(void *owner, const char *text);
     void (*progress)(void *owner, uint64_t bytes, uint64_t total); /* may be NULL */
     void *owner;
 };
 
 struct verify_result {
-    size_t objects; /* that were read whole */
-    uint64_t bytes; /* as they are stored */
+    size_t objects; /* read in full */
+    uint64_t bytes; /* stored size */
     size_t problems;
-    uint64_t since_ms; /* from here on, every moment can be restored, if what was not read is whole;
-                          0: none can */
-    uint64_t until_ms; /* the newest moment that can be restored; 0: none can */
+    uint64_t since_ms; /* start of the recovery window, assuming unread files are intact; 0: none */
+    uint64_t until_ms; /* end of the recovery window; 0: none */
 };
 
 bool verify_run(const struct verify_options *options, struct verify_result *ret_result,

@@ -1,7 +1,8 @@
-/* wait.h: lets an offline tool do one thing after the other over the event loop.
+/* wait.h: lets an offline tool wait synchronously for an operation on the event loop.
  *
- * Begin an operation whose callback calls wait_end, then call wait_for. The callback may also run
- * within the call that begins the operation.
+ * Start an operation whose callback calls wait_end, then call wait_for. The callback may also run
+ * before the call that starts the operation returns.
+ *
  * Thread: the loop's, which must have no other work. */
 #ifndef SERVER_BACKUP_RESTORE_WAIT_H
 #define SERVER_BACKUP_RESTORE_WAIT_H
@@ -17,9 +18,9 @@ struct wait {
     bool is_over;
 };
 
-void wait_end(void *wait); /* struct wait: the form of many callbacks */
+void wait_end(void *wait); /* takes a struct wait, as void * to match callback types */
 
-/* False: the event loop has failed. */
+/* Returns false if the event loop has failed. */
 bool wait_for(const struct wait *wait) MUST_USE;
 
 #endif

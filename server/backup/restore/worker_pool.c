@@ -71,7 +71,7 @@ bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_
     }
     for (size_t i = 0; i < begun; i++) {
         struct hand *hand = &hands[i % worker_pool->handle_count];
-        if (!wait_for(&hand->wait)) /* the others may still use the items */
+        if (!wait_for(&hand->wait)) /* other jobs may still use the items */
             return error_set(error, "the event loop failed");
         ok = task->take(task->owner, i, hand->item) && ok;
         if (ok && begun < task->count)

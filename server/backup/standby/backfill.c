@@ -7,8 +7,8 @@
 
 enum { SEGMENT_BYTES_MAX = 4 << 20 };
 
-/* If the log says that the archive was further, there is a gap. Only the leader knows where the
- * archive goes on behind it. */
+/* If the replication slot is ahead of the archive, there is a gap, and only the leader knows where
+ * the archive resumes. */
 static bool is_lacking(const struct node *node, const struct segment *end)
 {
     const struct machine_log_slot *slot = machine_log_slot_find(node_log_slots(node), ARCHIVE_SLOT);
@@ -60,7 +60,7 @@ bool backfill_put(struct repository *r, const struct segment *end,
     struct object_path name = path_segment(&segment.timeline, segment.first_index);
     enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
     free(bytes);
-    if (err == REPOSITORY_E_EXISTS) /* the leader or another standby may have been faster */
+    if (err == REPOSITORY_E_EXISTS) /* the leader or another standby may have won the race */
         return stored_segment_head(r, &end->timeline, segment.first_index, &segment, error) ==
                STORED_OK;
     return err == REPOSITORY_OK || error_set(error, "%s", repository_error(r));

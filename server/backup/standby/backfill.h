@@ -1,14 +1,14 @@
-/* backfill.h: puts entries into the archive that the leader of their cluster has not put there.
+/* backfill.h: uploads entries that a standby has but the archive lacks.
  *
- * A standby that follows a member (log_receiver.h) is ahead of the archive. When the members are
- * lost, it has the last writes alone. So it hands them in. If that succeeds, a restore has them,
- * too, all standbys end at the same entry, and a new cluster's line forks off without a gap. If the
- * leader still lives, it finds the segment, compares it with its log, and goes on behind it
- * (server/backup/archiver/ship.c).
+ * A standby that follows a member (log_receiver.h) is ahead of the archive, so after the members
+ * are lost it has the only copy of the last writes. Once they are backfilled, a restore includes
+ * them, all standbys end at the same entry, and the promoted cluster's timeline forks off without a
+ * gap. If the leader is still alive, it finds the segment, compares it with its log, and continues
+ * after it (server/backup/archiver/ship.c).
  *
- * Owner:    the standby, in place; zeros at first, backfill_end at last.
- * Thread:   the loop's, but for the puts, which block.
- * Bounds:   memory: a segment, twice while it is compressed. */
+ * Owner:    the standby, in place; zeroed initially, released by backfill_end.
+ * Thread:   the loop's, except for backfill_put, which blocks.
+ * Bounds:   memory: one segment, twice during compression. */
 #ifndef SERVER_BACKUP_STANDBY_BACKFILL_H
 #define SERVER_BACKUP_STANDBY_BACKFILL_H
 
@@ -18,24 +18,24 @@
 #include "server/node/log_reader.h"
 
 struct backfill {
-    struct log_reader *log; /* NULL: nothing is under way */
+    struct log_reader *log; /* NULL: no backfill is in progress */
     struct log_reader_batch batch;
     struct segment end; /* of the archive */
 };
 
 enum backfill_step {
-    BACKFILL_NOTHING, /* the archive lacks nothing that this node could give it */
+    BACKFILL_NOTHING, /* this node has nothing that the archive lacks */
     BACKFILL_LATER,   /* the entries are being read */
-    BACKFILL_READY,   /* for backfill_put, and backfill_end after that */
+    BACKFILL_READY,   /* call backfill_put, and then backfill_end */
 };
 
-/* `end` is that of the archive, as in struct course. */
+/* `end` is the end of the archive, as in struct timeline_history. */
 enum backfill_step backfill_prepare(struct backfill *h, struct node *node,
                                     const struct segment *end);
 void backfill_end(struct backfill *h);
 
-/* Puts the entries as the segment behind `end`, unless somebody else has put one there. False: the
- * repository has failed. */
+/* Uploads the entries as the segment after `end`, unless another writer has stored one there.
+ * Returns false if the repository fails. */
 bool backfill_put(struct repository *r, const struct segment *end,
                   const struct log_reader_batch *batch, struct error *error) MUST_USE;
 

@@ -13,7 +13,7 @@ enum {
     LOOK_MS = 1000,
     AGAIN_MS = 2000,
     LEADERLESS_TIMEOUTS = 3, /* longer than an election */
-    EARLY_MS = 60000,        /* a region that comes back may have been superseded meanwhile */
+    EARLY_MS = 60000,        /* a region that recovers may have been superseded meanwhile */
     EARLY_LOOK_MS = 5000,
     ENTRIES_MAX = 16384,
     BYTES_MAX = 4 << 20,
@@ -36,8 +36,8 @@ static bool has_cause(struct demotion *d, uint64_t now_ms)
             now_ms >= d->leaderless_ms + LEADERLESS_TIMEOUTS * d->config->election_timeout_ms);
 }
 
-/* Entries that are not committed are among them. Nobody knows that they are not, so they count as
- * written. What has left memory is in the store, which is then kept as a whole. */
+/* Includes uncommitted entries, since they may have been committed without this member's knowledge.
+ * Entries that are no longer in memory are in the store, which is then kept as a whole. */
 static bool entries_take(struct demotion *d, uint64_t index)
 {
     const struct raft_entry *entry;
@@ -90,7 +90,8 @@ static void entries_drop(struct demotion *d)
 
 /* ---- in the job ---- */
 
-/* Finds what this member's next entries have to continue: its own tail so far, or else the log. */
+/* Finds the segment that this member's next entries must continue: its own tail so far, or else the
+ * end of the log. */
 static bool end_find(struct demotion *d, struct repository *r, struct segment *ret_end,
                      struct error *error)
 {
@@ -105,8 +106,8 @@ static bool end_find(struct demotion *d, struct repository *r, struct segment *r
     return ok;
 }
 
-/* Nothing is stored after a gap, which the leader fills first or nobody can. Nor is it if the terms
- * differ, since the archive then has what replaced these entries (Raft §5.3). */
+/* Stores nothing after a gap, which only the leader can fill. Nor does it if the terms differ,
+ * since the archive then has the entries that replaced these (Raft §5.3). */
 static bool rest_save(struct demotion *d, struct repository *r, struct error *error)
 {
     struct segment end;
@@ -125,7 +126,8 @@ static bool rest_save(struct demotion *d, struct repository *r, struct error *er
     return true;
 }
 
-/* The cluster that has taken over may be this member's own: then its log has entries of that. */
+/* The successor may be this member's own cluster, in which case its log has entries of that
+ * term. */
 static bool check_run(struct repository_job *job)
 {
     struct demotion *d = job->options.owner;
@@ -142,8 +144,8 @@ static bool check_run(struct repository_job *job)
         (struct history_pos){ timeline_history(&successor), { .term = successor.first_term } };
     if (history_compare(&d->successor.id, &d->history) == HISTORY_NOT_LATER)
         return error_set(error,
-                         "timeline %s supersedes this member's, but is not of a later history: "
-                         "to follow it, stop this member and delete its data directory",
+                         "timeline %s supersedes this member's, but does not belong to a later "
+                         "history: to follow it, stop this member and delete its data directory",
                          successor.id.name);
     d->is_superseded = rest_save(d, r, error);
     return d->is_superseded;
@@ -168,8 +170,7 @@ static void check_done(struct repository_job *job, bool ok)
     d->looked_ms = io_now_ms(d->config->io);
     if (!ok) {
         if (repository_job_defer(job, AGAIN_MS, job->error.message))
-            LOG_WARNF("the archive does not say whether another cluster has taken over; it is "
-                      "asked again",
+            LOG_WARNF("cannot check the archive for a promotion; retrying",
                       log_text("why", job->error.message));
     } else if (!d->is_superseded) {
         job->not_before_ms = d->looked_ms + AGAIN_MS;
@@ -178,7 +179,7 @@ static void check_done(struct repository_job *job, bool ok)
     }
 }
 
-/* Until then, a joiner would take its own cluster for a successor. */
+/* Until it has joined, a member would mistake its own cluster for a successor. */
 static bool has_entered_cluster(const struct node *node)
 {
     struct node_status status = node_status(node);

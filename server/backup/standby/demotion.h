@@ -1,15 +1,14 @@
-/* demotion.h: a member whose cluster is superseded becomes a standby of the cluster that has taken
- * over.
+/* demotion.h: turns a member of a superseded cluster into a standby of its successor.
  *
- * With --standby-of, each member looks in the archive when writes are refused (MACHINE_ALARM_MOVED)
- * or when it has no leader, and for a while after its start. If another cluster has taken over, it
- * first stores the tail of its log (server/backup/format/tail.h). Then it changes its role.
+ * With --standby-of, each member checks the archive while writes are refused (MACHINE_ALARM_MOVED),
+ * while it has no leader, and for a while after startup. If its cluster is superseded, it stores
+ * the tail of its log (server/backup/format/tail.h) and then changes its role.
  *
  * Owner:    the role driver, in place.
  * Lifetime: demotion_init; demotion_stop before the node closes; demotion_done once it is idle.
  * Thread:   the loop's; the repository is used in jobs.
- * Bounds:   memory: a segment.
- * Errors:   what fails is tried again. */
+ * Bounds:   memory: one segment.
+ * Errors:   failed operations are retried. */
 #ifndef SERVER_BACKUP_STANDBY_DEMOTION_H
 #define SERVER_BACKUP_STANDBY_DEMOTION_H
 
@@ -27,21 +26,21 @@ struct demotion {
     struct repository_job job;
     struct role_change change;
     struct lineage lineage;
-    uint64_t leaderless_ms; /* since then; 0: there is a leader */
+    uint64_t leaderless_ms; /* when the leader was lost; 0: there is a leader */
     uint64_t opened_ms;
     uint64_t looked_ms;
-    struct timeline_id timeline; /* that the state names; after a start, it may be an old one */
+    struct timeline_id timeline; /* from the slot; may be outdated after a restart */
     struct history_id history;   /* of node_history_floor */
     uint64_t last_term;          /* of the newest entry in the log */
-    struct raft_entry *entries;  /* of the log that the archive may lack; with references */
+    struct raft_entry *entries;  /* that the archive may lack; referenced */
     size_t entry_count;
-    uint64_t term_before; /* of the entry before them; 0: not known */
-    bool has_rest;        /* and there are more behind them */
-    uint64_t next_index;  /* the archive has those before this one */
-    /* What the job has found. */
+    uint64_t term_before; /* of the entry before them; 0: unknown */
+    bool has_rest;        /* more entries follow them */
+    uint64_t next_index;  /* the archive has all entries before this one */
+    /* Results of the job. */
     struct segment tail;          /* the last part that was stored; last.index 0: none */
     bool is_superseded;           /* and the entries are saved; false after a failure */
-    struct history_pos successor; /* the start of the cluster that has taken over */
+    struct history_pos successor; /* the start of the successor cluster */
 };
 
 void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state);

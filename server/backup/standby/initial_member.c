@@ -45,8 +45,8 @@ static void calls_begin(struct initial_member *m)
     io_offload(m->config->io, &m->job);
 }
 
-/* Without a claim, standbys of one group that are promoted at the same time can begin different
- * clusters, of which none may have a majority. The one with the highest term gets them all. */
+/* Without a claim, standbys of one group that are promoted concurrently can start different
+ * clusters, none of which may reach a quorum. The one with the highest term wins. */
 static bool yield_to_rival(struct initial_member *m)
 {
     uint64_t own = m->role.first_term;
@@ -67,7 +67,7 @@ bool initial_member_turn_end(struct initial_member *m, uint64_t now_ms)
     if (!node_status(m->config->node).is_forced)
         return true;
     if (m->is_late || yield_to_rival(m)) {
-        /* As a standby, it will be called by the rival, or join late. */
+        /* As a standby, it will be invited by the rival, or join late. */
         m->state = INITIAL_MEMBER_WITHDRAWING;
         role_change_begin(&m->change, &(struct role){ .kind = ROLE_STANDBY });
     } else if (now_ms >= m->not_before_ms) {

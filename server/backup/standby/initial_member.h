@@ -1,13 +1,13 @@
 /* initial_member.h: the role of a promoted standby until its group has formed the new cluster.
  *
- * It keeps calling the other standbys of the group (promotion.h), since some may be down. It goes
- * back to being a standby if they have formed a cluster without it, or if a rival promotion wins.
+ * It keeps inviting the other standbys of the group (promotion.h), since some may be down. It
+ * reverts to a standby if they have formed a cluster without it, or if a rival promotion wins.
  *
  * Owner:    the role driver, in place.
  * Lifetime: initial_member_init; initial_member_stop before the node closes; it may be freed once
  *           it is idle.
- * Thread:   the loop's; the calls are jobs.
- * Errors:   a standby that does not respond is called again. */
+ * Thread:   the loop's; invitations are sent in a job.
+ * Errors:   a standby that does not respond is invited again. */
 #ifndef SERVER_BACKUP_STANDBY_INITIAL_MEMBER_H
 #define SERVER_BACKUP_STANDBY_INITIAL_MEMBER_H
 
@@ -21,11 +21,11 @@ enum initial_member_state {
 struct initial_member {
     const struct role_config *config;
     enum initial_member_state state;
-    struct role role; /* as it was loaded: the first term and the promotion point */
+    struct role role; /* as loaded: the first term and the promotion point */
     struct role_change change;
-    uint64_t not_before_ms; /* for the next round of calls */
+    uint64_t not_before_ms; /* for the next round of invitations */
     bool is_calling;
-    /* Owned by the job while is_calling. */
+    /* Owned by the job while is_inviting. */
     struct io_job job;
     uint64_t member_id;
     bool is_late; /* the others have formed another cluster, which lists this standby */
@@ -34,7 +34,7 @@ struct initial_member {
 void initial_member_init(struct initial_member *m, const struct role_config *config,
                          const struct role *role);
 
-/* Returns true when the cluster has formed. The role is then over, and idle. */
+/* Returns true once the cluster has formed. The role is then finished and idle. */
 bool initial_member_turn_end(struct initial_member *m, uint64_t now_ms);
 
 void initial_member_stop(struct initial_member *m);

@@ -1,5 +1,5 @@
-/* internal.h: the state of the standby role. read.c follows the archive, standby.c decides what
- * comes next, and status.c reports. One job runs at a time, besides those of the log receiver. */
+/* internal.h: the state of the standby role. read.c follows the archive, standby.c chooses the next
+ * step, and status.c reports. One job runs at a time, apart from those of the log receiver. */
 #ifndef SERVER_BACKUP_STANDBY_INTERNAL_H
 #define SERVER_BACKUP_STANDBY_INTERNAL_H
 
@@ -11,37 +11,37 @@
 #include "server/backup/standby/standby.h"
 #include "server/backup/standby/timeline_history.h"
 
-#define STANDBY_DIFFERS_TEXT                                                                     \
-    "its state differs from that of the cluster: stop it, delete its data directory, and start " \
-    "it again; please report this"
+#define STANDBY_DIFFERS_TEXT                                                                    \
+    "this standby's state differs from the cluster's: stop it, delete its data directory, and " \
+    "start it again; please report this as a bug"
 
 enum standby_state {
     STANDBY_FOLLOWING,
     STANDBY_REPLACING,    /* a new copy is ready, and the process is about to restart with it */
-    STANDBY_INCONSISTENT, /* its state hash differs from the cluster's; it reads no more */
+    STANDBY_INCONSISTENT, /* its state hash differs from the cluster's, so it stops following */
 };
 
 enum promotion_state {
     PROMOTION_NONE,
     PROMOTION_REQUESTED, /* by the operator */
-    PROMOTION_CALLED,    /* by another standby of the group, whose point is in next_role */
+    PROMOTION_CALLED, /* by another standby of the group, whose promotion point is in next_role */
 };
 
 struct pending_promotion {
     enum promotion_state state;
-    uint64_t applied_index;    /* when it began */
-    struct raft_pos fence;     /* of a planned switch; zero: none */
-    uint64_t hash_at_point;    /* this standby's state hash at the caller's point; 0: not known */
-    uint64_t patience_ms;      /* if the archive is silent for longer, it goes on without it */
+    uint64_t applied_index;    /* when it was requested */
+    struct raft_pos fence;     /* of a switchover; zero: none */
+    uint64_t hash_at_point;    /* this standby's state hash at the promotion point; 0: unknown */
+    uint64_t patience_ms;      /* after this long, it proceeds without an unreachable archive */
     struct node_caller caller; /* its name is in caller_name */
     uint8_t caller_name[ENTRY_USER_BYTES_MAX];
     char instead_of[CLAIM_NAME_BYTES];
     struct error refusal; /* why the last one was abandoned */
 };
 
-/* standby_check_claim. */
+/* The state of standby_check_claim. */
 struct claim_dry_run {
-    bool is_requested; /* its job has not begun */
+    bool is_requested; /* its job has not started */
     bool is_running;
     char instead_of[CLAIM_NAME_BYTES];
     struct raft_pos applied; /* the entry whose timeline is checked */
@@ -63,33 +63,33 @@ struct standby {
     uint64_t opened_ms;
     uint64_t at_end_ms; /* when the archive was last read to its end; 0: not yet */
     uint64_t wall_ms;
-    uint32_t polls_in_vain; /* in a row */
-    uint32_t ends_seen;     /* polls in vain since the promotion */
-    uint64_t progress_ms;   /* like answered_ms, but not for answers that leave the end unknown */
-    uint64_t answered_ms;   /* when the archive last did, or another one of the group has called */
-    uint64_t era_min;       /* members of an older era are not the newest cluster */
-    uint64_t backfill_ms;   /* not before, since the last one has failed */
-    bool has_followed;      /* since the start */
+    uint32_t polls_in_vain; /* consecutive polls that found no new segment */
+    uint32_t ends_seen;     /* empty polls since the promotion was requested */
+    uint64_t progress_ms; /* like responded_ms, but ignores responses that leave the end unknown */
+    uint64_t answered_ms; /* time of the last archive response or invitation */
+    uint64_t era_min;     /* members of an older era have been superseded */
+    uint64_t backfill_ms; /* earliest retry after a failed backfill */
+    bool has_followed;    /* since startup */
     /* Owned by the repository job while it runs. */
-    uint64_t cluster_id;                      /* of the node, which the job must not touch */
-    struct history_id history;                /* of node_history_floor */
-    struct raft_pos at;                       /* the entry after this one is wanted */
-    struct timeline_history timeline_history; /* where that is */
-    struct lineage lineage;                   /* whether that continues its data */
-    bool looks_around;                        /* that has to be found out again */
+    uint64_t cluster_id;       /* copied from the node, which the job must not access */
+    struct history_id history; /* of node_history_floor */
+    struct raft_pos at;        /* the job reads the entry after this one */
+    struct timeline_history timeline_history; /* where that entry is */
+    struct lineage lineage;                   /* whether that continues this standby's data */
+    bool looks_around;                        /* the timeline must be looked up again */
     uint64_t looked_ms;
-    bool seeks_restored;  /* at the end of the archive: */
-    uint64_t restored_id; /* the cluster that was restored from this one; 0: none */
-    bool seeks_base;      /* the log has long ended before the minimum recovery point */
+    bool seeks_restored;  /* at the end of the archive, look for restored_id */
+    uint64_t restored_id; /* a cluster that was restored from this one; 0: none */
+    bool seeks_base;      /* the log has ended before the minimum recovery point for some time */
     bool is_contradicted; /* by the last segment: the job only finds newest_base */
-    /* After TIMELINE_HISTORY_GONE and TIMELINE_HISTORY_STRAYED; zero: none. */
+    /* Set after TIMELINE_HISTORY_GONE and TIMELINE_HISTORY_DIVERGED; zero: none. */
     struct history_pos newest_base;
     enum timeline_history_err timeline_history_err;
     enum stored_err err;
-    struct claim ours;               /* the one that is wanted, */
-    char replaced[CLAIM_NAME_BYTES]; /* instead of that of this standby */
-    struct claim claim;              /* the one that counts */
-    bool finds_claim;                /* the job only looks up its holder */
+    struct claim ours;               /* the claim to store */
+    char replaced[CLAIM_NAME_BYTES]; /* the standby whose claim it replaces */
+    struct claim claim;              /* the claim in effect */
+    bool finds_claim;                /* the job only looks up the holder */
     struct pending_segment pending_segment;
     struct backfill backfill;
 };
@@ -108,28 +108,27 @@ void standby_stop(struct standby *s);
 bool standby_is_idle(const struct standby *s);
 void standby_done(struct standby *s);
 
-/* The archive is tried again later. */
+/* Records an archive failure, and schedules a retry. */
 void standby_fail(struct standby *s, const char *why);
 
 /* ---- read.c ---- */
 
-/* Gets the next segment into `pending_segment`, from where standby_read_feed appends it in later
- * turns. */
+/* Reads the next segment into `pending_segment`. standby_read_feed appends it in later turns. */
 void standby_read_begin(struct standby *s, uint64_t now_ms);
 void standby_read_feed(struct standby *s);
-/* The archive has nothing that the members have not given already. */
+/* Whether polling can pause, because the archive has nothing that members have not already sent. */
 bool standby_read_rests(const struct standby *s, uint64_t now_ms);
 
-/* It stops reading, and refuses clients and promotions until its data directory is deleted. */
+/* Stops following, and refuses clients and promotions until the data directory is deleted. */
 void standby_state_differs(struct standby *s);
 
 /* As far as the standby knows: the fence may have been lifted since. */
 bool standby_is_fenced(const struct standby *s);
-/* It is promoted by a planned switch, and lacks entries that precede the fence. */
+/* Whether a switchover is promoting this standby, which still lacks entries before the fence. */
 bool standby_awaits_fence(const struct standby *s);
 
 bool standby_may_follow_members(const struct standby *s);
-/* At the end of the archive, when no member answers. Returns whether there is something to do. */
+/* Backfills at the end of the archive, if no member responds. Returns whether it has work to do. */
 bool standby_backfill_turn(struct standby *s, uint64_t now_ms);
 
 #endif

@@ -39,7 +39,7 @@ static bool descends(const struct timelines *t, const char *name, const char *an
     return false;
 }
 
-/* The first timeline of the incarnation, as far back as the records go. */
+/* Returns the first timeline of the incarnation, as far back as the records go. */
 static const char *origin_find(const struct timelines *t, const char *name)
 {
     for (size_t depth = 0; depth < t->count; depth++) {
@@ -102,7 +102,7 @@ static int file_access(struct lineage *l, const struct timeline_text *name)
 
 void lineage_load(struct lineage *l)
 {
-    IGNORE(file_access(l, NULL) != 0, "lineage_check tries again");
+    IGNORE(file_access(l, NULL) != 0, "lineage_check retries");
 }
 
 int lineage_save_own(struct lineage *l)

@@ -1,15 +1,14 @@
-/* lineage.h: whether a timeline continues a standby's data, checked before anything is applied.
+/* lineage.h: checks that a timeline continues a standby's data, before anything is applied.
  *
  * Two restores or forced restarts from the same point share their terms (server/members/era.h), so
- * a log position does not identify a history. Timeline names do, and a standby knows two kinds:
+ * a log position does not identify a history. Timeline names do, and a standby has two sources:
  *   - its replication slots name the timelines that the cluster was writing;
- *   - the file `timeline` names the one that it was copied from, last read, or wrote as a member.
- * This covers the first entries of a new timeline, during which the slots still name the parent.
+ *   - the `timeline` file names the one that it was copied from, last read, or wrote as a member.
+ *     This covers the first entries of a new timeline, while the slots still name the parent.
  * One of these must be in the incarnation (server/backup/format/timelines.h) that is about to be
- * read, or descend from it. A descendant has a later era, so there the terms do show where it forks
- * off.
+ * read, or descend from it. A descendant has a later era, so its terms do show where it forks off.
  *
- * Thread:   lineage_capture the loop's; lineage_check blocks, in a job. */
+ * Thread:   the loop's for lineage_capture; lineage_check blocks, and runs in a job. */
 #ifndef SERVER_BACKUP_STANDBY_LINEAGE_H
 #define SERVER_BACKUP_STANDBY_LINEAGE_H
 
@@ -22,22 +21,22 @@ struct lineage {
     const char *data_dir;
     struct machine_log_slots slots;
     uint64_t applied_index;
-    uint64_t last_term;         /* in the log, which may go beyond applied_index */
+    uint64_t last_term;         /* in the log, which may extend beyond applied_index */
     struct timeline_text saved; /* the file's content; "": not read yet, or there is no file */
 };
 
 /* Copies what the job needs from the node. */
 void lineage_capture(struct lineage *l, const struct node *node);
 
-/* Call before anything that timeline_history_find has found is used. On TIMELINE_HISTORY_OK, the
- * file covers course->line. TIMELINE_HISTORY_STRAYED: the timeline is not known to continue the
- * data, which alone is no reason to replace it (server/machine/history_id.h).
- * TIMELINE_HISTORY_FAILED: `error` says what failed. */
+/* Call before using any result of timeline_history_find. On TIMELINE_HISTORY_OK, the file covers
+ * timeline_history->timeline. TIMELINE_HISTORY_DIVERGED means that the timeline is not known to
+ * continue the data, which alone is no reason to replace the data (server/machine/history_id.h).
+ * TIMELINE_HISTORY_FAILED sets `error`. */
 enum timeline_history_err lineage_check(struct lineage *l, struct repository *r,
                                         const struct timeline_history *timeline_history,
                                         struct error *error) MUST_USE;
 
-/* Reads the file into `saved`, if it can. Blocks. */
+/* Reads the file into `saved`, if possible. Blocks. */
 void lineage_load(struct lineage *l);
 
 /* Call before a member becomes a standby: it may restart from a state whose slots still name the

@@ -12,12 +12,12 @@
 #include "server/node/min_point.h"
 
 enum {
-    GATHER_MS = 50, /* behind a member's newest entry, so that a segment has many */
-    NEXT_MS = 20,   /* before the next member is asked */
+    GATHER_MS = 50, /* pause after catching up, so that entries are batched */
+    NEXT_MS = 20,   /* before trying the next member */
     RETRY_MS = 1000,
-    FENCED_MS = 500,              /* between two checks whether a fence was lifted */
-    ROOM_MS = 10,                 /* while the log has no room for the rest of a segment */
-    CONTENT_BYTES_MAX = 32 << 20, /* a larger entry comes through the archive */
+    FENCED_MS = 500,              /* between checks whether a fence was lifted */
+    ROOM_MS = 10,                 /* while the log has no space for the rest of a segment */
+    CONTENT_BYTES_MAX = 32 << 20, /* a larger entry arrives through the archive */
     RECENT_MS = 1500,             /* longer than an election */
 };
 
@@ -26,7 +26,7 @@ static uint64_t now_ms(const struct log_receiver *t)
     return io_now_ms(t->options.io);
 }
 
-/* ---- whom to ask ---- */
+/* ---- choosing a member ---- */
 
 static bool is_named(const struct log_receiver *t, const char *url)
 {
@@ -43,9 +43,9 @@ static bool is_https(const char *text)
     return addr_parse_url(slice_of_text(text), &url, &why) && url.tls;
 }
 
-/* A base backup may predate the cluster's switch to TLS. Whoever answered at one of its http URLs
- * could tell the standby that it has caught up, and so open it with outdated users and roles. The
- * log may therefore add a plaintext source only if the operator has named one. */
+/* A base backup may predate the cluster's switch to TLS. An attacker at one of its http URLs could
+ * tell the standby that it has caught up, and so make it serve clients with outdated users and
+ * roles. The log may therefore add a plaintext source only if the operator has named one. */
 static bool may_add(const struct log_receiver *t, const char *url)
 {
     bool allows_plaintext = false;
@@ -54,7 +54,7 @@ static bool may_add(const struct log_receiver *t, const char *url)
     return !is_named(t, url) && (allows_plaintext || is_https(url));
 }
 
-/* NULL: behind the last one. */
+/* Returns NULL past the last candidate. */
 static const char *url_at(const struct log_receiver *t, size_t place)
 {
     const struct membership *m = node_membership(t->options.node);
@@ -75,15 +75,15 @@ static void path_take(struct log_receiver *t, uint32_t place)
     snprintf(t->url, sizeof t->url, "%s", url_at(t, t->place));
 }
 
-/* One member that is away is no trouble yet. When all are, the first one stands for them: the
- * operator has named it. */
+/* One unreachable member is not an error. If all of them fail, reports the failure of the first,
+ * which the operator named. */
 static void fail(struct log_receiver *t, const char *why)
 {
     bool is_round = url_at(t, ++t->failures) == NULL;
     if (t->place == 0)
         error_set(&t->why_not_first, "%.200s: %.300s", t->url, why);
     if (is_round && !error_is_set(&t->trouble))
-        LOG_WARNF("no member gives this standby its log: it reads the archive, and asks them again",
+        LOG_WARNF("cannot stream the log from any member; following the archive and retrying",
                   log_text("why", t->why_not_first.message));
     if (is_round) {
         t->trouble = t->why_not_first;
@@ -104,7 +104,7 @@ static bool shares_history(const struct log_receiver *t)
 static void succeed(struct log_receiver *t)
 {
     if (t->answered_ms == 0)
-        LOG_INFOF("this standby follows a member", log_text("url", t->url));
+        LOG_INFOF("streaming the log from a member", log_text("url", t->url));
     error_clear(&t->trouble);
     t->failures = 0;
     t->answered_ms = now_ms(t);
@@ -115,9 +115,9 @@ static void succeed(struct log_receiver *t)
     node_follow_on_caught_up(t->options.node);
 }
 
-/* A fenced cluster is about to be superseded, and what it still logs would lead the standby past
- * the fork. Nor can it confirm that the standby has caught up. The standby keeps asking each member
- * in turn, though, because the fence may be lifted. */
+/* A fenced cluster is about to be superseded, and its further entries would take the standby past
+ * the fork. Nor can it confirm that the standby has caught up. The standby still polls each member
+ * in turn, because the fence may be lifted. */
 static void stay_at_fence(struct log_receiver *t)
 {
     pending_segment_drop(&t->pending_segment);
@@ -128,7 +128,7 @@ static void stay_at_fence(struct log_receiver *t)
     path_take(t, t->place + 1);
 }
 
-/* ---- a segment ---- */
+/* ---- segments ---- */
 
 static void open_run(struct io_job *job)
 {
@@ -144,9 +144,10 @@ static void open_run(struct io_job *job)
     free(content);
 }
 
-/* Equal terms do not prove that (lineage.h). A member remembers only recent state hashes; further
- * back, it must be of the standby's own history, or the standby has to read the archive. Timeline
- * names would not do, because the repository's writer can provoke a new one at any time. */
+/* Equal terms do not prove continuity (lineage.h). A member remembers only recent state hashes;
+ * further back, it must belong to the standby's own history, or the standby has to read the
+ * archive. Timeline names would not do, because the repository's writer can provoke a new one at
+ * any time. */
 static bool continues_state(const struct log_receiver *t)
 {
     const struct segment *segment = &t->pending_segment.segment;
@@ -155,7 +156,7 @@ static bool continues_state(const struct log_receiver *t)
     return shares_history(t);
 }
 
-/* NULL: it is what was asked for. */
+/* Returns why the segment must be rejected, or NULL. */
 static const char *why_unfit(const struct log_receiver *t)
 {
     const struct segment *segment = &t->pending_segment.segment;
@@ -164,9 +165,9 @@ static const char *why_unfit(const struct log_receiver *t)
         return sealed_strerror(t->err);
     if (segment->timeline.cluster_id != query->cluster_id ||
         segment->first_index != query->after.index + 1)
-        return "it sends other entries than were asked for";
+        return "it sent entries that were not requested";
     if (era_of(segment->last.term) != era_of(query->after.term))
-        return "it is of a cluster that has taken over, which the archive has to confirm";
+        return "it belongs to a promoted cluster, which the archive has yet to confirm";
     if (!continues_state(t))
         return "its log is not known to continue this standby's data";
     const struct history_id floor = node_history_floor(t->options.node).id;
@@ -202,7 +203,7 @@ static void feed(struct log_receiver *t)
         succeed(t);
         break;
     case PENDING_SEGMENT_CONTRADICTS:
-        fail(t, "it has another history than the archive");
+        fail(t, "its history differs from the archive's");
         break;
     case PENDING_SEGMENT_DIFFERS:
         t->differs = true;
@@ -210,7 +211,7 @@ static void feed(struct log_receiver *t)
     }
 }
 
-/* ---- asking ---- */
+/* ---- queries ---- */
 
 static void on_answer(struct peer_log_request *ask, const struct peer_log_response *answer)
 {
@@ -224,9 +225,9 @@ static void on_answer(struct peer_log_request *ask, const struct peer_log_respon
     if (answer->refusal[0] != '\0') {
         fail(t, answer->refusal);
     } else if (answer->segment.size == 0 && !answer->is_caught_up) {
-        fail(t, "its answer is empty");
+        fail(t, "its response is empty");
     } else if (answer->segment.size == 0 && !shares_history(t)) {
-        fail(t, "it has another history than this standby");
+        fail(t, "its history differs from this standby's");
     } else if (answer->segment.size == 0 && t->is_fenced) {
         stay_at_fence(t);
     } else if (answer->segment.size == 0) {
@@ -247,7 +248,7 @@ static void ask(struct log_receiver *t)
 {
     struct node *node = t->options.node;
     if (log_receiver_follows(t)) /* so that readiness depends on the source */
-        IGNORE(!node_follow(node, NULL, 0), "there is nothing to refuse");
+        IGNORE(!node_follow(node, NULL, 0), "an empty batch cannot be rejected");
     t->state_hash = machine_state_hash(node_machine_state(node));
     t->ask = (struct peer_log_request){
         .url = t->url,
@@ -259,7 +260,7 @@ static void ask(struct log_receiver *t)
     enum peer_err err = node_log_request(node, &t->ask);
     t->is_asking = err == PEER_OK;
     if (err != PEER_OK)
-        fail(t, err == PEER_E_ADDRESS ? "it is no peer URL, or needs --peer-cert-file"
+        fail(t, err == PEER_E_ADDRESS ? "invalid peer URL, or --peer-cert-file is missing"
                                       : peer_strerror(err));
 }
 
@@ -294,12 +295,12 @@ void log_receiver_turn_end(struct log_receiver *t, bool may_follow, bool is_fenc
         io_wake_at(t->options.io, wake_ms);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void log_receiver_init(struct log_receiver *t, const struct log_receiver_options *options)
 {
     *t = (struct log_receiver){ .options = *options };
-    if (options->url_count > 0) /* standbys spread over the members */
+    if (options->url_count > 0) /* spread standbys across the members */
         path_take(t, (uint32_t)(options->io->ops->random(options->io) % options->url_count));
 }
 

@@ -10,32 +10,32 @@
 
 struct query {
     struct log_sender *log_sender;
-    uint64_t reader; /* 0: this place is free */
+    uint64_t reader; /* 0: unused */
     struct raft_pos after;
     uint64_t deadline_ms;
     uint64_t read_deadline_ms;
     struct read read_index;
     bool lacks_read_index;  /* the standby needs one, and none has completed */
-    struct log_reader *log; /* NULL: there is no entry for it yet */
-    /* Of the job while it runs. */
+    struct log_reader *log; /* NULL: no entry to send yet */
+    /* Owned by the job while it runs. */
     struct io_job job;
     bool is_caught_up;
     struct log_reader_batch batch;
     struct segment segment;
-    uint8_t *bytes; /* NULL: no memory */
+    uint8_t *bytes; /* NULL: out of memory */
     size_t size;
 };
 
 struct log_sender {
     struct log_sender_options options;
     struct query queries[LOG_SENDER_QUERIES_MAX];
-    struct query *packing; /* one job at a time: clients need the threads, too. NULL: none */
-    size_t first;          /* the query whose turn it is */
+    struct query *packing; /* one job at a time, to leave threads for clients; NULL: none */
+    size_t first;          /* the next query in round-robin order */
     struct log_sender_counters counters;
     bool is_stopped;
 };
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void read_index_cancel(struct query *q)
 {
@@ -51,7 +51,7 @@ static void query_drop(struct query *q)
     *q = (struct query){ .reader = 0 };
 }
 
-/* NULL: a standby that has all that is applied here may be told that it has caught up. */
+/* Returns why this member cannot confirm that a standby has caught up, or NULL if it can. */
 static const char *why_unconfirmed(const struct query *q)
 {
     const struct node *node = q->log_sender->options.node;
@@ -140,20 +140,20 @@ static void pack_begin(struct query *q)
 
 static const char text_of_gone[] = "its log no longer has what this standby needs";
 
-/* NULL: the terms agree. The standby checks the history itself (log_receiver.c). */
+/* Returns NULL if the terms match. The standby checks the history itself (log_receiver.c). */
 static const char *why_not_behind(const struct node *node, struct raft_pos pos)
 {
     uint64_t term = node_log_term(node, pos.index);
     if (term == 0)
         return text_of_gone;
-    return term == pos.term ? NULL : "it has another history than this standby";
+    return term == pos.term ? NULL : "its history differs from this standby's";
 }
 
 static void query_wait_end(struct query *q)
 {
     const struct node *node = q->log_sender->options.node;
     if (q->after.index > node_machine_state(node)->applied.index)
-        query_refuse(q, "it has less of the log than this standby");
+        query_refuse(q, "its log is behind this standby's");
     else if (why_unconfirmed(q))
         query_refuse(q, why_unconfirmed(q));
     else if (!node_follow_is_applied(node))
@@ -162,13 +162,13 @@ static void query_wait_end(struct query *q)
         query_end(q, &(struct peer_log_response){ .refusal = "", .is_caught_up = true });
 }
 
-/* NULL: the query's log is open. */
+/* Opens the query's log reader. Returns NULL, or the reason for failure. */
 static const char *log_open(struct query *q)
 {
     struct node *node = q->log_sender->options.node;
     const struct machine_log_slot *slot = machine_log_slot_find(node_log_slots(node), ARCHIVE_SLOT);
     if (!slot || !timeline_id_parse(slot->timeline, &q->segment.timeline))
-        return "its archive has not begun yet";
+        return "it has not started archiving yet";
     q->log = log_reader_open(node, q->after.index + 1);
     return q->log ? NULL : "it is out of memory";
 }
@@ -212,7 +212,7 @@ static void on_read_index(struct read *read, enum etcd_error error)
 static void on_query(void *owner, uint64_t reader, const struct peer_log_query *query)
 {
     struct log_sender *r = owner;
-    if (query->cluster_id != node_status(r->options.node).cluster_id) { /* so: no history */
+    if (query->cluster_id != node_status(r->options.node).cluster_id) { /* reveal no history ID */
         node_log_respond(r->options.node, reader,
                          &(struct peer_log_response){ .refusal = "it belongs to another cluster" });
         return;
@@ -227,7 +227,7 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
     if (q == r->queries + LOG_SENDER_QUERIES_MAX) {
         r->counters.refused++;
         answer_send(r->options.node, reader,
-                    &(struct peer_log_response){ .refusal = "too many standbys ask it" });
+                    &(struct peer_log_response){ .refusal = "it is serving too many standbys" });
         return;
     }
     *q = (struct query){ .log_sender = r,
@@ -254,7 +254,7 @@ static void log_sender_turn_end(void *self)
     }
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 struct log_sender *log_sender_open(const struct log_sender_options *options)
 {

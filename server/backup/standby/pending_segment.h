@@ -1,7 +1,7 @@
-/* pending_segment.h: the entries of one segment, on their way into the log of a standby.
+/* pending_segment.h: the entries of one segment, while they are appended to a standby's log.
  *
- * Owner:    the caller, in place; zeros are an empty one. pending_segment_drop empties it.
- * Thread:   pending_segment_fill any; the rest the loop's.
+ * Owner:    the caller, in place. It is empty when zeroed, and after pending_segment_drop.
+ * Thread:   any for pending_segment_fill; otherwise the loop's.
  * Bounds:   a copy of the segment's content. */
 #ifndef SERVER_BACKUP_STANDBY_PENDING_SEGMENT_H
 #define SERVER_BACKUP_STANDBY_PENDING_SEGMENT_H
@@ -11,29 +11,30 @@
 
 struct pending_segment {
     struct segment segment;
-    struct block *block; /* NULL: it is empty */
+    struct block *block; /* NULL: empty */
     struct raft_entry *entries;
     uint32_t entry_count;
 };
 
-/* Takes the entries up to last_index from the content of p->segment, which segment_unpack has
- * checked. False: no memory. */
+/* Copies the entries up to last_index from the content of p->segment, which segment_unpack has
+ * verified. Returns false if out of memory. */
 bool pending_segment_fill(struct pending_segment *p, struct slice content, uint64_t last_index)
     MUST_USE;
 
-void pending_segment_drop(struct pending_segment *p); /* p->segment stays */
+void pending_segment_drop(struct pending_segment *p); /* keeps p->segment */
 
 /* Whether an entry raises or disarms an alarm. */
 bool pending_segment_changes_alarms(const struct pending_segment *p);
 
 enum pending_segment_outcome {
-    PENDING_SEGMENT_LATER, /* not all is applied yet: call again in a later turn */
+    PENDING_SEGMENT_LATER, /* not fully applied yet: call again in a later turn */
     PENDING_SEGMENT_APPLIED,
-    PENDING_SEGMENT_CONTRADICTS, /* the node has committed other entries there */
-    PENDING_SEGMENT_DIFFERS,     /* applied, but the state is another one than the cluster had */
+    PENDING_SEGMENT_CONTRADICTS, /* the node has committed different entries at these indexes */
+    PENDING_SEGMENT_DIFFERS,     /* applied, but the state hash differs from the cluster's */
 };
 
-/* Appends what the node lacks. The parcel is empty after any outcome but PENDING_SEGMENT_LATER. */
+/* Appends the entries that the node lacks. Empties `p` unless the outcome is
+ * PENDING_SEGMENT_LATER. */
 enum pending_segment_outcome pending_segment_feed(struct pending_segment *p, struct node *node)
     MUST_USE;
 

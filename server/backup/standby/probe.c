@@ -27,7 +27,8 @@ static bool lacks_auth(const struct probe *p, const struct probe_report *report)
            report->auth_epoch > node_auth_epoch(p->node);
 }
 
-/* Ordinary writes must not keep moving the point, or a lagging standby would never reach it. */
+/* Ordinary writes must not keep raising the minimum recovery point, or a lagging standby would
+ * never reach it. */
 static bool is_new(const struct probe *p, const struct probe_report *report)
 {
     enum history_order order = history_compare(&report->applied.id, &p->raised.applied.id);
@@ -66,12 +67,12 @@ void probe_note(struct probe *p, const char *url, const struct peer_log_response
     if (!lacks_auth(p, &report) || !is_new(p, &report))
         return;
     if (order == HISTORY_LATER) {
-        LOG_WARNF("a member has a later history: this standby serves no clients until it has that, "
-                  "too",
-                  log_text("url", url));
+        LOG_WARNF(
+            "a member has a later history: this standby serves no clients until it has caught up",
+            log_text("url", url));
         standby_shut(p, &report);
     } else if (node_auth_refusal(p->node) == ETCD_E_AUTH_UNKNOWN) {
-        point_raise(p, &report); /* it is closed already, and gets no grace */
+        point_raise(p, &report); /* not serving yet, so there is no grace period */
     } else if (!p->is_pending) {
         p->is_pending = true;
         p->pending = report;
@@ -84,14 +85,14 @@ static void reports_review(struct probe *p, uint64_t now_ms)
     p->is_pending = p->is_pending && lacks_auth(p, &p->pending);
     if (!p->is_pending || now_ms < p->pending.at_ms + PROBE_GRACE_MS)
         return;
-    LOG_WARNF("a member has newer users or roles: this standby serves no clients until it has "
-              "them, too",
-              log_number("index", p->pending.applied.pos.index));
+    LOG_WARNF(
+        "a member has newer users or roles: this standby serves no clients until it has caught up",
+        log_number("index", p->pending.applied.pos.index));
     p->is_pending = false;
     standby_shut(p, &p->pending);
 }
 
-/* ---- asking ---- */
+/* ---- polling ---- */
 
 static bool has_heard_all(const struct probe *p)
 {
@@ -143,7 +144,7 @@ void probe_turn_end(struct probe *p)
     }
 }
 
-/* A query that is under way counts. Starting it again would let a client keep it from ending. */
+/* A query in flight counts. Restarting it would let a client keep it from ever completing. */
 void probe_refresh(struct probe *p)
 {
     for (size_t i = 0; i < p->member_count; i++) {
@@ -162,7 +163,7 @@ uint64_t probe_behind_since_ms(const struct probe *p)
     return p->is_ahead ? p->ahead.at_ms : UINT64_MAX;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void probe_init(struct probe *p, struct io *io, struct node *node, const char *const *urls,
                 size_t url_count)

@@ -1,19 +1,20 @@
-/* probe.h: a standby keeps asking its named members whether its users and roles are superseded.
+/* probe.h: a standby polls its configured members to learn whether its users and roles are
+ * outdated.
  *
- * Whoever can write to the repository decides what the archive shows, and with that whether the log
- * receiver (log_receiver.h) may run. Nothing here depends on either. Every member in --standby-of
- * has a connection of its own, so one that is down or stale does not hide another. The rules are:
- *   - The standby does not open until each of them has responded or failed once.
- *   - A later history closes it at once. So does a higher auth epoch in its own history, unless the
- *     standby is open and reaches that epoch within PROBE_GRACE_MS. Its minimum recovery point is
- *     raised to the member's position, which keeps it closed across restarts.
- *   - Any other history is ignored: the standby may be ahead of that member.
+ * An attacker who can write to the repository controls what the archive shows, and thus whether the
+ * log receiver (log_receiver.h) may run. The probe depends on neither. Every member in --standby-of
+ * has its own connection, so one that is down or stale does not hide another. The rules are:
+ *   - The standby serves no clients until each member has responded or failed once.
+ *   - A later history makes it stop serving immediately. So does a higher auth epoch in its own
+ *     history, unless it is already serving and reaches that epoch within PROBE_GRACE_MS. Its
+ *     minimum recovery point is raised to the member's position, so that this survives a restart.
+ *   - Any other history is ignored, since the standby may be ahead of that member.
  *
  * Owner:    the standby, in place.
  * Lifetime: probe_init; probe_stop before the node closes.
  * Thread:   the loop's.
- * Bounds:   one query per member and PROBE_INTERVAL_MS, without entries.
- * Errors:   a member that fails is asked again. The log receiver reports the reason. */
+ * Bounds:   one query per member every PROBE_INTERVAL_MS, without entries.
+ * Errors:   a member that fails is polled again. The log receiver reports the reason. */
 #ifndef SERVER_BACKUP_STANDBY_PROBE_H
 #define SERVER_BACKUP_STANDBY_PROBE_H
 
@@ -31,7 +32,7 @@ struct probe_member {
     struct peer_log_request ask;
     uint64_t not_before_ms;
     bool is_asking;
-    bool is_heard; /* it has responded or failed since the start, or since probe_refresh */
+    bool is_heard; /* it has responded or failed since startup or probe_refresh */
 };
 
 /* What a member has reported. */
@@ -58,16 +59,17 @@ void probe_init(struct probe *p, struct io *io, struct node *node, const char *c
 void probe_turn_end(struct probe *p); /* after node_turn_end */
 void probe_stop(struct probe *p);
 
-/* Applies the rules to any member's response. The log receiver passes on its own. */
+/* Applies the rules to any member's response, including those that the log receiver gets. */
 void probe_note(struct probe *p, const char *url, const struct peer_log_response *answer);
 
-/* Asks every member again now. */
+/* Polls every member again now. */
 void probe_refresh(struct probe *p);
 
-/* Every member has responded or failed since probe_refresh, and no grace period is running. */
+/* Whether every member has responded or failed since probe_refresh, and no grace period is
+ * running. */
 bool probe_is_settled(const struct probe *p);
 
-/* When a member reported a position that the standby still lacks; UINT64_MAX: none has. */
+/* Returns when a member reported a position that the standby still lacks, or UINT64_MAX. */
 uint64_t probe_behind_since_ms(const struct probe *p);
 
 #endif

@@ -6,7 +6,7 @@
 #include "server/members/era.h"
 
 enum {
-    CONFIRM_AGAIN_MS = 2000, /* the standby cannot read the archive while it asks */
+    CONFIRM_AGAIN_MS = 2000, /* the standby cannot read the archive during a request */
     TIMEOUT_MS = 1000,
 };
 
@@ -44,12 +44,12 @@ void promotion_point_make(const struct node *node, const char *timeline,
         p->hashes[p->hash_count++] = digest.state_hash;
 }
 
-/* A state hash vouches only for what precedes it. Entries beyond the point must also be of its
- * timeline and era, or they could be those of a restore that was made from it and abandoned. */
+/* A state hash vouches only for what precedes it. Entries beyond the point must also belong to its
+ * timeline and era, or they could be those of a restore that started there and was abandoned. */
 const char *promotion_compare(const struct promotion_point *point,
                               const struct promotion_point *own, uint64_t hash_at_point)
 {
-    static const char differs[] = "it has another history than the promoted standby";
+    static const char differs[] = "its history differs from the promoted standby's";
     if (point->hash_count == 0 || own->hash_count == 0)
         return "it has no state hash to compare";
     if (own->pos.index > point->pos.index) {
@@ -113,8 +113,8 @@ static void confirm_done(struct io_job *job)
 {
     struct late_join *j = LIST_ENTRY(job, struct late_join, job);
     if (j->confirmed_id == 0 && !j->has_warned) {
-        LOG_WARNF("the log lists this standby as a member, but no running member confirms that: it "
-                  "remains a standby, and keeps asking");
+        LOG_WARNF("the log lists this standby as a member, but no running member confirms that; "
+                  "remaining a standby and retrying");
         j->has_warned = true;
     }
     j->is_running = false;

@@ -1,4 +1,4 @@
-/* What a standby reads from the archive, and what it puts there when it is ahead of it. */
+/* How a standby follows the archive, and backfills it when the standby is ahead. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,26 +16,26 @@
 
 enum {
     BACKFILL_RETRY_MS = 30000,
-    LOOK_AROUND_POLLS = 25, /* polls in vain, before the log is looked for under other names */
-    MOVED_POLLS = 3,        /* the same once writes have stopped: a take-over is near */
-    LOOK_AROUND_MS = 10000, /* and never less often: another cluster may have taken over */
-    TRAILING_MS = 10000,    /* by which the archive may lag a member before that is suspicious */
-    FIRST_LOOK_MS = 5000, /* then the members are followed, although the archive is still silent */
+    LOOK_AROUND_POLLS = 25, /* empty polls before the timelines and the log are listed again */
+    MOVED_POLLS = 3,        /* the same while fenced, when a promotion is imminent */
+    LOOK_AROUND_MS = 10000, /* the longest interval, since a promotion may happen at any time */
+    TRAILING_MS = 10000,    /* how far the archive may normally lag a member */
+    FIRST_LOOK_MS = 5000,   /* after this, follow members even if the archive has not responded */
 };
 
 /* ---- in the job ---- */
 
-/* A restore with other peer URLs makes a cluster with another id. If this one was silent since, its
- * archive would look complete for ever. After a failure, the next look tries again. */
+/* A restore with different peer URLs creates a cluster with another ID. If the original cluster has
+ * written nothing since, its archive would look current forever. */
 static void restored_find(struct standby *s)
 {
     IGNORE(timelines_find_restored(s->job.repository, s->cluster_id,
                                    s->timeline_history.end.wall_max_ms,
                                    &s->restored_id) != REPOSITORY_OK,
-           "see above");
+           "the next scan retries");
 }
 
-/* Zero if none can be read. */
+/* Returns zero if no base backup can be read. */
 static struct history_pos newest_base_find(const struct standby *s)
 {
     struct catalog c;
@@ -117,8 +117,8 @@ static void on_log_gone(struct standby *s)
     standby_fail(s, s->job.error.message);
     if (s->config->member_count == 0 || !standby_may_follow_members(s) || standby_is_fenced(s) ||
         error_is_set(&s->log_receiver.trouble))
-        copy_request(s, "the archive no longer has the log that this standby needs: it begins "
-                        "again with a new copy");
+        copy_request(s, "the archive no longer has the log that this standby needs; restarting "
+                        "with a new copy");
 }
 
 /* Only a later history overrules the members. If the standby has followed the old cluster past the
@@ -136,21 +136,20 @@ static void on_diverged(struct standby *s, uint64_t now_ms)
         return;
     }
     if (s->has_followed || s->log_receiver.wall_ms != 0) {
-        s->config->restart(
-            s->config->owner, EXIT_CODE_REPAIR,
-            "another cluster has taken over from the one that this standby followed: "
-            "it restarts, and follows the new one");
+        s->config->restart(s->config->owner, EXIT_CODE_REPAIR,
+                           "the cluster that this standby followed has been superseded; restarting "
+                           "to follow its successor");
         return;
     }
     s->looked_ms = now_ms;
     s->era_min = UINT64_MAX; /* no member can continue this log */
     standby_fail(s, "its log has diverged from the current timeline, and it needs a newer base "
                     "backup");
-    copy_request(s, "this standby has changes that the cluster does not have: it begins again "
-                    "with a new copy");
+    copy_request(
+        s, "this standby has changes that the cluster does not have; restarting with a new copy");
 }
 
-/* After a start, the log may have much that the archive has, too. */
+/* After a restart, the local log may already have many of the archived entries. */
 static bool known_take(struct standby *s)
 {
     for (uint32_t i = 0; i < s->timeline_history.known_count; i++)
@@ -166,7 +165,7 @@ void standby_state_differs(struct standby *s)
     standby_fail(s, STANDBY_DIFFERS_TEXT);
 }
 
-/* Where a line forks off, the follower has to be as the new cluster was. */
+/* At a fork, the standby's state must match the one that the new cluster started from. */
 static bool fork_check(struct standby *s)
 {
     const struct machine_state *state = node_machine_state(s->config->node);
@@ -177,7 +176,7 @@ static bool fork_check(struct standby *s)
     return s->state != STANDBY_INCONSISTENT;
 }
 
-/* Since the job began. */
+/* Whether entries were applied since the job started. */
 static bool has_moved(const struct standby *s)
 {
     return node_machine_state(s->config->node)->applied.index != s->at.index;
@@ -200,8 +199,8 @@ static bool awaits_member(const struct standby *s)
     return s->config->member_count > 0 && !node_auth_state_has_ever_caught_up(s->config->node);
 }
 
-/* A demoted member may find the successor's timeline before its first segment. It stays closed, but
- * that is no sign of a rollback. */
+/* A demoted member may find the successor's timeline before its first segment. It serves no clients
+ * yet, but that is no sign of a rollback. */
 static bool is_rolled_back(const struct standby *s)
 {
     const struct node *node = s->config->node;
@@ -218,20 +217,20 @@ static bool trails_member(const struct standby *s, uint64_t now_ms)
 }
 
 /* The standby has everything that a complete listing showed. If a later timeline forks off beyond
- * that, it may be promoted, since the archive has nothing more that it could use, but it has not
- * caught up. */
+ * that, the standby has not caught up, but it may be promoted, since the archive has nothing more
+ * that it could use. */
 static void on_end(struct standby *s, uint64_t now_ms)
 {
     bool is_complete =
         s->timeline_history.last_index == UINT64_MAX && node_min_point_is_reached(s->config->node);
     if (awaits_member(s) && is_complete && s->at_end_ms == 0)
-        LOG_INFOF("this standby has read the archive, and serves clients once a member confirms "
-                  "that it has caught up");
+        LOG_INFOF("this standby has read the archive, and will serve clients once a member "
+                  "confirms that it has caught up");
     if (!awaits_member(s) && is_complete)
         node_follow_on_caught_up(s->config->node);
     if (s->seeks_base) /* a successor may be lost between its base backup and its first segment */
-        copy_request(s, "the log ends before this standby's minimum recovery point: it begins "
-                        "again with a new copy");
+        copy_request(s, "the log ends before this standby's minimum recovery point; restarting "
+                        "with a new copy");
     if (is_rolled_back(s) && trails_member(s, now_ms)) {
         s->job.not_before_ms = now_ms + ROLE_POLL_MS;
         return;
@@ -244,9 +243,9 @@ static void on_end(struct standby *s, uint64_t now_ms)
     if (s->seeks_restored && s->restored_id != 0) {
         struct error error;
         error_set(&error,
-                  "its cluster is silent, and was restored as cluster %016" PRIx64
-                  ". To follow that, "
-                  "delete the data directory, and start with --archive-cluster %016" PRIx64,
+                  "its cluster has stopped archiving, and was restored as cluster %016" PRIx64
+                  ". To follow that cluster, delete the data directory and start with "
+                  "--archive-cluster %016" PRIx64 PRIx64,
                   s->restored_id, s->restored_id);
         standby_fail(s, error.message);
         return;
@@ -268,7 +267,7 @@ static void on_absent(struct standby *s, uint64_t now_ms)
         on_end(s, now_ms);
         break;
     case TIMELINE_HISTORY_END_AHEAD:
-        if (s->looks_around) /* the file was listed a moment ago */
+        if (s->looks_around) /* the file was only just listed */
             standby_fail(s, s->job.error.message);
         s->looks_around = true;
         break;
@@ -311,9 +310,9 @@ static void segment_done(struct repository_job *job, bool ok)
     if (has_progressed(s))
         s->progress_ms = now_ms;
     if (s->looks_around && s->timeline_history_err != TIMELINE_HISTORY_FAILED && known_take(s)) {
-        pending_segment_drop(&s->pending_segment); /* the next one comes from behind that */
+        pending_segment_drop(&s->pending_segment); /* the next read starts after the known entry */
     } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE && has_moved(s)) {
-        s->job.not_before_ms = now_ms + ROLE_POLL_MS; /* a member may have led it over the gap */
+        s->job.not_before_ms = now_ms + ROLE_POLL_MS; /* a member may have bridged the gap */
     } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE) {
         on_log_gone(s);
     } else if (s->timeline_history_err == TIMELINE_HISTORY_STRAYED) {
@@ -326,9 +325,8 @@ static void segment_done(struct repository_job *job, bool ok)
         pending_segment_drop(&s->pending_segment);
         standby_fail(s, s->job.error.message);
     } else {
-        s->looks_around =
-            s->timeline_history.file.last_index > 0; /* there may be another file of many */
-        s->timeline_history.end = s->pending_segment.segment; /* until another one is found */
+        s->looks_around = s->timeline_history.file.last_index > 0; /* another bundle may follow */
+        s->timeline_history.end = s->pending_segment.segment;      /* until a later one is found */
         s->timeline_history.file =
             (struct path_log){ .first_index = s->timeline_history.end.last.index + 1 };
         s->polls_in_vain = 0;
@@ -339,7 +337,7 @@ static void segment_done(struct repository_job *job, bool ok)
 void standby_read_begin(struct standby *s, uint64_t now_ms)
 {
     struct raft_pos at = node_machine_state(s->config->node)->applied;
-    /* A member has led it into the middle of some file. */
+    /* Entries from a member may have advanced the standby into the middle of a file. */
     bool has_jumped = has_moved(s) && at.index + 1 != s->timeline_history.file.first_index;
     s->cluster_id = node_status(s->config->node).cluster_id;
     s->history = node_history_floor(s->config->node).id;
@@ -356,7 +354,7 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     repository_job_begin(&s->job, segment_run, segment_done);
 }
 
-/* Terms never fall within a log. A superseded timeline may reach beyond what a member gave. */
+/* Terms never decrease within a log. A superseded timeline may extend beyond what a member sent. */
 static void on_outdated_segment(struct standby *s)
 {
     pending_segment_drop(&s->pending_segment);
@@ -389,9 +387,9 @@ void standby_read_feed(struct standby *s)
 
 /* ---- ahead of the archive ---- */
 
-/* Members do not know whether another cluster has taken over from theirs, but the archive does. So
- * they are not followed near the start of a later history, nor before the archive has had time to
- * respond. This only decides whose entries are applied: members are probed regardless (probe.h). */
+/* Members do not know whether their cluster is superseded, but the archive does. They are therefore
+ * not followed near the start of a later history, nor before the archive has had time to respond.
+ * This only decides whose entries are applied: members are probed regardless (probe.h). */
 bool standby_may_follow_members(const struct standby *s)
 {
     const struct node *node = s->config->node;
@@ -417,14 +415,15 @@ static bool backfill_run(struct repository_job *job)
     return backfill_put(s->job.repository, &s->backfill.end, &s->backfill.batch, &s->job.error);
 }
 
-/* A promotion goes on after a failure: the new cluster's first complete state has the entries. */
+/* A promotion continues after a failure, since the new cluster's first base backup has the
+ * entries. */
 static void backfill_done(struct repository_job *job, bool ok)
 {
     struct standby *s = job->options.owner;
     backfill_end(&s->backfill);
-    s->polls_in_vain = 0; /* the end has to be seen again */
+    s->polls_in_vain = 0; /* the end of the archive must be confirmed again */
     if (!ok) {
-        LOG_WARNF("this standby has changes that the archive lacks, and cannot put them there",
+        LOG_WARNF("cannot backfill the archive with changes that only this standby has",
                   log_text("why", s->job.error.message));
         s->backfill_ms = io_now_ms(s->config->io) + BACKFILL_RETRY_MS;
     }

@@ -34,11 +34,12 @@ static const char *restart_reason(enum role_kind kind)
 {
     switch (kind) {
     case ROLE_INITIAL_MEMBER:
-        return "this standby becomes a cluster: it restarts";
+        return "this standby was promoted; restarting to form a cluster";
     case ROLE_JOINER:
-        return "this standby's group has become a cluster: it restarts as a member";
+        return "this standby's group has formed a cluster; restarting as a member";
     case ROLE_STANDBY:
-        return "another cluster has taken over: this member restarts as its standby";
+        return "this member's cluster has been superseded; restarting as a standby of its "
+               "successor";
     case ROLE_MEMBER:
         break;
     }
@@ -50,8 +51,7 @@ static void save_fail(struct role_change *change)
     struct error error;
     error_set(&error, "cannot write %s/role: %s", change->config->data_dir, strerror(-change->err));
     if (change->err != change->logged_err)
-        LOG_WARNF("this node cannot change its role; it tries again",
-                  log_text("why", error.message));
+        LOG_WARNF("cannot change this node's role; retrying", log_text("why", error.message));
     change->logged_err = change->err;
     change->not_before_ms = io_now_ms(change->config->io) + ROLE_RETRY_MS;
     if (change->on_failure)

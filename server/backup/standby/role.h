@@ -1,5 +1,5 @@
-/* role.h: what the roles of role_driver.h share: their configuration, and the change to another
- * role, which replaces the file `role` (storage/disk/role.h) and restarts the process.
+/* role.h: what the roles in role_driver.h share: their configuration, and role changes, which
+ * replace the `role` file (storage/disk/role.h) and restart the process.
  *
  * Owner:    each role has a role_change in place, and borrows the driver's role_config.
  * Lifetime: role_change_stop before the node closes; it may be freed once is_running is false.
@@ -20,8 +20,8 @@ typedef bool promotion_ask_fn(const char *url, struct wire_filter *filter,
                               const struct peer_join_query *query, uint32_t timeout_ms,
                               struct peer_join_response *ret_answer, struct error *error);
 
-/* Builds a new copy of the cluster beside the data directory, in the background, and is called
- * repeatedly. True: a verified copy that is later than `own` is ready, and a restart with
+/* Builds a new copy of the cluster next to the data directory, in the background. Call it
+ * repeatedly. Returns true once a verified copy that is later than `own` is ready; a restart with
  * EXIT_CODE_DIVERGED swaps it in. */
 typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct history_pos *own);
 
@@ -34,14 +34,14 @@ struct role_config {
     size_t member_count;
     const char *data_dir;
     const char *name;
-    const struct membership *group; /* the standbys that become a cluster together */
+    const struct membership *group; /* the standbys that form a cluster together */
     struct wire_filter *filter;     /* for their URLs */
     promotion_ask_fn *ask;
     uint64_t election_timeout_ms;
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
     archive_open_fn *open;
     void (*restart)(void *owner, enum exit_code code, const char *text);
-    standby_copy_fn *copy; /* NULL: the owner makes the copy after the restart */
+    standby_copy_fn *copy; /* NULL: the owner builds the copy after the restart */
     void *owner;
 };
 
@@ -56,8 +56,8 @@ struct role_change {
     const struct role_config *config;
     struct lineage *lineage; /* optional: a member's own timeline is saved before the role */
     void (*on_failure)(struct role_change *change, const char *why); /* optional */
-    /* The rest begins as zeros. */
-    struct role role; /* that is being saved; ROLE_MEMBER: no change has begun */
+    /* The rest is initially zero. */
+    struct role role; /* being saved; ROLE_MEMBER: no change has started */
     bool is_running;
     bool is_stopped;
     int err;
@@ -72,7 +72,7 @@ bool role_change_is_pending(const struct role_change *change, uint64_t now_ms);
 /* Saves the role and restarts. Call again in later turns: it may have to wait, or fail. */
 void role_change_begin(struct role_change *change, const struct role *role);
 
-/* A write that is under way completes, but the process is no longer restarted. */
+/* A write in progress completes, but the process is no longer restarted. */
 void role_change_stop(struct role_change *change);
 
 #endif

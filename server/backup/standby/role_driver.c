@@ -37,7 +37,7 @@ static void fork_turn_end(struct fork *f, const struct role_config *config, uint
 {
     if (now_ms >= f->heartbeat_ms) {
         f->heartbeat_ms = now_ms + ROLE_POLL_MS;
-        IGNORE(!node_follow(config->node, NULL, 0), "there is nothing to refuse");
+        IGNORE(!node_follow(config->node, NULL, 0), "an empty batch cannot be rejected");
     }
     io_wake_at(config->io, f->heartbeat_ms);
 }

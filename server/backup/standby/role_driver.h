@@ -20,12 +20,12 @@
 struct role_driver;
 struct standby;
 
-/* `start` is how the node has started, and `role` what its data directory had then. Both `config`
- * and `role` are copied. Blocks. NULL: out of memory. */
+/* `start` is how the node started, and `role` is what its data directory recorded at that time.
+ * Both `config` and `role` are copied. Blocks. Returns NULL if out of memory. */
 struct role_driver *role_driver_open(const struct role_config *config, enum start_kind start,
                                      const struct role *role);
 
-/* NULL unless the role is that of a standby. It lives as long as the driver. */
+/* Returns NULL unless the node is a standby. The result lives as long as the driver. */
 struct standby *role_driver_standby(struct role_driver *d);
 
 extern const struct component_ops role_driver_component; /* after the node's */

@@ -10,8 +10,9 @@
 #include "server/node/min_point.h"
 
 enum {
-    ROOM_MS = 10, /* while the log has no room for the rest of a segment */
-    /* A standby that is called waits this long for a failing archive, which may save a snapshot. */
+    ROOM_MS = 10, /* while the log has no space for the rest of a segment */
+    /* An invited standby waits this long for a failing archive, which may save a snapshot
+     * transfer. */
     CALLED_PATIENCE_MS = 5000,
 };
 
@@ -19,7 +20,7 @@ void standby_fail(struct standby *s, const char *why)
 {
     s->looks_around = true;
     if (repository_job_defer(&s->job, ROLE_RETRY_MS, why))
-        LOG_WARNF("this standby cannot follow the archive; it tries again", log_text("why", why));
+        LOG_WARNF("cannot follow the archive; retrying", log_text("why", why));
 }
 
 /* Jobs of the log receiver do not count: they run independently. */
@@ -28,7 +29,7 @@ static bool is_busy(const struct standby *s)
     return s->job.is_running || s->change.is_running || s->late_join.is_running;
 }
 
-/* ---- to another role ---- */
+/* ---- role changes ---- */
 
 static void on_role_change_failure(struct role_change *change, const char *why)
 {
@@ -36,13 +37,13 @@ static void on_role_change_failure(struct role_change *change, const char *why)
     repository_job_defer(&s->job, ROLE_RETRY_MS, why);
 }
 
-/* A call replaces this standby's own promotion, unless that already has its first term. */
+/* An invitation replaces this standby's own promotion, unless that already has its first term. */
 static void call_take(struct standby *s)
 {
     const struct node_invitation *call = node_invitation(s->config->node);
     if (call->first_term == 0 || s->next_role.first_term != 0)
         return;
-    LOG_INFOF("another standby founds a cluster, and this one joins in",
+    LOG_INFOF("joining the cluster that another promoted standby is forming",
               log_number("index", call->point.pos.index));
     if (!standby_is_promoted(s))
         standby_promote(s, &(struct standby_promotion){ .instead_of = "" });
@@ -57,7 +58,8 @@ static void call_take(struct standby *s)
         s->promotion.patience_ms = CALLED_PATIENCE_MS;
 }
 
-/* The node remembers only recent hashes, and the archive may lead far beyond the point. */
+/* The node remembers only recent hashes, and the archive may extend far beyond the promotion
+ * point. */
 static void point_hash_keep(struct standby *s)
 {
     struct node_digest digest;
@@ -80,8 +82,8 @@ static bool awaits_probe(const struct standby *s)
     return is_revocable(s) && s->promotion.caller.is_client && !probe_is_settled(&s->probe);
 }
 
-/* The poll after the first one in vain has looked around. New segments may come between the two:
- * the old cluster may still write, and never pause. */
+/* Requires two empty polls, because only the poll after the first one rescans the archive. They
+ * need not be consecutive, since the old cluster may still be writing continuously. */
 static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 {
     return standby_is_promoted(s) && !standby_awaits_fence(s) && !awaits_probe(s) &&
@@ -89,10 +91,10 @@ static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
             (error_is_set(&s->job.trouble) && now_ms - s->progress_ms >= s->promotion.patience_ms));
 }
 
-/* The group became a cluster while this standby was away: the log has its place, which nobody has
- * taken. Before the fork, the log has the members of the old cluster. A standby that is called to
- * found another one does not go there; one that is only promoted does, or it would wait for the
- * others for ever. Returns the member ID, or 0. */
+/* Detects that the group formed a cluster while this standby was down: the log then lists it as a
+ * member that has never started. Before the fork, the log lists the old cluster's members instead.
+ * A standby that is invited to form another cluster does not join; one that is merely promoted
+ * does, or it would wait for the others forever. Returns the member ID, or 0. */
 static uint64_t late_join_find(const struct standby *s)
 {
     const struct membership *m = node_membership(s->config->node);
@@ -102,8 +104,7 @@ static uint64_t late_join_find(const struct standby *s)
     return late_join_member_id(s->config, m);
 }
 
-/* The log alone never makes a standby a member (promotion.h). Returns whether there is something to
- * do. */
+/* The log alone never makes a standby a member (promotion.h). Returns whether it has work to do. */
 static bool late_join_turn(struct standby *s, uint64_t now_ms)
 {
     uint64_t id = late_join_find(s);
@@ -116,10 +117,10 @@ static bool late_join_turn(struct standby *s, uint64_t now_ms)
     return true;
 }
 
-/* ---- only one may take over (claim.h) ---- */
+/* ---- the promotion claim (claim.h) ---- */
 
-/* Another standby has taken over since this one was promoted, and the archive leads to its cluster.
- * Nobody meant to take over from that. */
+/* Whether another promotion has completed since this one was requested, and the archive now leads
+ * to its cluster. The operator did not intend to supersede that cluster. */
 static bool is_overtaken(const struct standby *s)
 {
     return s->promotion.instead_of[0] == '\0' && s->timeline_history.is_failover &&
@@ -143,11 +144,11 @@ static void promotion_give_up(struct standby *s)
     s->next_role = (struct role){ .kind = ROLE_MEMBER };
 }
 
-/* If the other one is of this group, it calls this one soon. */
+/* If the winner is in this group, it will invite this standby soon. */
 static void refuse(struct standby *s)
 {
     claim_explain(&s->claim, s->finds_claim, &s->promotion.refusal);
-    LOG_WARNF("this standby is not promoted: another one was before it",
+    LOG_WARNF("promotion refused: another standby was promoted first",
               log_text("other", s->claim.name), log_text("peer-url", s->claim.peer_url));
     promotion_give_up(s);
 }
@@ -160,21 +161,20 @@ static bool promotion_is_authorised(struct standby *s)
         return true;
     error_set(&s->promotion.refusal, "the caller may not promote this standby: %s",
               etcd_error_text(denial));
-    LOG_WARNF("this standby is not promoted", log_text("why", s->promotion.refusal.message));
+    LOG_WARNF("promotion refused", log_text("why", s->promotion.refusal.message));
     promotion_give_up(s);
     return false;
 }
 
-/* If the fence was lifted, the old cluster may have acknowledged writes that are still on their
- * way. */
+/* If the fence was lifted, the old cluster may have acknowledged writes that have not arrived
+ * yet. */
 static bool fence_holds(struct standby *s)
 {
     if (s->promotion.fence.index == 0 || standby_has_fence(s, s->promotion.fence))
         return true;
-    error_set(&s->promotion.refusal,
-              "the fence of this switch no longer holds: the old cluster accepts writes again, or "
-              "another cluster has taken over");
-    LOG_WARNF("this standby is not promoted", log_text("why", s->promotion.refusal.message));
+    error_set(&s->promotion.refusal, "the fence of this switchover no longer holds: the old "
+                                     "cluster accepts writes again, or has been superseded");
+    LOG_WARNF("promotion refused", log_text("why", s->promotion.refusal.message));
     promotion_give_up(s);
     return false;
 }
@@ -282,7 +282,7 @@ static void role_take(struct standby *s, uint64_t now_ms)
 static void follow_step(struct standby *s, uint64_t now_ms)
 {
     if (!error_is_set(&s->job.trouble)) /* so that readiness depends on the source */
-        IGNORE(!node_follow(s->config->node, NULL, 0), "there is nothing to refuse");
+        IGNORE(!node_follow(s->config->node, NULL, 0), "an empty batch cannot be rejected");
     if (is_revocable(s) && node_auth_refusal(s->config->node) == ETCD_E_AUTH_UNKNOWN &&
         !promotion_is_authorised(s))
         return; /* the end of the archive may never come, but members can be followed again */
@@ -334,7 +334,7 @@ void standby_turn_end(struct standby *s, uint64_t now_ms)
     }
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void standby_init(struct standby *s, const struct role_config *config)
 {
@@ -378,7 +378,7 @@ void standby_done(struct standby *s)
     repository_job_close(&s->job);
 }
 
-/* ---- for the operator ---- */
+/* ---- operator requests ---- */
 
 void standby_check_claim(struct standby *s, const char *instead_of)
 {
@@ -398,12 +398,12 @@ static void caller_keep(struct standby *s, const struct node_caller *caller)
 
 void standby_promote(struct standby *s, const struct standby_promotion *request)
 {
-    if (s->promotion.state == PROMOTION_CALLED) { /* the other standby's promotion counts */
+    if (s->promotion.state == PROMOTION_CALLED) { /* the other standby's promotion wins */
         s->promotion.patience_ms = request->without_archive ? 0 : s->promotion.patience_ms;
         return;
     }
     if (!standby_is_promoted(s)) {
-        s->polls_in_vain = s->ends_seen = 0; /* from now on, the end has to be seen again */
+        s->polls_in_vain = s->ends_seen = 0; /* the end of the archive must be confirmed again */
         s->backfill_ms = 0;
         s->promotion.applied_index = node_machine_state(s->config->node)->applied.index;
     }
@@ -415,20 +415,21 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     s->promotion.patience_ms = request->without_archive ? 0 : UINT64_MAX;
     s->next_role.kind = ROLE_INITIAL_MEMBER;
     s->next_role.raises = !request->keeps_revisions;
-    /* Only an operator who accepts a loss waives the fence of a pending switch. */
+    /* Only an operator who accepts data loss waives the fence of a pending switchover. */
     if (request->fence.index > s->promotion.fence.index ||
         (request->fence.index == 0 && request->without_archive))
         s->promotion.fence = request->fence;
 }
 
-/* A founder has its first term before it saves its role or calls its group, and a running job may
- * be about to obtain one. A joiner is about to enter a cluster that has already taken over. */
+/* An initial member gets its first term before it saves its role or invites its group, and a
+ * running job may be about to obtain one. A joiner is about to enter a cluster that already
+ * exists. */
 bool standby_cancel_promotion(struct standby *s)
 {
     if (!standby_is_promoted(s) || is_busy(s) || s->next_role.kind != ROLE_INITIAL_MEMBER ||
         s->next_role.first_term != 0 || is_overtaken(s))
         return false;
-    LOG_WARNF("the promotion is cancelled: this standby keeps following");
+    LOG_WARNF("promotion cancelled; this standby keeps following");
     promotion_give_up(s);
     return true;
 }

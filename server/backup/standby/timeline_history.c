@@ -7,15 +7,13 @@
 #include "server/backup/format/catalog.h"
 #include "server/backup/format/timelines.h"
 
-/* ---- where in the current timeline ---- */
-
 static void known_add(struct timeline_history *timeline_history, struct raft_pos pos)
 {
     if (pos.term != 0 && timeline_history->known_count < TIMELINE_HISTORY_KNOWN_MAX)
         timeline_history->known[timeline_history->known_count++] = pos;
 }
 
-/* Terms tell a timeline from its ancestors (server/members/era.h), but not from its siblings
+/* Terms distinguish a timeline from its ancestors (server/members/era.h), but not from its siblings
  * (lineage.h). */
 static const struct timeline_record *timeline_at(const struct timelines *timelines,
                                                  const struct timeline_record *timeline,
@@ -47,12 +45,12 @@ static const struct timeline_record *timeline_at(const struct timelines *timelin
 static enum timeline_history_err gone(struct raft_pos at, struct error *error)
 {
     return FAIL(error, TIMELINE_HISTORY_GONE,
-                "the archive does not have the log from entry %" PRIu64 " on", at.index + 1);
+                "the archive is missing the log from entry %" PRIu64 " on", at.index + 1);
 }
 
-/* A timeline may end before the next one forks off: its cluster was lost with entries that only the
- * promoted standby had. A follower then needs a base backup of a later timeline, once there is one.
- */
+/* A timeline may end before its child forks off, if its cluster was lost with entries that only the
+ * promoted standby had. Other standbys then need a base backup of a later timeline, once there is
+ * one. */
 static enum timeline_history_err gap_check(struct repository *r, const struct timelines *timelines,
                                            const struct timeline_record *current,
                                            const struct timeline_record *timeline,
@@ -68,8 +66,8 @@ static enum timeline_history_err gap_check(struct repository *r, const struct ti
     return TIMELINE_HISTORY_OK;
 }
 
-/* Judges by name alone, and includes the files that the catalog passes over, so that the result
- * does not depend on which of them could be read. */
+/* Goes by name alone, and includes the files that the catalog skips, so that the result does not
+ * depend on which of them could be read. */
 static struct path_log unreadable_find(const struct catalog *c)
 {
     for (size_t i = 0; i < c->segment_count + c->spare_count; i++) {
@@ -107,8 +105,8 @@ static enum timeline_history_err file_find(struct repository *r,
     timeline_history->listed_index = timeline_history->end.last.index;
     timeline_history->unreadable = unreadable_find(&c);
     bool is_at_end = timeline_history->listed_index < next;
-    if (is_at_end && timeline_history->end.last.index >
-                         0) /* a follower may be ahead of the archive (log_receiver.h) */
+    if (is_at_end &&
+        timeline_history->end.last.index > 0) /* a standby may be ahead of the archive */
         timeline_history->file.first_index = timeline_history->end.last.index + 1;
     if (c.last.last.index < timeline_history->last_index)
         known_add(timeline_history, c.last.last);
@@ -125,9 +123,9 @@ static bool history_check(const struct timeline_record *current, const struct hi
     const struct history_id history = timeline_history(current);
     return history_compare(&history, own) != HISTORY_NOT_LATER ||
            error_set(error,
-                     "timeline %s does not continue this standby's data, and is not of a later "
-                     "history: the repository may have been rolled back. Repair it, or stop the "
-                     "standby and delete its data directory to accept that timeline",
+                     "timeline %s does not continue this standby's data, and does not belong to a "
+                     "later history: the repository may have been rolled back. Repair it, or stop "
+                     "the standby and delete its data directory to accept that timeline",
                      current->id.name);
 }
 

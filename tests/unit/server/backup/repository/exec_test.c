@@ -31,8 +31,8 @@ static const struct {
     enum repository_err err;
     const char *says;
 } rows[] = {
-    { "exit 42", REPOSITORY_E_DENIED, "denies access" },
-    { "exit 44", REPOSITORY_E_UNAVAILABLE, "cannot be reached" },
+    { "exit 42", REPOSITORY_E_DENIED, "was denied" },
+    { "exit 44", REPOSITORY_E_UNAVAILABLE, "temporarily unavailable" },
     { "echo one >&2; echo the disk sleeps >&2; exit 1", REPOSITORY_E_IO, "the disk sleeps" },
     { "no-such-program", REPOSITORY_E_IO, "not found" },
     { "kill -9 $$", REPOSITORY_E_IO, "cannot list the repository" },
@@ -77,7 +77,7 @@ Test(repository_exec, refuses_more_than_it_asked_for)
     struct repository_got got;
     struct repository *repository = command("echo 9; echo 123456789");
     cr_assert_eq(repository_get(repository, "a", 0, bytes, sizeof bytes, &got), REPOSITORY_E_IO);
-    cr_assert_not_null(strstr(repository_error(repository), "more than it was asked for"), "%s",
+    cr_assert_not_null(strstr(repository_error(repository), "more than was requested"), "%s",
                        repository_error(repository));
     repository_close(repository);
 }

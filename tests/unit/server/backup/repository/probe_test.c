@@ -42,7 +42,7 @@ Test(probe, slow_finds_out_what_does_not)
         const char *changes, *says;
     } rows[] = {
         { "test $1 != create || { shift; set -- replace \"$@\"; };", "If-None-Match" },
-        { "test $1 != list || return 0;", "not in its list" },
+        { "test $1 != list || return 0;", "missing from its listing" },
         { "test $1 != get || { echo 5; printf abcd; return; };", "does not return" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

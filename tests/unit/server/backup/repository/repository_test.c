@@ -336,9 +336,9 @@ Test(repository, says_what_is_wrong_with_a_url)
         enum repository_err err;
         const char *says;
     } rows[] = {
-        { "/srv/backup", REPOSITORY_E_URL, "write file:///path" },
-        { "file://srv/backup", REPOSITORY_E_URL, "third slash" },
-        { "file:///nonexistent/backup", REPOSITORY_E_ABSENT, "mount its disk" },
+        { "/srv/backup", REPOSITORY_E_URL, "expected file:///path" },
+        { "file://srv/backup", REPOSITORY_E_URL, "must be absolute" },
+        { "file:///nonexistent/backup", REPOSITORY_E_ABSENT, "mount its file system" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct error error = { 0 };

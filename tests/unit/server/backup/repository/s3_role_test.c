@@ -96,6 +96,6 @@ Test(s3_role, says_who_refuses)
     begin("AWS_CONTAINER_CREDENTIALS_FULL_URI", "/x", steps);
     cr_assert_not(role_find(&found, "home", &is_cancelled, &error));
     http_script_end();
-    cr_assert_not_null(strstr(error.message, "/x gives no keys for this container"), "%s",
+    cr_assert_not_null(strstr(error.message, "/x returned no credentials for this container"), "%s",
                        error.message);
 }

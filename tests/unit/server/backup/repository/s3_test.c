@@ -97,7 +97,7 @@ Test(repository_s3, slow_says_what_to_do)
         enum repository_err err;
         const char *says;
     } rows[] = {
-        { "404 Not Found", ERROR("NoSuchBucket"), REPOSITORY_E_IO, "make it first" },
+        { "404 Not Found", ERROR("NoSuchBucket"), REPOSITORY_E_IO, "create it first" },
         { "403 Forbidden", ERROR("RequestTimeTooSkewed"), REPOSITORY_E_DENIED, "clock" },
         { "400 Bad Request\r\nx-amz-bucket-region: far", ERROR("AuthorizationHeaderMalformed"),
           REPOSITORY_E_IO, "region=far" },
@@ -166,14 +166,14 @@ Test(repository_s3, says_what_is_wrong_with_a_url)
     static const struct {
         const char *url, *says;
     } rows[] = {
-        { "s3://", "no name of a bucket" },
-        { "s3://Bucket/x", "no name of a bucket" },
-        { "s3://bucket/a b", "no prefix" },
+        { "s3://", "invalid bucket name" },
+        { "s3://Bucket/x", "invalid bucket name" },
+        { "s3://bucket/a b", "invalid prefix" },
         { "s3://bucket/x?endpoint=host:9000", "http://" },
         { "s3://bucket/x?endpont=http://host", "unknown option" },
-        { "s3://bucket/x?lock=", "no number of days" },
-        { "s3://bucket/x?lock=14d", "no number of days" },
-        { "s3://bucket/x?lock=401", "no number of days" },
+        { "s3://bucket/x?lock=", "invalid lock duration" },
+        { "s3://bucket/x?lock=14d", "invalid lock duration" },
+        { "s3://bucket/x?lock=401", "invalid lock duration" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct error error = { 0 };

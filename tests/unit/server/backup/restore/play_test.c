@@ -51,7 +51,7 @@ Test(play, a_time_behind_the_end_gets_a_warning)
     cr_assert_str_empty(said_of(2000));
     cr_assert_str_empty(said_of(8000));
     cr_assert(strstr(said_of(8001), "warning: the archive ends before this time"));
-    cr_assert(strstr(said_of(8001), "00:00:08.000Z, revisions from 10 to 80. "));
+    cr_assert(strstr(said_of(8001), "00:00:08.000Z, revisions 10 to 80. "));
 }
 
 /* At first the log behind the oldest state stays, as it does for a mark. */
@@ -62,9 +62,9 @@ Test(play, the_window_begins_behind_what_was_pruned)
         cr_assert_eq(
             repository_remove(rig.repository, path_segment(&rig.timeline, removed[i]).text),
             REPOSITORY_OK);
-        cr_assert(strstr(said_of(500), "revisions from 40 to 80, and only some"), "%s",
+        cr_assert(strstr(said_of(500), "revisions 40 to 80, and only isolated"), "%s",
                   said_of(500));
-        cr_assert(strstr(said_of(3000), "warning: the archive may lack this time"));
+        cr_assert(strstr(said_of(3000), "warning: the archive may not cover this time"));
         cr_assert_str_empty(said_of(5000));
     }
 }

@@ -222,7 +222,7 @@ Test(prune, a_shorter_window_than_before_needs_force)
     struct prune_options options = { .rules.window_ms = 20 * DAY_MS,
                                      .first_window_ms = 14 * DAY_MS };
     prune(30 * DAY_MS, 99 * DAY_MS, false);
-    cr_assert_not_null(strstr(attempt(options), "has been 720h"));
+    cr_assert_not_null(strstr(attempt(options), "previous window of 720h"));
     options.rules.window_ms = DAY_MS;
     options.is_forced = true;
     cr_assert_str_eq(attempt(options), "");

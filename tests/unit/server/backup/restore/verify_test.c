@@ -102,7 +102,7 @@ Test(verify, names_a_damaged_file_and_what_is_left)
     struct verify_result result = verify(14 * DAY_MS);
     cr_assert_eq(result.problems, 2, "%s", problems);
     cr_assert_not_null(strstr(problems, "log/00000000000000000011.seg: "), "%s", problems);
-    cr_assert_not_null(strstr(problems, "lacks the entries from 11 to 15"), "%s", problems);
+    cr_assert_not_null(strstr(problems, "is missing entries 11 to 15"), "%s", problems);
     cr_assert_eq(result.since_ms, 3 * DAY_MS);
 }
 
@@ -178,10 +178,10 @@ Test(verify, a_check_finds_what_is_missing)
     cr_assert_eq(result.since_ms, DAY_MS);
     lose(base_file_name(&bases[1], 0));
     cr_assert_eq(check().problems, 1, "%s", problems);
-    cr_assert_not_null(strstr(problems, "-000000: it is missing"), "%s", problems);
+    cr_assert_not_null(strstr(problems, "-000000: the file is missing"), "%s", problems);
     lose(path_segment(&rig.timeline, 11));
     cr_assert_eq(check().problems, 2, "%s", problems);
-    cr_assert_not_null(strstr(problems, "lacks the entries from 11 to 15"), "%s", problems);
+    cr_assert_not_null(strstr(problems, "is missing entries 11 to 15"), "%s", problems);
 }
 
 /* `backup prune` removes a state after the check has begun. */

@@ -16,15 +16,15 @@ Test(promotion, only_data_of_the_promoted_history_is_kept)
         const char *why; /* NULL: it is kept */
     } rows[] = {
         { "the same state", { 5, 100 }, 7, 1000, 1000, NULL },
-        { "a sibling at the same position", { 5, 100 }, 7, 1001, 1001, "another history" },
+        { "a sibling at the same position", { 5, 100 }, 7, 1001, 1001, "history differs" },
         { "a prefix, even from an earlier timeline", { 4, 98 }, 6, 980, 0, NULL },
-        { "a shorter sibling", { 5, 99 }, 7, 991, 0, "another history" },
-        { "a later term with the same state", { 6, 99 }, 7, 990, 0, "another history" },
+        { "a shorter sibling", { 5, 99 }, 7, 991, 0, "history differs" },
+        { "a later term with the same state", { 6, 99 }, 7, 990, 0, "history differs" },
         { "no common index below", { 5, 97 }, 7, 970, 0, "too far behind" },
         { "a continuation", { 6, 150 }, 7, 1500, 1000, NULL },
-        { "a longer sibling", { 5, 150 }, 7, 1500, 1001, "another history" },
-        { "a sibling that began alike", { 5, 150 }, 8, 1500, 1000, "another history" },
-        { "a restore from the point", { ERA_TERMS, 150 }, 7, 1500, 1000, "another history" },
+        { "a longer sibling", { 5, 150 }, 7, 1500, 1001, "history differs" },
+        { "a sibling that began alike", { 5, 150 }, 8, 1500, 1000, "history differs" },
+        { "a restore from the point", { ERA_TERMS, 150 }, 7, 1500, 1000, "history differs" },
         { "no common index above", { 5, 150 }, 7, 1500, 0, "too far ahead" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
