@@ -451,7 +451,7 @@ static const struct metric metrics[] = {
       "Bytes of base backups uploaded to the backup repository." },
     { "holdfast_archive_bases_abandoned_total", COUNTER, AT(archive.counters.bases_abandoned),
       "Base backups abandoned so that the store could reclaim space." },
-    { "holdfast_archive_anomalies_total", COUNTER, AT(archive.counters.suspicions),
+    { "holdfast_archive_anomalies_total", COUNTER, AT(archive.counters.anomalies),
       "Base backups from this member that showed a mass deletion, rewrite or growth." },
     { "holdfast_archive_alarm", GAUGE, AT(archive_alarm),
       "On the leader: whether a detected backup anomaly has not been accepted yet (1 or 0)." },

@@ -142,8 +142,8 @@ static void write_backup(const struct archives *archive, struct buffer *out)
     if (status.has_alarm)
         buffer_add_text(
             out, "[!]backup alarm: an anomaly was detected; run `holdfastctl backup status`\n");
-    if (status.fence_trouble[0] != '\0')
-        buffer_add_format(out, "[!]fence check is failing: %s\n", status.fence_trouble);
+    if (status.fence_error[0] != '\0')
+        buffer_add_format(out, "[!]fence check is failing: %s\n", status.fence_error);
 }
 
 /* Responds to /livez or /readyz, with a line per check if one failed or ?verbose is set. */

@@ -86,7 +86,7 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
     to->backup->behind_ms = status.behind_ms;
     to->backup->base_age_ms = status.base_age_ms;
     to->backup->verification_age_ms = status.verification_age_ms;
-    to->backup->error = (char *)(uintptr_t)status.trouble;
+    to->backup->error = (char *)(uintptr_t)status.last_error;
     return true;
 }
 

@@ -36,9 +36,9 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.lag_ms = response.has_caught_up ? status.quiet_ms : 0;
         response.wall_ms = status.wall_ms;
         /* packing does not modify the strings */
-        response.archive_error = (char *)(uintptr_t)status.trouble;
+        response.archive_error = (char *)(uintptr_t)status.last_error;
         response.member = (char *)(uintptr_t)status.member;
-        response.members_error = (char *)(uintptr_t)status.members_trouble;
+        response.members_error = (char *)(uintptr_t)status.members_error;
         response.refusal = (char *)(uintptr_t)status.refusal;
         response.is_checking = status.is_checking;
         response.check_error = (char *)(uintptr_t)status.obstacle;

@@ -12,7 +12,7 @@
 #include "server/backup/format/tail.h"
 #include "server/backup/repository/kind.h"
 #include "server/backup/restore/merge.h"
-#include "server/backup/restore/play.h"
+#include "server/backup/restore/redo.h"
 #include "tests/sim/host.h"
 
 enum {
@@ -373,7 +373,7 @@ void fake_repository_lose(struct fake_repository *v, uint64_t kept)
             free(v->gone[i].bytes);
     }
     v->gone_count = 0;
-    v->repaired_us = v->sim->now_us + 1000 * (ARCHIVE_LOOK_MS + REPAIR_MS);
+    v->repaired_us = v->sim->now_us + 1000 * (ARCHIVE_SCAN_MS + REPAIR_MS);
 }
 
 void fake_repository_roll_back(struct fake_repository *v)

@@ -43,7 +43,7 @@ static struct fake_repository_restored restore(struct sim *sim,
     struct catalog catalog;
     struct plan plan = { .base = NULL };
     struct replay *replay;
-    struct play_result result;
+    struct redo_result result;
     ASSERT(mkdir("restored", 0700) == 0);
     if (catalog_open(&catalog, repository, "", "", &error) &&
         plan_make(&catalog, &recovery_target, &plan, &error))
@@ -51,12 +51,12 @@ static struct fake_repository_restored restore(struct sim *sim,
     const struct replay_options options = {
         .loop = loop, .repository = repository, .dir = "restored", .base = plan.base
     };
-    const struct play_options play = { .catalog = &catalog,
+    const struct redo_options redo = { .catalog = &catalog,
                                        .loop = loop,
                                        .recovery_target = recovery_target };
-    if (plan.base && fallback_open(&replay, &options, &play, &error)) {
+    if (plan.base && fallback_open(&replay, &options, &redo, &error)) {
         message_add(&r, catalog.fallback.message);
-        r.is_ok = play_log(replay, &play, &result, &error);
+        r.is_ok = redo_run(replay, &redo, &result, &error);
         if (r.is_ok)
             state_compare(sim, replay_state(replay));
         r.index = replay_state(replay)->applied.index;

@@ -136,7 +136,7 @@ static bool on_name(void *owner, const struct repository_entry *entry)
 const char *archive_rig_names(const struct archive_rig *rig, const char *dir)
 {
     static struct names names;
-    struct object_path prefix = path_folder(&rig->timeline, dir);
+    struct object_path prefix = path_dir(&rig->timeline, dir);
     names = (struct names){ .prefix_bytes = strlen(prefix.text) };
     cr_assert_eq(repository_list(rig->repository, prefix.text, "", on_name, &names), REPOSITORY_OK);
     return names.text;

@@ -12,26 +12,26 @@
 
 #define RESTORE_POINT_PREFIX "before-" /* followed by the revision of the anomalous base backup */
 
-void anomaly_begin(struct anomaly *g)
+void anomaly_begin(struct anomaly *anomaly)
 {
-    anomaly_done(g);
-    g->rest = buffer_growable(BUFFER_UNCAPPED); /* rows_read bounds it */
-    g->profile = malloc(sizeof *g->profile);
-    if (g->profile != NULL)
-        profile_init(g->profile);
+    anomaly_done(anomaly);
+    anomaly->rest = buffer_growable(BUFFER_UNCAPPED); /* rows_read bounds it */
+    anomaly->profile = malloc(sizeof *anomaly->profile);
+    if (anomaly->profile != NULL)
+        profile_init(anomaly->profile);
 }
 
-void anomaly_done(struct anomaly *g)
+void anomaly_done(struct anomaly *anomaly)
 {
-    free(g->profile);
-    buffer_done(&g->rest);
-    *g = (struct anomaly){ 0 };
+    free(anomaly->profile);
+    buffer_done(&anomaly->rest);
+    *anomaly = (struct anomaly){ 0 };
 }
 
 /* ---- rows ---- */
 
 /* Reads the first row and returns its size, or 0 if it is incomplete. */
-static size_t row_read(struct anomaly *g, struct slice rows)
+static size_t row_read(struct anomaly *anomaly, struct slice rows)
 {
     struct kv_record record;
     if (rows.size < SNAPSHOT_ROW_HEADER_BYTES ||
@@ -47,36 +47,36 @@ static size_t row_read(struct anomaly *g, struct slice rows)
                                            .is_deletion = record.tombstone,
                                            .is_leased = record.lease != 0 };
     if (record.mod.main > 0) /* other rows are not client keys */
-        profile_add(g->profile, &change);
+        profile_add(anomaly->profile, &change);
     return size;
 }
 
-static bool rows_read(struct anomaly *g, struct slice rows)
+static bool rows_read(struct anomaly *anomaly, struct slice rows)
 {
-    if (!buffer_add(&g->rest, rows))
+    if (!buffer_add(&anomaly->rest, rows))
         return false;
-    struct slice left = buffer_slice(&g->rest);
-    for (size_t size = row_read(g, left); size > 0; size = row_read(g, left))
+    struct slice left = buffer_slice(&anomaly->rest);
+    for (size_t size = row_read(anomaly, left); size > 0; size = row_read(anomaly, left))
         left = slice_of(left.data + size, left.size - size);
-    buffer_consume(&g->rest, g->rest.size - left.size);
+    buffer_consume(&anomaly->rest, anomaly->rest.size - left.size);
     return left.size <= SNAPSHOT_ROW_HEADER_BYTES + REV_TREE_RECORD_BYTES_MAX;
 }
 
-void anomaly_read(struct anomaly *g, struct slice chunks)
+void anomaly_read(struct anomaly *anomaly, struct slice chunks)
 {
     struct snapshot_chunk_header header;
     struct slice meta, rows;
-    bool ok = g->profile != NULL;
+    bool ok = anomaly->profile != NULL;
     while (ok && chunks.size > 0) {
         size_t size = snapshot_chunk_size(chunks);
         ok = size > 0 &&
              snapshot_chunk_decode(slice_of(chunks.data, size), &header, &meta, &rows) ==
                  SNAPSHOT_OK &&
-             rows_read(g, rows);
+             rows_read(anomaly, rows);
         chunks = slice_of(chunks.data + size, chunks.size - size);
     }
     if (!ok)
-        anomaly_done(g); /* a partial profile would look like mass deletion */
+        anomaly_done(anomaly); /* a partial profile would look like mass deletion */
 }
 
 /* ---- stored profiles ---- */
@@ -152,9 +152,9 @@ void anomaly_describe(const struct profile_finding *finding,
                       char ret_text[RESTORE_POINT_REASON_BYTES])
 {
     static const char *const what[] = {
-        [PROFILE_ORDINARY] = "have changed",
+        [PROFILE_NORMAL] = "have changed",
         [PROFILE_DELETED] = "were deleted",
-        [PROFILE_SCRAMBLED] = "look encrypted",
+        [PROFILE_ENCRYPTED] = "look encrypted",
         [PROFILE_REWRITTEN] = "were rewritten",
     };
     struct buffer text = buffer_text(ret_text, RESTORE_POINT_REASON_BYTES);
@@ -171,19 +171,19 @@ void anomaly_describe(const struct profile_finding *finding,
 
 static bool is_alarm(const struct restore_point *restore_point)
 {
-    return restore_point->is_genuine && restore_point->reason[0] != '\0';
+    return restore_point->is_authentic && restore_point->reason[0] != '\0';
 }
 
 /* If a name is occupied by anything other than an alarm, tries the next one. */
-static void restore_point_before(struct anomaly *g, struct repository *r, const struct base *base,
-                                 int64_t revision, uint64_t index)
+static void restore_point_create(struct anomaly *anomaly, struct repository *r,
+                                 const struct base *base, int64_t revision, uint64_t index)
 {
     struct error error;
     struct restore_point restore_point = { .revision = revision,
                                            .index = index,
                                            .made_ms = base->wall_ms };
-    anomaly_describe(&g->finding, restore_point.reason);
-    g->marked_revision = revision;
+    anomaly_describe(&anomaly->finding, restore_point.reason);
+    anomaly->restore_point_revision = revision;
     for (int64_t i = 0; i <= RESTORE_POINTS_MAX; i++) {
         snprintf(restore_point.name, sizeof restore_point.name, RESTORE_POINT_PREFIX "%" PRId64,
                  base->revision + i);
@@ -195,14 +195,14 @@ static void restore_point_before(struct anomaly *g, struct repository *r, const 
     }
 }
 
-bool anomaly_end(struct anomaly *g, struct repository *r, const struct base *base,
+bool anomaly_end(struct anomaly *anomaly, struct repository *r, const struct base *base,
                  struct error *error)
 {
-    if (g->profile == NULL)
+    if (anomaly->profile == NULL)
         return true;
-    if (!g->has_ended)
-        profile_end(g->profile);
-    g->has_ended = true;
+    if (!anomaly->has_ended)
+        profile_end(anomaly->profile);
+    anomaly->has_ended = true;
     struct backup_keys none = { 0 };
     struct backup_keys keys = repository_keys(r) != NULL ? keys_with_own(repository_keys(r)) : none;
     struct profile *before = malloc(sizeof *before);
@@ -212,13 +212,13 @@ bool anomaly_end(struct anomaly *g, struct repository *r, const struct base *bas
     if (before != NULL &&
         stored_base_newest(r, &base->timeline, base->pos.index, &previous, &cause) == STORED_OK &&
         profile_get(r, &keys, &base->timeline, previous.pos.index, before, &revision)) {
-        g->finding = profile_compare_all(before, g->profile, &g->others);
-        profile_learn(before, g->profile);
-        if (g->finding.verdict != PROFILE_ORDINARY)
-            restore_point_before(g, r, base, revision, previous.pos.index);
+        anomaly->finding = profile_compare_all(before, anomaly->profile, &anomaly->others);
+        profile_learn(before, anomaly->profile);
+        if (anomaly->finding.verdict != PROFILE_NORMAL)
+            restore_point_create(anomaly, r, base, revision, previous.pos.index);
     }
     free(before);
-    bool ok = profile_put(g->profile, r, &keys, base);
+    bool ok = profile_put(anomaly->profile, r, &keys, base);
     explicit_bzero(&keys, sizeof keys);
     if (!ok)
         error_set(error, "%s exists and is not a valid profile",
@@ -240,7 +240,7 @@ uint64_t anomaly_restore_point_revision(const char *name)
 
 /* The revisions in the names of restore points that may raise an alarm. */
 struct candidates {
-    size_t folder_bytes;
+    size_t dir_bytes;
     uint64_t revisions[RESTORE_POINTS_MAX];
     size_t count; /* RESTORE_POINTS_MAX + 1: too many */
 };
@@ -248,7 +248,7 @@ struct candidates {
 static bool on_restore_point_name(void *owner, const struct repository_entry *entry)
 {
     struct candidates *found = owner;
-    uint64_t revision = anomaly_restore_point_revision(entry->name + found->folder_bytes);
+    uint64_t revision = anomaly_restore_point_revision(entry->name + found->dir_bytes);
     if (revision > 0 && found->count++ < RESTORE_POINTS_MAX)
         found->revisions[found->count - 1] = revision;
     return found->count <= RESTORE_POINTS_MAX;
@@ -259,8 +259,8 @@ static bool on_restore_point_name(void *owner, const struct repository_entry *en
 bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline,
                         struct anomaly_alarm *ret_alarm, struct error *error)
 {
-    struct object_path folder = path_folder(timeline, "restore-points");
-    struct candidates found = { .folder_bytes = strlen(folder.text) };
+    struct object_path dir = path_dir(timeline, "restore-points");
+    struct candidates found = { .dir_bytes = strlen(dir.text) };
     uint64_t accepted = 0;
     *ret_alarm = (struct anomaly_alarm){ .revision = 0 };
     if (repository_list(r, path_restore_point(timeline, RESTORE_POINT_PREFIX).text, "",
@@ -268,8 +268,8 @@ bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline
         (found.count > 0 && note_read(r, timeline, NOTE_ACCEPTED, &accepted) != REPOSITORY_OK))
         return error_set(error, "%s", repository_error(r));
     if (found.count > RESTORE_POINTS_MAX)
-        return error_set(error, "%s has more than %d restore points: remove some of them",
-                         folder.text, (int)RESTORE_POINTS_MAX);
+        return error_set(error, "%s has more than %d restore points: remove some of them", dir.text,
+                         (int)RESTORE_POINTS_MAX);
     for (size_t i = found.count; i-- > 0;) {
         struct restore_point restore_point = { .revision = 0 };
         uint64_t revision = found.revisions[i];

@@ -24,7 +24,7 @@ struct anomaly {
     bool has_ended;
     struct profile_finding finding; /* the worst */
     struct profile_findings others;
-    int64_t marked_revision; /* of the previous base backup; 0: no finding */
+    int64_t restore_point_revision; /* of the previous base backup; 0: no finding */
 };
 
 void anomaly_begin(struct anomaly *anomaly);

@@ -63,7 +63,7 @@ static void on_repository_job_end(struct repository_job *job, bool ok)
     } else if (job->failures > 0) {
         LOG_INFOF("backup repository has recovered", log_text("what", what));
         job->failures = 0;
-        error_clear(&job->trouble);
+        error_clear(&job->last_error);
     }
 }
 
@@ -155,8 +155,8 @@ static uint64_t restorable_until_ms(const struct archive *a, const struct machin
 {
     if (!slot || slot->has_ended || slot->base_index == 0)
         return 0;
-    if (sight_lacks(&a->ship.sight, a->ship.before.last.index))
-        return a->ship.sight.until_ms;
+    if (observed_is_incomplete(&a->ship.observed, a->ship.previous.last.index))
+        return a->ship.observed.until_ms;
     if (slot->index >= node_log_progress(a->options.node).index)
         return now_ms;
     uint64_t waiting_ms = oldest_waiting_ms(a, slot);
@@ -167,7 +167,7 @@ struct archive_status archive_status(const struct archive *a)
 {
     const struct machine_log_slot *slot = archive_slot(a);
     uint64_t now_ms = a->options.io->ops->wall_ms(a->options.io);
-    struct archive_status status = { .counters = a->counters, .trouble = "" };
+    struct archive_status status = { .counters = a->counters, .last_error = "" };
     if (slot) {
         status.index = slot->index;
         if (!slot->has_ended && slot->base_index > 0 && now_ms > slot->base_ms)
@@ -176,17 +176,17 @@ struct archive_status archive_status(const struct archive *a)
     status.restorable_ms = restorable_until_ms(a, slot, now_ms);
     uint64_t since_ms = status.restorable_ms > 0 ? status.restorable_ms : a->opened_ms;
     status.behind_ms = now_ms > since_ms ? now_ms - since_ms : 0;
-    if (a->ship.step == SHIP_GO && a->proved_ms > 0 && now_ms > a->proved_ms)
-        status.verification_age_ms = now_ms - a->proved_ms;
-    status.fence_trouble = a->ship.fence.trouble.message;
-    status.failing_fence_checks = status.fence_trouble[0] != '\0';
-    status.seen_ms = a->ship.sight.until_ms;
-    status.has_alarm = a->ship.step != SHIP_REST && a->ship.sight.has_alarm;
+    if (a->ship.step == SHIP_RUN && a->verified_ms > 0 && now_ms > a->verified_ms)
+        status.verification_age_ms = now_ms - a->verified_ms;
+    status.fence_error = a->ship.fence.last_error.message;
+    status.failing_fence_checks = status.fence_error[0] != '\0';
+    status.seen_ms = a->ship.observed.until_ms;
+    status.has_alarm = a->ship.step != SHIP_IDLE && a->ship.observed.has_alarm;
     if (a->ship.log)
         status.waiting_bytes = log_reader_waiting(a->ship.log).bytes;
-    if (error_is_set(&a->ship.job.trouble))
-        status.trouble = a->ship.job.trouble.message;
-    else if (error_is_set(&a->upload.job.trouble))
-        status.trouble = a->upload.job.trouble.message;
+    if (error_is_set(&a->ship.job.last_error))
+        status.last_error = a->ship.job.last_error.message;
+    else if (error_is_set(&a->upload.job.last_error))
+        status.last_error = a->upload.job.last_error.message;
     return status;
 }

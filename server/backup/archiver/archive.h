@@ -41,7 +41,7 @@ struct archive_counters {
     uint64_t bases_abandoned; /* to unpin the store */
     uint64_t conflicts;       /* segments that another leader had already uploaded */
     uint64_t gaps;            /* times that the log was trimmed before it was archived */
-    uint64_t suspicions;      /* base backups with an anomaly (anomaly.h) */
+    uint64_t anomalies;       /* base backups with an anomaly (anomaly.h) */
     uint64_t failures;        /* failed repository operations */
 };
 
@@ -55,9 +55,9 @@ struct archive_status {
     uint64_t base_age_ms;             /* of the newest base backup; 0: none */
     uint64_t verification_age_ms;     /* leader only: since the last verification */
     /* of the last operation; "": it succeeded, or this member is not the leader */
-    const char *trouble;
+    const char *last_error;
     uint64_t failing_fence_checks; /* leader only: at most one per repository */
-    const char *fence_trouble;     /* of the first failing check; "": none */
+    const char *fence_error;       /* of the first failing check; "": none */
     bool has_alarm; /* leader only (anomaly.h). The reason names keys, so it is not exposed */
 };
 

@@ -8,7 +8,7 @@
 #include "server/backup/format/timelines.h"
 #include "server/members/era.h"
 
-void claim_sign(struct claim *claim, const char *name, const char *peer_url)
+void claim_set_holder(struct claim *claim, const char *name, const char *peer_url)
 {
     snprintf(claim->name, sizeof claim->name, "%s", name);
     snprintf(claim->peer_url, sizeof claim->peer_url, "%s", peer_url);
@@ -69,7 +69,7 @@ static bool claim_read(struct repository *r, const struct timeline_id *timeline,
         return (keys_can_verify(keys) && err != SEALED_E_NOMEM) ||
                error_set(error, "%s: %s", name.text, sealed_strerror(err));
     if (!keys_can_verify(keys) || is_in_path(head->claim, timeline, number)) {
-        claim_sign(claim, head->claim->name, head->claim->peer_url);
+        claim_set_holder(claim, head->claim->name, head->claim->peer_url);
         claim->number = number;
         claim->standby_id = head->claim->standby_id;
         claim->first_term = head->claim->first_term;
@@ -89,10 +89,10 @@ static bool claims_scan(struct repository *r, const struct timeline_id *timeline
                         struct claim *ret_claim, uint32_t *ret_next, struct error *error)
 {
     struct numbers numbers = { 0 };
-    struct object_path folder = path_folder(timeline, "claim");
+    struct object_path dir = path_dir(timeline, "claim");
     *ret_claim = (struct claim){ .number = 0 };
     *ret_next = PATH_CLAIM_MAX + 1;
-    if (repository_list(r, folder.text, "", on_name, &numbers) != REPOSITORY_OK)
+    if (repository_list(r, dir.text, "", on_name, &numbers) != REPOSITORY_OK)
         return error_set(error, "%s", repository_error(r));
     for (uint32_t number = PATH_CLAIM_MAX; number > 0 && ret_claim->number == 0; number--) {
         if (!numbers.is_used[number])
@@ -151,7 +151,7 @@ static bool number_check(const struct timeline_id *timeline, uint32_t number, st
            error_set(
                error,
                "%s has no free number for another claim: remove the files that no standby wrote",
-               path_folder(timeline, "claim").text);
+               path_dir(timeline, "claim").text);
 }
 
 bool claim_check(struct repository *r, const struct timeline_id *timeline, uint64_t standby_id,
@@ -181,9 +181,9 @@ bool claim_take(struct repository *r, const struct timeline_id *timeline, const 
         if (!number_check(timeline, number, error))
             return false;
         struct claim next = *ours;
-        uint64_t behind = ret_claim->number > 0 ? era_next_claimed(ret_claim->first_term) : 0;
+        uint64_t term_min = ret_claim->number > 0 ? era_next_claimed(ret_claim->first_term) : 0;
         next.number = number;
-        next.first_term = next.first_term > behind ? next.first_term : behind;
+        next.first_term = next.first_term > term_min ? next.first_term : term_min;
         if (!claim_put(r, timeline, &next, &is_put, error))
             return false;
         *ret_claim = next;
@@ -232,12 +232,12 @@ static bool claim_secure(struct repository *r, const struct timeline_id *timelin
 }
 
 bool claim_confirm(struct repository *r, const struct timeline_id *timeline,
-                   const struct claim *ours, bool *ret_gives_way, struct error *error)
+                   const struct claim *ours, bool *ret_is_preempted, struct error *error)
 {
     struct timeline_record successor;
     bool has_one;
     if (!timelines_find_successor(r, timeline, &successor, &has_one, error))
         return false;
-    *ret_gives_way = has_one && is_rival(successor.first_term, ours);
-    return *ret_gives_way || claim_secure(r, timeline, ours, error);
+    *ret_is_preempted = has_one && is_rival(successor.first_term, ours);
+    return *ret_is_preempted || claim_secure(r, timeline, ours, error);
 }

@@ -46,7 +46,7 @@ struct claim {
 };
 
 /* Sets the human-readable fields, truncating long values. */
-void claim_sign(struct claim *claim, const char *name, const char *peer_url);
+void claim_set_holder(struct claim *claim, const char *name, const char *peer_url);
 
 /* Explains to the operator of another standby why its promotion was refused, and what to do. */
 void claim_explain(const struct claim *claim, bool is_promoted, struct error *text);
@@ -69,7 +69,7 @@ uint64_t claim_first_term(uint64_t term, const char *instead_of);
  * promotion has stored a timeline record that ours does not overrule (era_overrules). Otherwise
  * stores our claim if it is missing, and fails while another running cluster holds one. */
 bool claim_confirm(struct repository *r, const struct timeline_id *timeline,
-                   const struct claim *ours, bool *ret_gives_way, struct error *error) MUST_USE;
+                   const struct claim *ours, bool *ret_is_preempted, struct error *error) MUST_USE;
 
 /* Fails if claim_take would fail now, or would return another standby's claim. It writes nothing,
  * so it cannot detect an error that only a write provokes. */

@@ -13,8 +13,8 @@
 enum { FENCE_CHECK_GRACE_MS = 15000 };
 
 struct fence_check {
-    uint64_t due_ms;      /* 0: this member does not lead */
-    struct error trouble; /* unset: the check is healthy */
+    uint64_t due_ms;         /* 0: this member does not lead */
+    struct error last_error; /* unset: the check is healthy */
 };
 
 /* Marks a check as due now, unless one is already overdue. */

@@ -12,8 +12,8 @@
 
 enum {
     ARCHIVE_SEGMENT_MS = 1000,
-    ARCHIVE_REST_MS = 12000, /* longer than the usual pause between an application's writes */
-    ARCHIVE_LOOK_MS = 60000, /* between scans of the repository */
+    ARCHIVE_IDLE_MS = 12000, /* longer than the usual pause between an application's writes */
+    ARCHIVE_SCAN_MS = 60000, /* between scans of the repository */
     ARCHIVE_CLAIM_MS = 3000, /* between checks for a promotion claim while shipping */
     ARCHIVE_SEGMENT_BYTES = 1 << 20,
     ARCHIVE_SEGMENT_BYTES_MAX = 4 << 20, /* larger segments catch up faster after a backlog */
@@ -22,7 +22,7 @@ enum {
 /* ---- upload.c: base backups ---- */
 
 enum upload_step {
-    UPLOAD_REST,
+    UPLOAD_IDLE,
     UPLOAD_EXPORT,   /* waiting for a snapshot of this member */
     UPLOAD_TIMELINE, /* storing the timeline record */
     UPLOAD_READ,     /* reading chunks until they fill a file */
@@ -53,8 +53,8 @@ struct upload {
     struct buffer chunks; /* of the next file */
     uint64_t pace_ms;     /* earliest start of the next file */
     struct anomaly anomaly;
-    uint64_t proved_ms;  /* 0: no verification record was found */
-    bool has_lost_files; /* the repository lost files, so the base backup must be redone */
+    uint64_t verified_ms; /* 0: no verification record was found */
+    bool has_lost_files;  /* the repository lost files, so the base backup must be redone */
     uint64_t exported_ms;
     uint32_t abandoned; /* attempts since the last success */
     bool has_yielded;   /* one of them was abandoned for a request to reclaim space */
@@ -64,22 +64,22 @@ struct upload {
 /* ---- ship.c: log shipping ---- */
 
 enum ship_step {
-    SHIP_REST,    /* this member is not the leader */
-    SHIP_FIND,    /* scanning the repository for the end of the timeline */
+    SHIP_IDLE,    /* this member is not the leader */
+    SHIP_SCAN,    /* scanning the repository for the end of the timeline */
     SHIP_BEGIN,   /* waiting for the snapshot after which the log resumes */
-    SHIP_GO,      /* uploading segments */
+    SHIP_RUN,     /* uploading segments */
     SHIP_COMPARE, /* comparing another writer's segment with the log */
 };
 
 /* scan.c */
-struct sought {
+struct scan_target {
     struct machine_log_slot slot; /* the position that the repository should have reached */
     struct segment since;         /* the newest segment at the last scan; last.index 0: none */
-    uint64_t later;               /* segments uploaded after `since`, by any writer */
-    uint64_t looks;               /* scans that this leader has completed */
+    uint64_t new_segments;        /* segments uploaded after `since`, by any writer */
+    uint64_t scan_count;          /* scans that this leader has completed */
 };
 
-struct found {
+struct scan_result {
     bool has_timeline; /* it exists and can be continued; otherwise see `why` */
     struct error why;
     struct history_id history; /* from the timeline record */
@@ -87,7 +87,7 @@ struct found {
     bool has_all;              /* no segment has been lost since the last scan */
     bool has_base;             /* a base backup at least as recent as the slot's */
     struct base base;          /* the newest base backup, if has_base */
-    uint64_t proved_ms;        /* time of the last verification, or the timeline's start */
+    uint64_t verified_ms;      /* time of the last verification, or the timeline's start */
     bool is_superseded;        /* valid even if the job has failed */
     bool is_checked;           /* likewise: the fence check has completed */
     bool knows_alarm;          /* the anomaly alarms could be read */
@@ -96,7 +96,7 @@ struct found {
 };
 
 /* What this leader has observed in the repository. Unlike scan_result, jobs never write it. */
-struct sight {
+struct observed_state {
     uint64_t until_ms;   /* the latest restorable time; 0: none, or no scan yet */
     uint64_t base_index; /* of the newest base backup */
     uint64_t due_index;  /* the log once reached this entry, but now ends earlier; 0: no loss */
@@ -104,14 +104,15 @@ struct sight {
     bool has_alarm;      /* from anomaly detection (anomaly.h) */
 };
 
-void sight_take(struct sight *sight, const struct sought *sought, const struct found *found);
+void observed_update(struct observed_state *observed, const struct scan_target *expected,
+                     const struct scan_result *found);
 /* Whether the repository still has less than the slot claims, given that the log has been uploaded
  * up to put_index. */
-bool sight_lacks(const struct sight *sight, uint64_t put_index);
+bool observed_is_incomplete(const struct observed_state *observed, uint64_t put_index);
 
 /* Runs in a job. */
-bool find_timeline(struct repository_job *job, const struct timeline_id *id,
-                   const struct sought *sought, struct found *ret_found) MUST_USE;
+bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
+                   const struct scan_target *expected, struct scan_result *ret_found) MUST_USE;
 
 struct ship {
     struct repository_job job;
@@ -120,29 +121,29 @@ struct ship {
     struct log_reader *log;
     struct log_reader_batch batch; /* lent to the job */
     struct timeline_id timeline;
-    struct sought sought;
-    struct found found;
-    struct sight sight;
+    struct scan_target expected;
+    struct scan_result found;
+    struct observed_state observed;
     struct fence_check fence;
-    uint64_t look_ms;        /* time of the next scan */
-    uint64_t claim_ms;       /* time of the next check for a claim */
-    bool asks_for_claim;     /* the running segment job also checks for a claim */
-    uint64_t resume_ms;      /* earliest next scan while fenced and unable to continue */
-    struct segment before;   /* the last segment known to be ours; last.index 0: none */
-    struct segment segment;  /* being uploaded */
-    bool is_rest;            /* `segment` has only slot updates */
-    struct segment rest;     /* the last such segment after the slot; last.index 0: none */
-    struct segment theirs;   /* the segment found under the name of ours */
-    bool is_taken;           /* the name was occupied */
-    uint64_t begin_index;    /* the log restarts after this entry; 0: it is contiguous */
-    uint64_t known_index;    /* the slot's index at the last scan */
-    bool is_behind_gap;      /* not uploaded, because the previous segment is missing */
-    uint64_t compared_sum;   /* of our entries up to the log's next index */
-    struct read lead_read;   /* confirms leadership with a quorum */
-    bool is_asking;          /* leader_read is pending */
-    bool surely_leads;       /* confirmed after `theirs` was read */
-    uint64_t stored_bytes;   /* of the segment */
-    uint64_t waits_since_ms; /* 0: nothing is waiting */
+    uint64_t scan_ms;         /* time of the next scan */
+    uint64_t claim_ms;        /* time of the next check for a claim */
+    bool checks_claim;        /* the running segment job also checks for a claim */
+    uint64_t resume_ms;       /* earliest next scan while fenced and unable to continue */
+    struct segment previous;  /* the last segment known to be ours; last.index 0: none */
+    struct segment segment;   /* being uploaded */
+    bool is_slot_only;        /* `segment` has only slot updates */
+    struct segment slot_only; /* the last such segment after the slot; last.index 0: none */
+    struct segment theirs;    /* the segment found under the name of ours */
+    bool is_taken;            /* the name was occupied */
+    uint64_t begin_index;     /* the log restarts after this entry; 0: it is contiguous */
+    uint64_t known_index;     /* the slot's index at the last scan */
+    bool is_after_gap;        /* not uploaded, because the previous segment is missing */
+    uint64_t compared_sum;    /* of our entries up to the log's next index */
+    struct read leader_read;  /* confirms leadership with a quorum */
+    bool is_confirming;       /* leader_read is pending */
+    bool is_confirmed_leader; /* confirmed after `theirs` was read */
+    uint64_t stored_bytes;    /* of the segment */
+    uint64_t waits_since_ms;  /* 0: nothing is waiting */
 };
 
 struct archive {
@@ -160,8 +161,8 @@ struct archive {
     struct request moved_request;
     uint8_t moved_command[MACHINE_ALARM_COMMAND_BYTES_MAX];
     bool is_moving;
-    uint64_t proved_ms; /* time of the last verification, or the timeline's start */
-    uint64_t wake_ms;   /* when the next turn is needed */
+    uint64_t verified_ms; /* time of the last verification, or the timeline's start */
+    uint64_t wake_ms;     /* when the next turn is needed */
     bool is_stopped;
 };
 
@@ -185,7 +186,7 @@ bool archive_slot_lags(const struct archive *a);
 void ship_init(struct archive *a);
 void ship_turn(struct archive *a, uint64_t now_ms);
 /* Raises the MOVED alarm: this cluster is superseded, and refuses writes from now on. */
-void ship_tell_moved(struct archive *a);
+void ship_raise_moved(struct archive *a);
 void ship_stop(struct archive *a);
 void ship_close(struct archive *a);
 

@@ -72,9 +72,9 @@ bool repository_job_fail(struct repository_job *job)
 
 bool repository_job_defer(struct repository_job *job, uint64_t delay_ms, const char *why)
 {
-    bool is_new = job->failures++ == 0 || strcmp(job->trouble.message, why) != 0;
+    bool is_new = job->failures++ == 0 || strcmp(job->last_error.message, why) != 0;
     job->not_before_ms = io_now_ms(job->options.io) + delay_ms;
-    error_set(&job->trouble, "%s", why);
+    error_set(&job->last_error, "%s", why);
     return is_new;
 }
 

@@ -37,7 +37,7 @@ struct repository_job {
     struct repository_job_options options;
     bool is_running;
     uint32_t failures; /* consecutive; the owner resets this and last_error */
-    struct error trouble;
+    struct error last_error;
     uint64_t not_before_ms; /* for the next job */
     atomic_bool is_stopped;
     /* Owned by the job while it runs. The loop may only cancel the repository. */

@@ -21,26 +21,26 @@ static void log_close(struct ship *s)
     s->waits_since_ms = 0;
 }
 
-static void lead_forget(struct archive *a)
+static void leadership_forget(struct archive *a)
 {
     struct ship *s = &a->ship;
-    if (s->is_asking)
-        node_cancel_read(a->options.node, &s->lead_read);
-    s->is_asking = false;
-    s->surely_leads = false;
+    if (s->is_confirming)
+        node_cancel_read(a->options.node, &s->leader_read);
+    s->is_confirming = false;
+    s->is_confirmed_leader = false;
 }
 
 /* Starts shipping at next_index. Returns false if out of memory. */
-static bool go(struct archive *a, uint64_t next_index)
+static bool ship_from(struct archive *a, uint64_t next_index)
 {
     struct ship *s = &a->ship;
     s->log = log_reader_open(a->options.node, next_index);
     if (!s->log)
         return false;
-    s->step = SHIP_GO;
-    s->sought.since = s->before;
-    s->sought.later = 0;
-    s->look_ms = io_now_ms(a->options.io) + ARCHIVE_LOOK_MS;
+    s->step = SHIP_RUN;
+    s->expected.since = s->previous;
+    s->expected.new_segments = 0;
+    s->scan_ms = io_now_ms(a->options.io) + ARCHIVE_SCAN_MS;
     return true;
 }
 
@@ -76,8 +76,8 @@ static void pause_fenced(struct archive *a)
               "not start a new one",
               log_text("timeline", s->timeline.name));
     log_close(s);
-    s->step = SHIP_FIND;
-    s->resume_ms = io_now_ms(a->options.io) + ARCHIVE_LOOK_MS;
+    s->step = SHIP_SCAN;
+    s->resume_ms = io_now_ms(a->options.io) + ARCHIVE_SCAN_MS;
 }
 
 /* Starts a timeline that shares the history of `parent` (may be NULL) up to parent_index. */
@@ -109,7 +109,7 @@ static void begin_timeline(struct archive *a, const char *parent, uint64_t paren
     begin_with_base(a, &timeline, true);
 }
 
-static void on_contradiction(struct archive *a)
+static void on_divergence(struct archive *a)
 {
     struct ship *s = &a->ship;
     LOG_WARNF("the archived log has diverged from this cluster's; starting a new timeline",
@@ -137,7 +137,7 @@ static void begin_again(struct archive *a)
     if (u->begins_timeline && u->timeline.continues && !u->is_superseded)
         begin_timeline(a, u->timeline.parent.text, u->timeline.parent_index);
     else
-        a->ship.step = SHIP_FIND;
+        a->ship.step = SHIP_SCAN;
 }
 
 /* Once the base backup's snapshot is taken, resumes shipping after it, or after the fork. */
@@ -152,12 +152,12 @@ static void begin_turn(struct archive *a)
     }
     uint64_t begin = u->timeline.begin_index;
     s->timeline = u->timeline.id;
-    s->before = (struct segment){ .last = { node_log_term(a->options.node, begin), begin } };
+    s->previous = (struct segment){ .last = { node_log_term(a->options.node, begin), begin } };
     if (begin == u->base.pos.index)
-        s->before.revision = u->base.revision;
+        s->previous.revision = u->base.revision;
     s->begin_index = begin;
     s->known_index = 0;
-    if (!go(a, begin + 1))
+    if (!ship_from(a, begin + 1))
         return; /* retried in the next turn */
     a->options.begins_timeline = false;
     a->wanted = (struct machine_log_slot){ .index = begin, .wall_ms = u->base.wall_ms };
@@ -174,7 +174,7 @@ static void on_moved(struct request *request)
 }
 
 /* Any further write to this cluster would be lost. Archiving continues, to save the last writes. */
-void ship_tell_moved(struct archive *a)
+void ship_raise_moved(struct archive *a)
 {
     const struct machine_alarm alarm = { node_status(a->options.node).member_id,
                                          MACHINE_ALARM_MOVED };
@@ -201,26 +201,26 @@ static void fence_begin(struct ship *s, uint64_t now_ms)
  * long as readers do not choose this one. */
 static void fence_end(struct archive *a, const char *why)
 {
-    const struct found *found = &a->ship.found;
+    const struct scan_result *found = &a->ship.found;
     if (!found->is_checked)
         fence_check_fail(&a->ship.fence, why);
     else if (error_is_set(&found->why_not_current))
         fence_check_fail(&a->ship.fence, found->why_not_current.message);
     else
-        fence_check_succeed(&a->ship.fence, io_now_ms(a->options.io) + ARCHIVE_LOOK_MS);
+        fence_check_succeed(&a->ship.fence, io_now_ms(a->options.io) + ARCHIVE_SCAN_MS);
 }
 
 /* ---- SHIP_SCAN ---- */
 
-static bool find_run(struct repository_job *job)
+static bool scan_run(struct repository_job *job)
 {
     struct ship *s = &archive_of(job)->ship;
-    return find_timeline(job, &s->timeline, &s->sought, &s->found);
+    return scan_timeline(job, &s->timeline, &s->expected, &s->found);
 }
 
 /* The repository may have been rolled back, for example by being restored itself. Later segments
  * then do not connect to the remaining ones, so a new base backup is needed. */
-static void losses_tell(struct archive *a)
+static void losses_report(struct archive *a)
 {
     const struct ship *s = &a->ship;
     bool lacks_base = !s->found.has_base && a->wanted.base_index > 0;
@@ -236,7 +236,7 @@ static void losses_tell(struct archive *a)
 /* Adopts a newer synthetic backup (synthetic.h), which saves the leader an upload. */
 static void base_note(struct archive *a)
 {
-    const struct found *found = &a->ship.found;
+    const struct scan_result *found = &a->ship.found;
     if (!found->has_base || found->base.pos.index <= a->wanted.base_index)
         return;
     /* After a gap or a loss, the log may not connect to an older base backup. */
@@ -246,17 +246,17 @@ static void base_note(struct archive *a)
     a->wanted.base_ms = found->base.wall_ms;
 }
 
-static void on_found(struct repository_job *job, bool ok)
+static void on_scanned(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
     struct ship *s = &a->ship;
     const struct machine_log_slot *slot = archive_slot(a);
     fence_end(a, job->error.message);
     if (s->found.is_superseded)
-        ship_tell_moved(a);
-    if (!ok || s->step != SHIP_FIND || !slot || strcmp(slot->timeline, a->wanted.timeline) != 0)
+        ship_raise_moved(a);
+    if (!ok || s->step != SHIP_SCAN || !slot || strcmp(slot->timeline, a->wanted.timeline) != 0)
         return;
-    sight_take(&s->sight, &s->sought, &s->found);
+    observed_update(&s->observed, &s->expected, &s->found);
     if (!s->found.has_timeline) {
         LOG_WARNF("the timeline cannot be continued; starting a new one",
                   log_text("timeline", s->timeline.name), log_text("why", s->found.why.message));
@@ -269,20 +269,20 @@ static void on_found(struct repository_job *job, bool ok)
         begin_timeline(a, slot->timeline, node_log_fork(a->options.node, slot->index));
         return;
     }
-    s->before = s->found.last;
+    s->previous = s->found.last;
     s->begin_index = 0;
     s->known_index = slot->index;
-    a->proved_ms = s->found.proved_ms;
+    a->verified_ms = s->found.verified_ms;
     base_note(a);
-    losses_tell(a);
-    if (s->rest.first_index == s->before.last.index + 1) /* the scan stops at the slot */
-        s->before = s->rest;
-    go(a, s->before.last.index + 1);
-    s->sought.since = s->found.last;
-    s->sought.looks++;
+    losses_report(a);
+    if (s->slot_only.first_index == s->previous.last.index + 1) /* the scan stops at the slot */
+        s->previous = s->slot_only;
+    ship_from(a, s->previous.last.index + 1);
+    s->expected.since = s->found.last;
+    s->expected.scan_count++;
 }
 
-static void find_turn(struct archive *a, uint64_t now_ms)
+static void scan_turn(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
     const struct machine_log_slot *slot = archive_slot(a);
@@ -302,9 +302,9 @@ static void find_turn(struct archive *a, uint64_t now_ms)
         return;
     }
     a->wanted = *slot;
-    s->sought.slot = *slot;
+    s->expected.slot = *slot;
     fence_begin(s, now_ms);
-    repository_job_begin(&s->job, find_run, on_found);
+    repository_job_begin(&s->job, scan_run, on_scanned);
 }
 
 /* ---- SHIP_RUN ---- */
@@ -315,12 +315,12 @@ static bool gap_find(struct repository_job *job)
 {
     struct ship *s = &archive_of(job)->ship;
     struct segment there;
-    s->is_behind_gap = false;
-    if (s->before.first_index == 0)
+    s->is_after_gap = false;
+    if (s->previous.first_index == 0)
         return true; /* the first segment of the timeline, or after a base backup */
-    enum stored_err err = stored_segment_head(job->repository, &s->timeline, s->before.first_index,
-                                              &there, &job->error);
-    s->is_behind_gap = err == STORED_ABSENT;
+    enum stored_err err = stored_segment_head(job->repository, &s->timeline,
+                                              s->previous.first_index, &there, &job->error);
+    s->is_after_gap = err == STORED_ABSENT;
     return err != STORED_FAILED;
 }
 
@@ -370,9 +370,9 @@ static bool put_run(struct repository_job *job)
     uint8_t *bytes;
     size_t size;
     s->is_taken = false;
-    s->found.is_superseded = s->asks_for_claim && is_superseded(job);
-    if (!gap_find(job) || s->is_behind_gap)
-        return s->is_behind_gap;
+    s->found.is_superseded = s->checks_claim && is_superseded(job);
+    if (!gap_find(job) || s->is_after_gap)
+        return s->is_after_gap;
     if (!segment_pack(repository_keys(job->repository), &s->segment, s->batch.entries,
                       s->batch.count, &bytes, &size))
         return error_set(&job->error, "out of memory");
@@ -395,10 +395,10 @@ static bool put_run(struct repository_job *job)
 }
 
 /* Records that the timeline matches our log up to the end of this segment. */
-static void move_behind(struct archive *a, const struct segment *segment)
+static void advance_past(struct archive *a, const struct segment *segment)
 {
-    a->ship.before = *segment;
-    a->ship.sought.later++;
+    a->ship.previous = *segment;
+    a->ship.expected.new_segments++;
     a->wanted.index = segment->last.index;
     a->wanted.wall_ms = segment->wall_max_ms;
 }
@@ -407,31 +407,31 @@ static void on_put(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
     struct ship *s = &a->ship;
-    if (!s->log || s->step != SHIP_GO) {
+    if (!s->log || s->step != SHIP_RUN) {
         log_close(s); /* leadership was lost, or the archive is stopping */
         return;
     }
-    if (s->asks_for_claim)
+    if (s->checks_claim)
         fence_end(a, error_is_set(&s->found.why) ? s->found.why.message : job->error.message);
     if (s->found.is_superseded)
-        ship_tell_moved(a);
-    bool is_put = ok && !s->is_taken && !s->is_behind_gap;
+        ship_raise_moved(a);
+    bool is_put = ok && !s->is_taken && !s->is_after_gap;
     log_reader_return(s->log, is_put ? s->segment.last.index + 1 : s->segment.first_index);
     s->waits_since_ms = 0;
-    if (ok && s->is_behind_gap) {
+    if (ok && s->is_after_gap) {
         log_close(s);
-        s->rest = (struct segment){ 0 };
-        s->step = SHIP_FIND;
+        s->slot_only = (struct segment){ 0 };
+        s->step = SHIP_SCAN;
     } else if (is_put) {
         a->counters.segments++;
         a->counters.segment_bytes += s->stored_bytes;
-        if (s->is_rest)
-            s->before = s->rest = s->segment;
+        if (s->is_slot_only)
+            s->previous = s->slot_only = s->segment;
         else
-            move_behind(a, &s->segment);
+            advance_past(a, &s->segment);
     } else if (ok) {
         a->counters.conflicts++;
-        lead_forget(a);
+        leadership_forget(a);
         s->compared_sum = s->theirs.sum_before;
         s->step = SHIP_COMPARE;
     }
@@ -442,14 +442,14 @@ static void on_put(struct repository_job *job, bool ok)
  * missing. */
 static bool is_first(const struct ship *s)
 {
-    return s->begin_index > 0 && s->before.first_index == 0;
+    return s->begin_index > 0 && s->previous.first_index == 0;
 }
 
 /* Whether only slot updates are waiting. They are shipped once the cluster is idle, without
  * advancing the slot again. Otherwise a promoted cluster would fork before them, and members that
  * have flushed them could not follow it. A fenced cluster flushes nothing more
  * (server/node/replica/flush.c). */
-static bool rest_waits(const struct archive *a)
+static bool slot_updates_wait(const struct archive *a)
 {
     const struct node *node = a->options.node;
     return log_reader_next(a->ship.log) <= node_machine_state(node)->applied.index &&
@@ -461,13 +461,13 @@ static bool is_due(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
     struct log_reader_waiting waiting = log_reader_waiting(s->log);
-    bool has_news = waiting.any || is_first(s);
-    if (!has_news && !rest_waits(a))
+    bool has_changes = waiting.any || is_first(s);
+    if (!has_changes && !slot_updates_wait(a))
         return false;
-    if (s->waits_since_ms == 0 || (s->is_rest && has_news))
+    if (s->waits_since_ms == 0 || (s->is_slot_only && has_changes))
         s->waits_since_ms = now_ms;
-    s->is_rest = !has_news;
-    uint64_t due_ms = s->waits_since_ms + (s->is_rest ? ARCHIVE_REST_MS : ARCHIVE_SEGMENT_MS);
+    s->is_slot_only = !has_changes;
+    uint64_t due_ms = s->waits_since_ms + (s->is_slot_only ? ARCHIVE_IDLE_MS : ARCHIVE_SEGMENT_MS);
     if (waiting.bytes >= ARCHIVE_SEGMENT_BYTES || now_ms >= due_ms)
         return true;
     if (due_ms < a->wake_ms)
@@ -496,20 +496,20 @@ static void batch_cut(struct ship *s)
 }
 
 /* Scans the repository periodically, so that a loss is not first noticed during a restore. */
-static bool look_is_due(const struct archive *a, uint64_t now_ms)
+static bool scan_is_due(const struct archive *a, uint64_t now_ms)
 {
-    return now_ms >= a->ship.look_ms && !archive_slot_lags(a);
+    return now_ms >= a->ship.scan_ms && !archive_slot_lags(a);
 }
 
-static void go_turn(struct archive *a, uint64_t now_ms)
+static void run_turn(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
     if (!repository_job_may_begin(&s->job, now_ms, &a->wake_ms))
         return;
-    if (look_is_due(a, now_ms)) {
+    if (scan_is_due(a, now_ms)) {
         log_close(s);
-        s->step = SHIP_FIND;
-        find_turn(a, now_ms);
+        s->step = SHIP_SCAN;
+        scan_turn(a, now_ms);
         return;
     }
     if (!begin_is_known(a) || !is_due(a, now_ms))
@@ -520,13 +520,13 @@ static void go_turn(struct archive *a, uint64_t now_ms)
         s->segment = (struct segment){
             .timeline = s->timeline,
             .first_index = log_reader_next(s->log),
-            .revision_before = s->before.revision,
+            .revision_before = s->previous.revision,
             .revision = s->batch.digest.revision,
-            .sum_before = s->before.sum,
+            .sum_before = s->previous.sum,
             .state_hash = s->batch.digest.state_hash,
         };
-        s->asks_for_claim = now_ms >= s->claim_ms;
-        if (s->asks_for_claim) {
+        s->checks_claim = now_ms >= s->claim_ms;
+        if (s->checks_claim) {
             s->claim_ms = now_ms + ARCHIVE_CLAIM_MS;
             fence_begin(s, now_ms);
         }
@@ -542,11 +542,11 @@ static void go_turn(struct archive *a, uint64_t now_ms)
 
 /* ---- SHIP_COMPARE ---- */
 
-static void on_lead_read(struct read *read, enum etcd_error error)
+static void on_leader_read(struct read *read, enum etcd_error error)
 {
-    struct ship *s = LIST_ENTRY(read, struct ship, lead_read);
-    s->is_asking = false;
-    s->surely_leads = error == ETCD_OK;
+    struct ship *s = LIST_ENTRY(read, struct ship, leader_read);
+    s->is_confirming = false;
+    s->is_confirmed_leader = error == ETCD_OK;
 }
 
 /* A leader that was partitioned or paused may not know yet that it has been replaced:
@@ -555,22 +555,22 @@ static void on_lead_read(struct read *read, enum etcd_error error)
  *   3. a restore chooses that timeline, which ends there.
  * A quorum must therefore confirm leadership first. Returns false until it has; the request is
  * repeated until it succeeds or this member learns of the new leader. */
-static bool surely_leads(struct archive *a)
+static bool is_confirmed_leader(struct archive *a)
 {
     struct ship *s = &a->ship;
-    if (!s->surely_leads && !s->is_asking) {
-        s->is_asking = true;
-        s->lead_read.done = on_lead_read;
-        node_read(a->options.node, &s->lead_read);
+    if (!s->is_confirmed_leader && !s->is_confirming) {
+        s->is_confirming = true;
+        s->leader_read.done = on_leader_read;
+        node_read(a->options.node, &s->leader_read);
     }
-    return s->surely_leads;
+    return s->is_confirmed_leader;
 }
 
 /* Leaders ship only committed entries, so our log has them unless the histories differ. */
 static bool may_be_ours(const struct archive *a)
 {
     const struct ship *s = &a->ship;
-    return (s->theirs.sum_before == s->before.sum || s->theirs.sum_before == 0) &&
+    return (s->theirs.sum_before == s->previous.sum || s->theirs.sum_before == 0) &&
            s->theirs.last.index <= node_status(a->options.node).last_index;
 }
 
@@ -579,8 +579,8 @@ static void compare_turn(struct archive *a)
     struct ship *s = &a->ship;
     struct log_reader_batch batch;
     if (!may_be_ours(a)) {
-        if (surely_leads(a))
-            on_contradiction(a);
+        if (is_confirmed_leader(a))
+            on_divergence(a);
         return;
     }
     enum log_reader_outcome outcome = log_reader_lend(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &batch);
@@ -596,10 +596,10 @@ static void compare_turn(struct archive *a)
     if (count < left) {
         a->wake_ms = 0; /* continue in the next turn */
     } else if (s->compared_sum == s->theirs.sum) {
-        move_behind(a, &s->theirs);
-        s->step = SHIP_GO;
+        advance_past(a, &s->theirs);
+        s->step = SHIP_RUN;
     } else {
-        on_contradiction(a);
+        on_divergence(a);
     }
 }
 
@@ -621,13 +621,13 @@ static bool leads(struct archive *a)
     if (s->job.is_running)
         return false; /* the job still uses log entries */
     log_close(s);
-    lead_forget(a);
+    leadership_forget(a);
     s->term = term;
-    s->sight = (struct sight){ 0 };
+    s->observed = (struct observed_state){ 0 };
     s->fence = (struct fence_check){ .due_ms = leads ? io_now_ms(a->options.io) : 0 };
-    s->sought = (struct sought){ .later = 0 };
-    s->rest = (struct segment){ 0 };
-    s->step = leads ? SHIP_FIND : SHIP_REST;
+    s->expected = (struct scan_target){ .new_segments = 0 };
+    s->slot_only = (struct segment){ 0 };
+    s->step = leads ? SHIP_SCAN : SHIP_IDLE;
     a->wanted.timeline[0] = '\0';
     return leads;
 }
@@ -638,16 +638,16 @@ void ship_turn(struct archive *a, uint64_t now_ms)
         return;
     fence_check_turn(&a->ship.fence, now_ms);
     switch (a->ship.step) {
-    case SHIP_REST:
+    case SHIP_IDLE:
         break;
-    case SHIP_FIND:
-        find_turn(a, now_ms);
+    case SHIP_SCAN:
+        scan_turn(a, now_ms);
         break;
     case SHIP_BEGIN:
         begin_turn(a);
         break;
-    case SHIP_GO:
-        go_turn(a, now_ms);
+    case SHIP_RUN:
+        run_turn(a, now_ms);
         break;
     case SHIP_COMPARE:
         compare_turn(a);
@@ -659,8 +659,8 @@ void ship_stop(struct archive *a)
 {
     struct ship *s = &a->ship;
     repository_job_stop(&s->job);
-    lead_forget(a);
-    s->step = SHIP_REST;
+    leadership_forget(a);
+    s->step = SHIP_IDLE;
     if (!s->job.is_running)
         log_close(s);
 }

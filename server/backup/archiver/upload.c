@@ -13,7 +13,7 @@
 
 enum {
     CHUNK_BYTES = 256 << 10,
-    FILE_ROOM_BYTES = BASE_FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX,
+    FILE_BUFFER_BYTES = BASE_FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX,
     BYTES_PER_MS = 32 << 10, /* throttled, to leave disk bandwidth and CPU for clients */
     HOLD_MS = 120000,        /* on the snapshot; must outlast the longest retry delay */
     FAILURES_MAX = 40,       /* consecutive (about three minutes); then the snapshot is released */
@@ -42,7 +42,7 @@ static void upload_end(struct upload *u)
     node_export_end(&u->export);
     anomaly_done(&u->anomaly);
     buffer_done(&u->chunks);
-    u->step = UPLOAD_REST;
+    u->step = UPLOAD_IDLE;
 }
 
 static bool is_busy(const struct upload *u)
@@ -68,7 +68,7 @@ bool upload_has_position(const struct upload *u)
 
 bool upload_is_over(const struct upload *u)
 {
-    return !u->has_next && u->step == UPLOAD_REST;
+    return !u->has_next && u->step == UPLOAD_IDLE;
 }
 
 /* ---- the snapshot ---- */
@@ -108,8 +108,8 @@ static void on_exported(struct node_export *x)
 static void export_begin(struct archive *a)
 {
     struct upload *u = &a->upload;
-    u->chunks = buffer_growable(FILE_ROOM_BYTES);
-    if (!buffer_reserve(&u->chunks, FILE_ROOM_BYTES))
+    u->chunks = buffer_growable(FILE_BUFFER_BYTES);
+    if (!buffer_reserve(&u->chunks, FILE_BUFFER_BYTES))
         return; /* retried in the next turn */
     u->timeline = u->next_timeline;
     u->begins_timeline = u->next_begins_timeline;
@@ -154,7 +154,7 @@ static void claim_prepare(struct upload *u)
                                .first_term = u->timeline.first_term,
                                .claimed_ms = u->timeline.began_ms };
     if (self)
-        claim_sign(&u->claim, self->name, self->peer.count > 0 ? self->peer.urls[0] : "");
+        claim_set_holder(&u->claim, self->name, self->peer.count > 0 ? self->peer.urls[0] : "");
 }
 
 static bool timeline_claim(struct repository_job *job)
@@ -165,9 +165,9 @@ static bool timeline_claim(struct repository_job *job)
     if (!u->timeline.is_failover || strcmp(archive_of(job)->options.slot, ARCHIVE_SLOT) != 0 ||
         !timeline_id_parse(u->timeline.parent.text, &parent))
         return true;
-    if (!claim_confirm(job->repository, &parent, &u->claim, &u->timeline.gives_way, &error))
+    if (!claim_confirm(job->repository, &parent, &u->claim, &u->timeline.is_preempted, &error))
         return error_set(&job->error, "%.600s", error.message);
-    u->timeline.is_failover = !u->timeline.gives_way;
+    u->timeline.is_failover = !u->timeline.is_preempted;
     return true;
 }
 
@@ -202,14 +202,14 @@ static void on_timeline(struct repository_job *job, bool ok)
     struct upload *u = &archive_of(job)->upload;
     u->is_dropped |= u->is_superseded || u->is_name_taken;
     if (u->is_superseded)
-        ship_tell_moved(archive_of(job));
+        ship_raise_moved(archive_of(job));
     if (!ok || u->is_superseded)
         return;
     u->step = UPLOAD_READ;
-    if (!u->timeline.gives_way)
+    if (!u->timeline.is_preempted)
         return;
     LOG_WARNF("another standby was also promoted and takes precedence: this cluster is superseded");
-    ship_tell_moved(archive_of(job));
+    ship_raise_moved(archive_of(job));
 }
 
 /* No rows are uploaded until the slot names the timeline. A timeline with content is thus always
@@ -225,7 +225,7 @@ static bool timeline_is_known(const struct archive *a)
 
 /* Whether leadership was lost before the slot named this timeline. The new leader starts
  * another. */
-static bool timeline_is_given_up(const struct archive *a)
+static bool timeline_is_abandoned(const struct archive *a)
 {
     const struct upload *u = &a->upload;
     return u->step >= UPLOAD_TIMELINE && !timeline_is_known(a) && a->ship.step != SHIP_BEGIN &&
@@ -389,13 +389,13 @@ static bool on_name(void *owner, const struct repository_entry *entry)
 static bool files_find(struct repository_job *job)
 {
     struct upload *u = &archive_of(job)->upload;
-    struct object_path folder = path_base_file(&u->base.timeline, u->base.pos.index, "");
+    struct object_path dir = path_base_file(&u->base.timeline, u->base.pos.index, "");
     struct files files = { .base = &u->base };
-    if (repository_list(job->repository, folder.text, "", on_name, &files) != REPOSITORY_OK)
+    if (repository_list(job->repository, dir.text, "", on_name, &files) != REPOSITORY_OK)
         return repository_job_fail(job);
     u->has_lost_files = files.count < u->base.file_count;
     if (u->has_lost_files)
-        error_set(&job->error, "%s has lost files that were just uploaded", folder.text);
+        error_set(&job->error, "%s has lost files that were just uploaded", dir.text);
     return !u->has_lost_files;
 }
 
@@ -408,7 +408,7 @@ static bool end_run(struct repository_job *job)
     u->is_name_taken = !anomaly_end(&u->anomaly, job->repository, &u->base, &job->error);
     if (u->is_name_taken)
         return false;
-    if (verification_find(job->repository, &u->base.timeline, &u->proved_ms) != REPOSITORY_OK)
+    if (verification_find(job->repository, &u->base.timeline, &u->verified_ms) != REPOSITORY_OK)
         return repository_job_fail(job);
     if (!u->object && !base_manifest_pack(repository_keys(job->repository), &u->base, &u->object,
                                           &u->object_bytes))
@@ -416,17 +416,17 @@ static bool end_run(struct repository_job *job)
     return object_put(job, &name);
 }
 
-static void finding_tell(struct archive *a, const struct anomaly *anomaly)
+static void findings_report(struct archive *a, const struct anomaly *anomaly)
 {
-    if (anomaly->finding.verdict == PROFILE_ORDINARY)
+    if (anomaly->finding.verdict == PROFILE_NORMAL)
         return;
-    a->counters.suspicions++;
-    a->ship.sight.has_alarm = true;
+    a->counters.anomalies++;
+    a->ship.observed.has_alarm = true;
     char what[RESTORE_POINT_REASON_BYTES];
     anomaly_describe(&anomaly->finding, what);
     LOG_WARNF("anomaly detected since the previous base backup, which now has a restore point",
               log_text("prefix", anomaly->finding.prefix), log_text("what", what),
-              log_number("restore-point-revision", (uint64_t)anomaly->marked_revision));
+              log_number("restore-point-revision", (uint64_t)anomaly->restore_point_revision));
     for (size_t i = 0; i < anomaly->others.count; i++) {
         anomaly_describe(&anomaly->others.items[i], what);
         LOG_WARNF("additional anomaly detected",
@@ -447,17 +447,17 @@ static void on_end(struct repository_job *job, bool ok)
     u->has_yielded = false;
     a->counters.bases++;
     a->counters.base_bytes += u->base.file_bytes;
-    finding_tell(a, &u->anomaly);
-    if (u->proved_ms > 0)
-        a->proved_ms = u->proved_ms;
+    findings_report(a, &u->anomaly);
+    if (u->verified_ms > 0)
+        a->verified_ms = u->verified_ms;
     else if (u->begins_timeline)
-        a->proved_ms = u->timeline.began_ms;
+        a->verified_ms = u->timeline.began_ms;
     LOG_INFOF("base backup complete", log_number("revision", (uint64_t)u->base.revision),
               log_number("rows", u->base.row_count), log_number("bytes", u->base.file_bytes));
     if (strcmp(a->wanted.timeline, timeline_id_text(&u->base.timeline).text) == 0) {
         a->wanted.base_index = u->base.pos.index;
         a->wanted.base_ms = u->base.wall_ms;
-        a->ship.sight.has_loss = false;
+        a->ship.observed.has_loss = false;
     }
 }
 
@@ -468,12 +468,12 @@ static bool is_due(const struct archive *a)
 {
     struct io *io = a->options.io;
     uint64_t wall_ms = io->ops->wall_ms(io);
-    return a->ship.step == SHIP_GO && a->ship.job.failures == 0 && node_leads(a->options.node) &&
+    return a->ship.step == SHIP_RUN && a->ship.job.failures == 0 && node_leads(a->options.node) &&
            (a->wanted.base_index == 0 ||
             wall_ms >= a->wanted.base_ms + a->options.base_interval_ms);
 }
 
-static void rest_turn(struct archive *a, uint64_t now_ms)
+static void idle_turn(struct archive *a, uint64_t now_ms)
 {
     const struct timeline_record timeline = { .id = a->ship.timeline };
     if (!node_leads(a->options.node))
@@ -503,12 +503,12 @@ void upload_turn(struct archive *a, uint64_t now_ms)
     hold_review(a, now_ms);
     if (is_busy(u) || !repository_job_may_begin(&u->job, now_ms, &a->wake_ms))
         return;
-    if (u->step != UPLOAD_REST &&
-        (u->is_dropped || timeline_is_given_up(a) || !hold_extend(a, now_ms)))
+    if (u->step != UPLOAD_IDLE &&
+        (u->is_dropped || timeline_is_abandoned(a) || !hold_extend(a, now_ms)))
         upload_end(u);
     switch (u->step) {
-    case UPLOAD_REST:
-        rest_turn(a, now_ms);
+    case UPLOAD_IDLE:
+        idle_turn(a, now_ms);
         break;
     case UPLOAD_EXPORT:
         break;
@@ -539,7 +539,7 @@ void upload_stop(struct archive *a)
     u->has_next = false;
     if (!u->is_reading)
         node_export_end(&u->export);
-    if (!is_busy(u) && u->step != UPLOAD_REST)
+    if (!is_busy(u) && u->step != UPLOAD_IDLE)
         upload_end(u);
 }
 

@@ -247,15 +247,15 @@ struct stanza {
 };
 
 /* Returns the next line, without the newline. */
-static bool line_next(struct reader *r, struct slice *ret_timeline)
+static bool line_next(struct reader *r, struct slice *ret_line)
 {
     const uint8_t *begins = r->bytes.data + r->at;
     size_t left = r->bytes.size - r->at;
     const uint8_t *ends = left == 0 ? NULL : memchr(begins, '\n', left);
     if (ends == NULL)
         return false;
-    *ret_timeline = slice_of(begins, (size_t)(ends - begins));
-    r->at += ret_timeline->size + 1;
+    *ret_line = slice_of(begins, (size_t)(ends - begins));
+    r->at += ret_line->size + 1;
     return true;
 }
 

@@ -89,9 +89,9 @@ static enum sealed_err manifest_read(const Holdfastpb__ArchiveBase *m, struct ba
         .row_bytes = m->row_bytes,
         .file_bytes = m->file_bytes,
     };
-    bool is_whole = m->index > 0 && m->revision > 0 && m->file_count > 0 &&
+    bool is_valid = m->index > 0 && m->revision > 0 && m->file_count > 0 &&
                     timeline_id_of(m->cluster_id, m->timeline, &ret_base->timeline);
-    return is_whole ? SEALED_OK : SEALED_E_DAMAGED;
+    return is_valid ? SEALED_OK : SEALED_E_DAMAGED;
 }
 
 enum sealed_err base_manifest_unpack(const struct backup_keys *keys, struct slice bytes,

@@ -108,7 +108,7 @@ static bool cluster_choose(struct catalog *c, struct timeline_list *list, const 
 struct indexes {
     uint64_t *items;
     size_t count;
-    bool is_short;
+    bool is_out_of_memory;
 };
 
 static bool on_base_name(void *owner, const struct repository_entry *entry)
@@ -120,11 +120,11 @@ static bool on_base_name(void *owner, const struct repository_entry *entry)
     if (found->count == MANIFESTS_MAX)
         return false;
     void *items = found->items;
-    found->is_short = !array_reserve_one(&items, found->count, sizeof *found->items);
+    found->is_out_of_memory = !array_reserve_one(&items, found->count, sizeof *found->items);
     found->items = items;
-    if (!found->is_short)
+    if (!found->is_out_of_memory)
         found->items[found->count++] = index;
-    return !found->is_short;
+    return !found->is_out_of_memory;
 }
 
 /* A damaged manifest invalidates only its own base backup. */
@@ -149,13 +149,13 @@ static bool bases_read(struct catalog *c, const struct indexes *found)
 static bool bases_list(struct catalog *c)
 {
     struct indexes found = { 0 };
-    struct object_path folder = path_folder(&c->timeline.id, "base");
-    enum repository_err err = repository_list(c->repository, folder.text, "", on_base_name, &found);
-    bool ok = err == REPOSITORY_OK ? !found.is_short || error_set(c->error, "out of memory")
+    struct object_path dir = path_dir(&c->timeline.id, "base");
+    enum repository_err err = repository_list(c->repository, dir.text, "", on_base_name, &found);
+    bool ok = err == REPOSITORY_OK ? !found.is_out_of_memory || error_set(c->error, "out of memory")
                                    : repository_failed(c);
     if (ok && found.count == MANIFESTS_MAX)
         ok = error_set(c->error, "%s has %d manifests or more: remove foreign and old ones",
-                       folder.text, MANIFESTS_MAX);
+                       dir.text, MANIFESTS_MAX);
     ok = ok && bases_read(c, &found);
     free(found.items);
     return ok;
@@ -219,7 +219,7 @@ static bool timeline_choose(struct catalog *c, struct timeline_list *list, const
            error_set(c->error,
                      "the archive of cluster %016" PRIx64
                      " has no base backup yet, so nothing can be restored (%s has no manifest)",
-                     c->timeline.id.cluster_id, path_folder(&c->timeline.id, "base").text);
+                     c->timeline.id.cluster_id, path_dir(&c->timeline.id, "base").text);
 }
 
 /* ---- life cycle ---- */
@@ -254,7 +254,7 @@ bool catalog_open_newest(struct catalog *c, struct repository *repository, const
     return catalog_log_list(c);
 }
 
-bool catalog_go_back_any(struct catalog *c, uint64_t *ret_index, bool *ret_found)
+bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_found)
 {
     struct timeline_record timeline;
     struct timeline_id parent;
@@ -285,9 +285,9 @@ bool catalog_go_back_any(struct catalog *c, uint64_t *ret_index, bool *ret_found
     return *ret_found;
 }
 
-bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found)
+bool catalog_open_parent(struct catalog *c, uint64_t *ret_index, bool *ret_found)
 {
-    return catalog_go_back_any(c, ret_index, ret_found) &&
+    return catalog_open_parent_any(c, ret_index, ret_found) &&
            (c->base_count > 0 ||
             error_set(
                 c->error,

@@ -46,8 +46,8 @@ struct catalog {
     struct error fallback; /* why an older base backup was used (fallback.h), if one was */
     struct catalog_segment *segments; /* in ascending index order */
     size_t segment_count;
-    size_t spare_count; /* after them: files that a bundle also contains */
-    bool is_short;
+    size_t redundant_count; /* after them: files that a bundle also contains */
+    bool is_out_of_memory;
     struct path_log *damaged_log; /* sorted; see catalog_log_avoid */
     size_t damaged_log_count;
     bool has_too_much_damage; /* more than damaged_log can hold, so every listing fails */
@@ -69,12 +69,12 @@ void catalog_done(struct catalog *c);
 
 /* Switches to the parent timeline. *ret_index is the last entry that both share. *ret_found is
  * false if there is no parent, or if the caller chose the timeline by name. */
-bool catalog_go_back(struct catalog *c, uint64_t *ret_index, bool *ret_found) MUST_USE;
+bool catalog_open_parent(struct catalog *c, uint64_t *ret_index, bool *ret_found) MUST_USE;
 
 /* Like catalog_open_parent, but also stops at an intermediate timeline without a base backup, where
  * base_count is 0 and the log is not listed. Use it only for searches that can tell that their
  * target is not on that timeline; others would silently miss its changes. */
-bool catalog_go_back_any(struct catalog *c, uint64_t *ret_index, bool *ret_found) MUST_USE;
+bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_found) MUST_USE;
 
 /* Whether the base backups and the log files are sorted and free of duplicates. */
 bool catalog_is_ordered(const struct catalog *c);

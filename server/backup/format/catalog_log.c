@@ -53,11 +53,11 @@ static bool segment_add(struct catalog *c, struct path_log file, uint64_t bytes)
     if (c->has_too_many_files)
         return false;
     void *items = c->segments;
-    c->is_short |= !array_reserve_one(&items, c->segment_count, sizeof *c->segments);
+    c->is_out_of_memory |= !array_reserve_one(&items, c->segment_count, sizeof *c->segments);
     c->segments = items;
-    if (!c->is_short)
+    if (!c->is_out_of_memory)
         c->segments[c->segment_count++] = (struct catalog_segment){ .file = file, .bytes = bytes };
-    return !c->is_short;
+    return !c->is_out_of_memory;
 }
 
 static bool on_segment_name(void *owner, const struct repository_entry *entry)
@@ -140,11 +140,11 @@ static bool is_replaced(struct catalog *c, size_t number, size_t kept)
 
 /* Sorts all files, and moves redundant ones to the end. A bundle hides the files in its range only
  * until a reader finds that it is damaged. */
-static void spares_part_once(struct catalog *c)
+static void redundant_partition_once(struct catalog *c)
 {
     uint64_t covered = 0; /* up to this entry */
     size_t kept = 0;
-    c->segment_count += c->spare_count;
+    c->segment_count += c->redundant_count;
     if (c->segment_count > 0)
         qsort(c->segments, c->segment_count, sizeof *c->segments, segment_compare);
     for (size_t i = 0; i < c->segment_count && !c->has_too_much_damage; i++) {
@@ -159,19 +159,19 @@ static void spares_part_once(struct catalog *c)
         c->segments[i] = c->segments[kept];
         c->segments[kept++] = segment;
     }
-    c->spare_count = c->segment_count - kept;
+    c->redundant_count = c->segment_count - kept;
     c->segment_count = kept;
 }
 
 /* A pass may find more damaged bundles, which uncovers the files that they hid. */
-static bool spares_part(struct catalog *c)
+static bool redundant_partition(struct catalog *c)
 {
     size_t known;
     do {
         known = c->damaged_log_count;
-        spares_part_once(c);
+        redundant_partition_once(c);
     } while (c->damaged_log_count > known);
-    if (c->is_short)
+    if (c->is_out_of_memory)
         return error_set(c->error, "out of memory");
     return !c->has_too_much_damage ||
            error_set(c->error,
@@ -182,19 +182,19 @@ static bool spares_part(struct catalog *c)
 /* Lists segments before bundles, because a concurrent merge removes the segments last. */
 static bool files_list(struct catalog *c)
 {
-    struct object_path folder = path_folder(&c->timeline.id, "log");
-    struct object_path bundles = path_folder(&c->timeline.id, "bundles");
-    c->segment_count = c->spare_count = 0;
+    struct object_path dir = path_dir(&c->timeline.id, "log");
+    struct object_path bundles = path_dir(&c->timeline.id, "bundles");
+    c->segment_count = c->redundant_count = 0;
     c->dropped_index = 0;
-    if (repository_list(c->repository, folder.text, "", on_segment_name, c) != REPOSITORY_OK ||
+    if (repository_list(c->repository, dir.text, "", on_segment_name, c) != REPOSITORY_OK ||
         repository_list(c->repository, bundles.text, "", on_bundle_name, c) != REPOSITORY_OK)
         return repository_failed(c);
     if (c->has_too_many_files || !is_drop_justified(c))
         return error_set(c->error,
                          "%s has too many files: remove foreign ones, or run `holdfastctl backup "
                          "prune`",
-                         folder.text);
-    return spares_part(c);
+                         dir.text);
+    return redundant_partition(c);
 }
 
 /* Reads the last valid header into c->last. A damaged one hides what is after it, not before. */
@@ -227,9 +227,9 @@ bool catalog_log_list(struct catalog *c)
             return false;
         if (c->last.last.index > c->known_index)
             c->known_index = c->last.last.index;
-        if (c->damaged_log_count == known && !c->has_too_much_damage && !c->is_short)
+        if (c->damaged_log_count == known && !c->has_too_much_damage && !c->is_out_of_memory)
             return true;
-        if (!spares_part(c))
+        if (!redundant_partition(c))
             return false;
     }
 }
@@ -251,7 +251,7 @@ enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct pat
             free(entries);
         if (err != STORED_DAMAGED || !catalog_log_avoid(c, *ret_file))
             return err;
-        if (!spares_part(c))
+        if (!redundant_partition(c))
             return STORED_FAILED;
     }
     return STORED_ABSENT;
@@ -263,9 +263,9 @@ bool catalog_log_avoid(struct catalog *c, struct path_log file)
     if (is_avoided(c, file))
         return false;
     c->has_too_much_damage = c->damaged_log_count == DAMAGED_LOG_FILES_MAX;
-    c->is_short |= !array_reserve_one(&items, c->damaged_log_count, sizeof *c->damaged_log);
+    c->is_out_of_memory |= !array_reserve_one(&items, c->damaged_log_count, sizeof *c->damaged_log);
     c->damaged_log = items;
-    if (c->has_too_much_damage || c->is_short)
+    if (c->has_too_much_damage || c->is_out_of_memory)
         return true;
     size_t at = c->damaged_log_count++;
     for (; at > 0 && file_compare(&c->damaged_log[at - 1], &file) > 0; at--)

@@ -81,9 +81,9 @@ struct backup_keys keys_with_own(const struct backup_keys *keys)
 static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, struct error *error)
 {
     char *line = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     bool ok = true;
-    for (int number = 1; ok && getline(&line, &room, file) >= 0; number++) {
+    for (int number = 1; ok && getline(&line, &capacity, file) >= 0; number++) {
         for (size_t size = strlen(line); size > 0 && isspace((unsigned char)line[size - 1]); size--)
             line[size - 1] = '\0';
         ok = keys_add(keys, line) ||
@@ -91,7 +91,7 @@ static bool lines_read(struct backup_keys *keys, FILE *file, const char *path, s
                        number, path);
     }
     if (line != NULL)
-        explicit_bzero(line, room);
+        explicit_bzero(line, capacity);
     free(line);
     return ok;
 }

@@ -26,8 +26,7 @@ enum repository_err note_read(struct repository *r, const struct timeline_id *ti
     char *end, text[TEXT_BYTES] = "";
     struct repository_got got;
     struct newest last = { .note = note };
-    enum repository_err err =
-        repository_list(r, path_folder(timeline, note).text, "", on_name, &last);
+    enum repository_err err = repository_list(r, path_dir(timeline, note).text, "", on_name, &last);
     if (err != REPOSITORY_OK || last.number == 0)
         return err;
     err = repository_get(r, path_note(timeline, note, last.number).text, 0, (uint8_t *)text,
@@ -43,8 +42,7 @@ enum repository_err note_put(struct repository *r, const struct timeline_id *tim
 {
     char text[TEXT_BYTES];
     struct newest last = { .note = note };
-    enum repository_err err =
-        repository_list(r, path_folder(timeline, note).text, "", on_name, &last);
+    enum repository_err err = repository_list(r, path_dir(timeline, note).text, "", on_name, &last);
     if (err != REPOSITORY_OK)
         return err;
     snprintf(text, sizeof text, "%" PRIu64 "\n", value);

@@ -42,10 +42,10 @@ struct timeline_text timeline_id_text(const struct timeline_id *timeline)
     return text;
 }
 
-struct object_path path_folder(const struct timeline_id *timeline, const char *folder)
+struct object_path path_dir(const struct timeline_id *timeline, const char *dir)
 {
-    return name_of(CLUSTER "/%s/%s%s", timeline->cluster_id, timeline->name, folder,
-                   folder[0] != '\0' ? "/" : "");
+    return name_of(CLUSTER "/%s/%s%s", timeline->cluster_id, timeline->name, dir,
+                   dir[0] != '\0' ? "/" : "");
 }
 
 struct object_path path_timeline_object(const struct timeline_id *timeline)
@@ -133,9 +133,9 @@ static const char *timeline_read(const char *name, struct timeline_id *ret_timel
     return at + size;
 }
 
-bool path_parse_cluster(const char *folder, uint64_t *ret_cluster_id)
+bool path_parse_cluster(const char *dir, uint64_t *ret_cluster_id)
 {
-    const char *end = number_read(folder, CLUSTER_DIGITS, 16, "/", ret_cluster_id);
+    const char *end = number_read(dir, CLUSTER_DIGITS, 16, "/", ret_cluster_id);
     return end != NULL && *end == '\0';
 }
 
@@ -151,12 +151,11 @@ bool path_parse_timeline(const char *name, struct timeline_id *ret_timeline)
     return end != NULL && *end == '/';
 }
 
-static const char *after_folder(const char *name, const char *folder,
-                                struct timeline_id *ret_timeline)
+static const char *after_dir(const char *name, const char *dir, struct timeline_id *ret_timeline)
 {
     const char *at = timeline_read(name, ret_timeline);
-    size_t size = strlen(folder);
-    return at != NULL && strncmp(at, folder, size) == 0 ? at + size : NULL;
+    size_t size = strlen(dir);
+    return at != NULL && strncmp(at, dir, size) == 0 ? at + size : NULL;
 }
 
 /* Every parser ends with this comparison, so no two names stand for the same object. */
@@ -168,7 +167,7 @@ static bool is_canonical(const char *name, struct object_path formatted)
 bool path_parse_segment(const char *name, uint64_t *ret_first_index)
 {
     struct timeline_id timeline;
-    const char *at = after_folder(name, "/log/", &timeline);
+    const char *at = after_dir(name, "/log/", &timeline);
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, ".seg", ret_first_index) : NULL;
     return at != NULL && is_canonical(name, path_segment(&timeline, *ret_first_index));
 }
@@ -176,7 +175,7 @@ bool path_parse_segment(const char *name, uint64_t *ret_first_index)
 bool path_parse_bundle(const char *name, struct path_log *ret_log)
 {
     struct timeline_id timeline;
-    const char *at = after_folder(name, "/bundles/", &timeline);
+    const char *at = after_dir(name, "/bundles/", &timeline);
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "-", &ret_log->first_index) : NULL;
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, ".tar", &ret_log->last_index) : NULL;
     return at != NULL && ret_log->last_index >= ret_log->first_index &&
@@ -186,7 +185,7 @@ bool path_parse_bundle(const char *name, struct path_log *ret_log)
 bool path_parse_base_file(const char *name, uint64_t *ret_index)
 {
     struct timeline_id timeline;
-    const char *at = after_folder(name, "/base/", &timeline);
+    const char *at = after_dir(name, "/base/", &timeline);
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "/", ret_index) : NULL;
     return at != NULL && strlen(name) < REPOSITORY_NAME_BYTES_MAX &&
            is_canonical(name, path_base_file(&timeline, *ret_index, strrchr(name, '/') + 1));
@@ -203,17 +202,17 @@ bool path_parse_claim(const char *name, uint32_t *ret_number)
 {
     struct timeline_id timeline;
     uint64_t number = 0;
-    const char *at = after_folder(name, "/claim/", &timeline);
+    const char *at = after_dir(name, "/claim/", &timeline);
     at = at != NULL ? number_read(at, CLAIM_DIGITS, 10, "", &number) : NULL;
     *ret_number = (uint32_t)number;
     return at != NULL && is_canonical(name, path_claim(&timeline, *ret_number));
 }
 
-bool path_parse_numbered(const char *name, const char *folder, uint64_t *ret_number)
+bool path_parse_numbered(const char *name, const char *dir, uint64_t *ret_number)
 {
     struct timeline_id timeline;
-    const char *at = after_folder(name, name_of("/%s/", folder).text, &timeline);
+    const char *at = after_dir(name, name_of("/%s/", dir).text, &timeline);
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "", ret_number) : NULL;
     return at != NULL && *ret_number <= INT64_MAX &&
-           is_canonical(name, path_note(&timeline, folder, *ret_number));
+           is_canonical(name, path_note(&timeline, dir, *ret_number));
 }

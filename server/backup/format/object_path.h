@@ -49,7 +49,7 @@ struct object_path {
 };
 
 /* Returns a subdirectory of the timeline, or its own directory for "". Ends with a slash. */
-struct object_path path_folder(const struct timeline_id *timeline, const char *folder);
+struct object_path path_dir(const struct timeline_id *timeline, const char *dir);
 struct object_path path_timeline_object(const struct timeline_id *timeline);
 struct object_path path_segment(const struct timeline_id *timeline, uint64_t first_index);
 /* A log file: a segment or a bundle. */
@@ -67,7 +67,7 @@ struct object_path path_note(const struct timeline_id *timeline, const char *not
 struct object_path path_claim(const struct timeline_id *timeline, uint32_t number);
 
 /* Returns false if this is not the directory of a cluster. */
-bool path_parse_cluster(const char *folder, uint64_t *ret_cluster_id);
+bool path_parse_cluster(const char *dir, uint64_t *ret_cluster_id);
 /* Extracts the timeline from an object name. Returns false if the name is not in a timeline. */
 bool path_parse_timeline(const char *name, struct timeline_id *ret_timeline);
 /* Each returns false unless the name is that of a segment, a bundle, a base backup file, a manifest
@@ -79,6 +79,6 @@ bool path_parse_base(const char *name, uint64_t *ret_index);
 bool path_parse_claim(const char *name, uint32_t *ret_number);
 /* Extracts the number of a verification record or note in this subdirectory of a timeline. Returns
  * false if the name has another form, or the number exceeds INT64_MAX. */
-bool path_parse_numbered(const char *name, const char *folder, uint64_t *ret_number);
+bool path_parse_numbered(const char *name, const char *dir, uint64_t *ret_number);
 
 #endif

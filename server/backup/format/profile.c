@@ -52,7 +52,7 @@ const struct profile_prefix *profile_prefix_find(const struct profile *p,
     memcpy(shorter, name, sizeof shorter);
     while (profile_prefix_shorten(shorter))
         if (row_find(p, shorter, &at))
-            return p->prefixes[at].is_crowded ? NULL : &empty;
+            return p->prefixes[at].is_collapsed ? NULL : &empty;
     return NULL;
 }
 
@@ -93,7 +93,7 @@ void profile_init(struct profile *p)
 
 /* Returns the entropy of the value in bits per byte, times 32. Text has about 4.5 bits, and
  * ciphertext nearly 8, or 6 when encoded as text. */
-static uint8_t noise_of(struct slice value)
+static uint8_t entropy_of(struct slice value)
 {
     uint32_t counts[256] = { 0 };
     double bits = 0;
@@ -135,7 +135,7 @@ static struct profile_record record_of(struct adding *a)
     if (!a->is_read) {
         a->record.value_hash = checksum(a->change->value, 0);
         a->record.bytes = (uint32_t)(a->change->key.size + a->change->value.size);
-        a->record.noise = noise_of(a->change->value);
+        a->record.entropy = entropy_of(a->change->value);
         a->record.is_leased = a->change->is_leased;
     }
     a->is_read = true;
@@ -143,7 +143,7 @@ static struct profile_record record_of(struct adding *a)
 }
 
 /* Returns the position of the first sample whose hash is not smaller. */
-static size_t path_of(const struct profile *p, uint64_t key_hash)
+static size_t sample_position(const struct profile *p, uint64_t key_hash)
 {
     size_t begin = 0, end = p->count;
     while (begin < end) {
@@ -170,7 +170,7 @@ static void sample_add(struct profile *p, struct adding *a)
     uint64_t key_hash = a->record.key_hash;
     if (key_hash >= p->hash_end)
         return;
-    size_t at = path_of(p, key_hash);
+    size_t at = sample_position(p, key_hash);
     struct profile_sample *sample = &p->samples[at];
     if (at == p->count || sample->record.key_hash != key_hash) {
         if (at == PROFILE_SAMPLES) {
@@ -223,7 +223,7 @@ static void table_thin(struct profile *p)
             end = k;
         }
     }
-    p->prefixes[at].is_crowded = true;
+    p->prefixes[at].is_collapsed = true;
     memmove(p->prefixes + at + 1, p->prefixes + end, (p->prefix_count - end) * sizeof *p->prefixes);
     p->prefix_count -= end - at - 1;
 }
@@ -236,7 +236,7 @@ static void table_add(struct profile *p, struct adding *a)
     while (p->prefix_count + 2 > PROFILE_PREFIXES)
         table_thin(p);
     sketch_add(row, a);
-    for (size_t i = 0; a->prefix[i] != '\0' && !row->is_crowded; i++) {
+    for (size_t i = 0; a->prefix[i] != '\0' && !row->is_collapsed; i++) {
         size_t at;
         name[i] = a->prefix[i];
         if (i == 0 || name[i] != '/')
@@ -292,7 +292,7 @@ static uint8_t *record_write(uint8_t *to, const struct profile_record *record)
 {
     to = number_write(to, record->key_hash, 8);
     to = number_write(to, record->value_hash, 8);
-    to = number_write(to, record->noise, 1);
+    to = number_write(to, record->entropy, 1);
     to = number_write(to, record->is_leased, 1);
     return number_write(to, record->bytes, 4);
 }
@@ -300,10 +300,10 @@ static uint8_t *record_write(uint8_t *to, const struct profile_record *record)
 static uint8_t *row_write(uint8_t *to, const struct profile_prefix *row)
 {
     to = name_write(to, row->name);
-    to = number_write(to, row->is_crowded, 1);
-    to = number_write(to, row->habits.compared, 2);
-    to = number_write(to, row->habits.rewritten, 2);
-    to = number_write(to, row->habits.replaced, 2);
+    to = number_write(to, row->is_collapsed, 1);
+    to = number_write(to, row->baseline.compared, 2);
+    to = number_write(to, row->baseline.rewritten, 2);
+    to = number_write(to, row->baseline.replaced, 2);
     to = number_write(to, row->hash_end, 8);
     to = number_write(to, row->count, 1);
     for (size_t i = 0; i < row->count; i++)
@@ -361,7 +361,7 @@ static struct profile_record record_read(struct reader *r, const struct profile_
 {
     struct profile_record record = { .key_hash = number_read(r, 8) };
     record.value_hash = number_read(r, 8);
-    record.noise = (uint8_t)number_read(r, 1);
+    record.entropy = (uint8_t)number_read(r, 1);
     record.is_leased = count_read(r, 1, 1) == 1;
     record.bytes = (uint32_t)number_read(r, 4);
     r->is_bad |= before != NULL && record.key_hash <= before->key_hash;
@@ -371,10 +371,10 @@ static struct profile_record record_read(struct reader *r, const struct profile_
 static void row_read(struct reader *r, struct profile_prefix *row)
 {
     name_read(r, row->name);
-    row->is_crowded = count_read(r, 1, 1) == 1;
-    row->habits.compared = (uint16_t)number_read(r, 2);
-    row->habits.rewritten = (uint16_t)number_read(r, 2);
-    row->habits.replaced = (uint16_t)number_read(r, 2);
+    row->is_collapsed = count_read(r, 1, 1) == 1;
+    row->baseline.compared = (uint16_t)number_read(r, 2);
+    row->baseline.rewritten = (uint16_t)number_read(r, 2);
+    row->baseline.replaced = (uint16_t)number_read(r, 2);
     row->hash_end = number_read(r, 8);
     row->count = count_read(r, 1, PROFILE_SKETCH_KEYS);
     for (size_t i = 0; i < row->count; i++)

@@ -30,8 +30,8 @@ enum {
 struct profile_record {
     uint64_t key_hash;
     uint64_t value_hash;
-    uint32_t bytes; /* of key and value */
-    uint8_t noise;  /* entropy of the value, in 1/32 bits per byte */
+    uint32_t bytes;  /* of key and value */
+    uint8_t entropy; /* entropy of the value, in 1/32 bits per byte */
     bool is_leased;
 };
 
@@ -42,7 +42,7 @@ struct profile_sample {
 };
 
 /* The recent behaviour of a prefix. Each field has one bit for each of the last 16 comparisons. */
-struct profile_habits {
+struct profile_baseline {
     uint16_t compared;
     uint16_t rewritten; /* many values had changed */
     uint16_t replaced;  /* nearly all keys had been replaced */
@@ -50,8 +50,8 @@ struct profile_habits {
 
 struct profile_prefix {
     char name[PROFILE_PREFIX_BYTES];
-    bool is_crowded; /* the table omits the prefixes below this one */
-    struct profile_habits habits;
+    bool is_collapsed; /* the table omits the prefixes below this one */
+    struct profile_baseline baseline;
     struct profile_record records[PROFILE_SKETCH_KEYS]; /* ascending by key_hash */
     size_t count;
     uint64_t hash_end; /* as in struct profile */
@@ -116,9 +116,9 @@ bool profile_decode(struct slice bytes, struct profile *ret_profile) MUST_USE;
 /* ---- comparing (profile_compare.c) ---- */
 
 enum profile_verdict {
-    PROFILE_ORDINARY,
+    PROFILE_NORMAL,
     PROFILE_DELETED,   /* most keys under a prefix are gone, and were not replaced */
-    PROFILE_SCRAMBLED, /* most values under a prefix now look encrypted */
+    PROFILE_ENCRYPTED, /* most values under a prefix now look encrypted */
     PROFILE_REWRITTEN, /* nearly all values have changed under a normally stable prefix */
     PROFILE_RUNAWAY,   /* a prefix has grown tenfold, and substantially for this cluster */
 };

@@ -5,7 +5,7 @@
 
 enum {
     GROUP_SAMPLES_MIN = 8,
-    NOISE_STEP = 24, /* 3/4 bit per byte: from text to ciphertext, even in base64 */
+    ENTROPY_STEP = 24, /* 3/4 bit per byte: from text to ciphertext, even in base64 */
     RUNAWAY_FACTOR = 10,
     RUNAWAY_KEYS_MIN = 10000,
     RUNAWAY_BYTES_MIN = 64 << 20,
@@ -34,14 +34,14 @@ static bool is_found(const struct comparison *c, enum profile_verdict verdict, c
 /* A shorter prefix includes all keys of a longer one, so it ranks as worse only if clearly more
  * keys are affected. */
 static void finding_offer(struct comparison *c, enum profile_verdict verdict, const char *name,
-                          double weight, double sample)
+                          double weight, double fraction)
 {
     struct profile_findings *found = c->found;
     if (found->count == PROFILE_FINDINGS_MAX || is_found(c, verdict, name))
         return;
     struct profile_finding *finding = &found->items[found->count++];
     *finding = (struct profile_finding){ .verdict = verdict,
-                                         .percent = (unsigned)lround(100 * fmin(sample, 1)) };
+                                         .percent = (unsigned)lround(100 * fmin(fraction, 1)) };
     memcpy(finding->prefix, name, strlen(name) + 1);
     double factor = strlen(name) > strlen(found->items[c->worst].prefix) ? 0.7 : 1 / 0.7;
     if (weight <= factor * c->worst_weight)
@@ -55,12 +55,12 @@ static void finding_offer(struct comparison *c, enum profile_verdict verdict, co
 /* The keys under a prefix, within the hash range that both sketches cover. Keys with a lease are
  * excluded, since they are expected to disappear. */
 struct group {
-    size_t before;  /* keys in the earlier profile */
-    size_t after;   /* keys in the later profile, including new ones */
-    size_t kept;    /* keys in both */
-    size_t same;    /* of those, keys with an unchanged value */
-    size_t noisier; /* of those, keys whose entropy has risen */
-    double scale;   /* how many keys each sample represents */
+    size_t before;         /* keys in the earlier profile */
+    size_t after;          /* keys in the later profile, including new ones */
+    size_t kept;           /* keys in both */
+    size_t same;           /* of those, keys with an unchanged value */
+    size_t higher_entropy; /* of those, keys whose entropy has risen */
+    double scale;          /* how many keys each sample represents */
 };
 
 static struct group group_count(const struct profile_prefix *before,
@@ -83,7 +83,7 @@ static struct group group_count(const struct profile_prefix *before,
         group.kept++;
         group.after += after->records[i].is_leased; /* it had no lease before */
         group.same += after->records[i].value_hash == old->value_hash;
-        group.noisier += after->records[i].noise >= old->noise + NOISE_STEP;
+        group.higher_entropy += after->records[i].entropy >= old->entropy + ENTROPY_STEP;
     }
     return group;
 }
@@ -154,23 +154,23 @@ static bool has_successor(const struct comparison *c, const char *name)
     return come * 3 > gone && gone * 3 > come;
 }
 
-static void prefix_judge(struct comparison *c, const char *name)
+static void prefix_check(struct comparison *c, const char *name)
 {
     const struct profile_prefix before = sketch_of(c->before, name);
     if (before.count < GROUP_SAMPLES_MIN)
         return;
     const struct profile_prefix after = sketch_of(c->after, name);
     const struct group g = group_count(&before, &after);
-    bool is_queue = before.habits.replaced != 0 && name[0] != '\0';
-    bool was_steady = before.habits.compared != 0 && before.habits.rewritten == 0;
+    bool is_queue = before.baseline.replaced != 0 && name[0] != '\0';
+    bool was_steady = before.baseline.compared != 0 && before.baseline.rewritten == 0;
     enum profile_verdict verdict;
     size_t count;
     if (g.before >= GROUP_SAMPLES_MIN && is_emptied(&g) && !is_queue && !has_successor(c, name)) {
         verdict = PROFILE_DELETED;
         count = g.before - g.kept;
-    } else if (g.kept >= GROUP_SAMPLES_MIN && g.noisier * 10 >= g.kept * 8) {
-        verdict = PROFILE_SCRAMBLED;
-        count = g.noisier;
+    } else if (g.kept >= GROUP_SAMPLES_MIN && g.higher_entropy * 10 >= g.kept * 8) {
+        verdict = PROFILE_ENCRYPTED;
+        count = g.higher_entropy;
     } else if (g.kept >= GROUP_SAMPLES_MIN && records_jaccard(&g) <= JACCARD_LOW && was_steady) {
         verdict = PROFILE_REWRITTEN;
         count = g.kept - g.same;
@@ -188,11 +188,11 @@ void profile_learn(const struct profile *before, struct profile *after)
         const struct group g = group_count(&old, row);
         bool is_replaced =
             g.before >= GROUP_SAMPLES_MIN && g.kept * 10 <= g.before && !is_emptied(&g);
-        row->habits = (struct profile_habits){
-            .compared = (uint16_t)(old.habits.compared << 1 | (g.kept >= GROUP_SAMPLES_MIN)),
+        row->baseline = (struct profile_baseline){
+            .compared = (uint16_t)(old.baseline.compared << 1 | (g.kept >= GROUP_SAMPLES_MIN)),
             .rewritten =
-                (uint16_t)(old.habits.rewritten << 1 | (records_jaccard(&g) < JACCARD_HIGH)),
-            .replaced = (uint16_t)(old.habits.replaced << 1 | is_replaced),
+                (uint16_t)(old.baseline.rewritten << 1 | (records_jaccard(&g) < JACCARD_HIGH)),
+            .replaced = (uint16_t)(old.baseline.replaced << 1 | is_replaced),
         };
     }
 }
@@ -262,13 +262,13 @@ struct profile_finding profile_compare_all(const struct profile *before,
     struct comparison c = { .before = before, .after = after, .found = ret_others };
     ret_others->count = 0;
     for (size_t i = 0; i < before->prefix_count; i++)
-        prefix_judge(&c, before->prefixes[i].name);
+        prefix_check(&c, before->prefixes[i].name);
     for (size_t i = 0; i < before->count; i++) { /* large prefixes that the table lacks */
         char name[PROFILE_PREFIX_BYTES];
         memcpy(name, before->samples[i].prefix, sizeof name);
         do {
             if (profile_prefix_find(before, name) == NULL)
-                prefix_judge(&c, name);
+                prefix_check(&c, name);
         } while (profile_prefix_shorten(name));
     }
     if (total_size(before, profile_prefix_keys) >= RUNAWAY_CLUSTER_KEYS_MIN) {
@@ -276,7 +276,7 @@ struct profile_finding profile_compare_all(const struct profile *before,
         runaway_find(&c, profile_prefix_bytes, RUNAWAY_BYTES_MIN);
     }
     if (ret_others->count == 0)
-        return (struct profile_finding){ .verdict = PROFILE_ORDINARY };
+        return (struct profile_finding){ .verdict = PROFILE_NORMAL };
     struct profile_finding worst = ret_others->items[c.worst];
     ret_others->items[c.worst] = ret_others->items[--ret_others->count];
     worst.others = (unsigned)ret_others->count;

@@ -102,10 +102,10 @@ enum stored_err restore_point_read(struct repository *r, const struct timeline_i
         err = object_head(NULL, slice_of(bytes, got.size), kind, &head);
     if (err != SEALED_OK)
         return FAIL(error, STORED_DAMAGED, "%s: %s", name.text, sealed_strerror(err));
-    restore_point->is_genuine = is_signed &&
-                                strcmp(head->restore_point->name, restore_point->name) == 0 &&
-                                head->restore_point->cluster_id == timeline->cluster_id &&
-                                strcmp(head->restore_point->timeline, timeline->name) == 0;
+    restore_point->is_authentic = is_signed &&
+                                  strcmp(head->restore_point->name, restore_point->name) == 0 &&
+                                  head->restore_point->cluster_id == timeline->cluster_id &&
+                                  strcmp(head->restore_point->timeline, timeline->name) == 0;
     restore_point->revision = head->restore_point->revision;
     restore_point->index = head->restore_point->index;
     restore_point->made_ms = head->restore_point->made_ms;
@@ -118,17 +118,17 @@ enum stored_err restore_points_read(struct repository *r, const struct timeline_
                                     struct restore_point **ret_restore_points, size_t *ret_count,
                                     struct error *error)
 {
-    struct object_path folder = path_folder(timeline, "restore-points");
+    struct object_path dir = path_dir(timeline, "restore-points");
     struct names names = { .restore_points =
                                calloc(RESTORE_POINTS_MAX, sizeof *names.restore_points),
-                           .prefix_bytes = strlen(folder.text) };
+                           .prefix_bytes = strlen(dir.text) };
     if (names.restore_points == NULL)
         return FAIL(error, STORED_FAILED, "out of memory");
-    enum stored_err err = repository_list(r, folder.text, "", on_name, &names) == REPOSITORY_OK
+    enum stored_err err = repository_list(r, dir.text, "", on_name, &names) == REPOSITORY_OK
                               ? STORED_OK
                               : failed(r, error);
     if (names.are_too_many) {
-        error_set(error, "%s has more than %d restore points: remove some of them", folder.text,
+        error_set(error, "%s has more than %d restore points: remove some of them", dir.text,
                   (int)RESTORE_POINTS_MAX);
         err = STORED_FAILED;
     }
@@ -145,7 +145,7 @@ enum stored_err restore_points_read(struct repository *r, const struct timeline_
 
 /* Searches the timeline and its ancestors. */
 static bool history_has_restore_point(struct repository *r, const struct timeline_id *timeline,
-                                      const char *name, bool must_be_genuine)
+                                      const char *name, bool must_be_authentic)
 {
     enum { TIMELINES_MAX = 1024 }; /* damaged records may form a cycle */
     struct timeline_id id = *timeline;
@@ -155,8 +155,8 @@ static bool history_has_restore_point(struct repository *r, const struct timelin
         struct error error;
         snprintf(restore_point.name, sizeof restore_point.name, "%s", name);
         enum stored_err err = restore_point_read(r, &id, &restore_point, &error);
-        if (must_be_genuine ? err == STORED_OK && restore_point.is_genuine
-                            : err == STORED_OK || err == STORED_DAMAGED)
+        if (must_be_authentic ? err == STORED_OK && restore_point.is_authentic
+                              : err == STORED_OK || err == STORED_DAMAGED)
             return true;
         if (stored_timeline(r, &id, &read, &error) != STORED_OK ||
             !timeline_id_parse(read.parent.text, &id))
@@ -174,6 +174,6 @@ bool restore_point_is_known(struct repository *r, const struct timeline_id *time
 bool restore_point_is_overridden(struct repository *r, const struct timeline_id *timeline,
                                  const struct restore_point *restore_point)
 {
-    return !restore_point->is_genuine &&
+    return !restore_point->is_authentic &&
            history_has_restore_point(r, timeline, restore_point->name, true);
 }

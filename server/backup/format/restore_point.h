@@ -20,7 +20,7 @@ struct restore_point {
     int64_t revision;
     uint64_t made_ms;
     char reason[RESTORE_POINT_REASON_BYTES]; /* set only by anomaly detection; stored encrypted */
-    bool is_genuine; /* set by reads: it matches its path, and is signed if there is a signer */
+    bool is_authentic; /* set by reads: it matches its path, and is signed if there is a signer */
     /* The last log entry that it includes. A revision alone would omit later changes to users,
      * roles and leases. 0: the operator specified a revision. */
     uint64_t index;

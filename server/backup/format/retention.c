@@ -37,7 +37,7 @@ static void periods_keep(struct retention_base *bases, size_t base_count, enum u
 
 /* Keeps what is needed to restore to `index`: the last base backup before it, and the log
  * between. */
-static void recovery_target_keep(struct retention_base *bases, size_t base_count, uint64_t index)
+static void restore_point_keep(struct retention_base *bases, size_t base_count, uint64_t index)
 {
     size_t i = base_count;
     while (i > 0 && bases[i - 1].index > index)
@@ -59,10 +59,10 @@ static bool is_backdated(const struct retention_base *bases, size_t number, uint
     return false;
 }
 
-void retention_judge(const struct retention_rules *rules, uint64_t end_ms,
-                     struct retention_base *bases, size_t base_count,
-                     const struct retention_restore_point *restore_points,
-                     size_t restore_point_count)
+void retention_evaluate(const struct retention_rules *rules, uint64_t end_ms,
+                        struct retention_base *bases, size_t base_count,
+                        const struct retention_restore_point *restore_points,
+                        size_t restore_point_count)
 {
     if (base_count == 0)
         return;
@@ -78,7 +78,7 @@ void retention_judge(const struct retention_rules *rules, uint64_t end_ms,
     periods_keep(bases, base_count, UNIT_WEEK, rules->weeks);
     periods_keep(bases, base_count, UNIT_MONTH, rules->months);
     for (size_t i = 0; i < restore_point_count; i++)
-        recovery_target_keep(bases, base_count, restore_points[i].index);
+        restore_point_keep(bases, base_count, restore_points[i].index);
 }
 
 bool retention_keeps_log(const struct retention_base *bases, size_t base_count,

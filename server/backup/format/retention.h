@@ -34,10 +34,10 @@ struct retention_restore_point {
 };
 
 /* `bases` must be in ascending index order. `end_ms` is the time of the newest change. */
-void retention_judge(const struct retention_rules *rules, uint64_t end_ms,
-                     struct retention_base *bases, size_t base_count,
-                     const struct retention_restore_point *restore_points,
-                     size_t restore_point_count);
+void retention_evaluate(const struct retention_rules *rules, uint64_t end_ms,
+                        struct retention_base *bases, size_t base_count,
+                        const struct retention_restore_point *restore_points,
+                        size_t restore_point_count);
 
 /* Whether any entry in this range must be kept. */
 bool retention_keeps_log(const struct retention_base *bases, size_t base_count,

@@ -20,7 +20,7 @@ struct sealed_reader {
     struct slice head; /* owned */
     struct slice header;
     struct sealed_frame *frames;
-    uint64_t *places; /* of each frame in the decrypted file */
+    uint64_t *offsets; /* of each frame in the decrypted file */
     size_t frame_count;
     uint64_t content_bytes;
 
@@ -137,14 +137,14 @@ static enum sealed_err note_check(struct slice first, struct slice head)
 static enum sealed_err head_open(struct sealed_reader *r, struct slice first,
                                  const struct sealed_keys *keys, struct signer *ret_signer)
 {
-    size_t room = SEALED_HEAD_BYTES + SEALED_HEADER_BYTES_MAX;
-    if (room > r->plain_bytes)
-        room = (size_t)r->plain_bytes;
-    uint8_t *head = malloc(room + 1);
+    size_t capacity = SEALED_HEAD_BYTES + SEALED_HEADER_BYTES_MAX;
+    if (capacity > r->plain_bytes)
+        capacity = (size_t)r->plain_bytes;
+    uint8_t *head = malloc(capacity + 1);
     if (head == NULL)
         return SEALED_E_NOMEM;
-    r->head = slice_of(head, room);
-    enum sealed_err err = plain_read(r, 0, head, room);
+    r->head = slice_of(head, capacity);
+    enum sealed_err err = plain_read(r, 0, head, capacity);
     if (err == SEALED_OK)
         err = sealed_head_decode(r->head, &r->header, ret_signer);
     if (err != SEALED_OK)
@@ -157,13 +157,13 @@ static enum sealed_err head_open(struct sealed_reader *r, struct slice first,
 }
 
 /* Computes the frame offsets, and checks that head, frames and index fill the file exactly. */
-static enum sealed_err frames_path(struct sealed_reader *r)
+static enum sealed_err frames_locate(struct sealed_reader *r)
 {
     uint64_t at = r->head.size;
     size_t packed_max = 0, content_max = 0;
     for (size_t i = 0; i < r->frame_count; i++) {
         const struct sealed_frame *frame = &r->frames[i];
-        r->places[i] = at;
+        r->offsets[i] = at;
         at += frame->file_bytes;
         r->content_bytes += frame->content_bytes;
         packed_max = frame->file_bytes > packed_max ? frame->file_bytes : packed_max;
@@ -192,8 +192,8 @@ static enum sealed_err index_open(struct sealed_reader *r, const struct signer *
         return SEALED_E_DAMAGED;
     uint8_t *index = malloc(size);
     r->frames = calloc(r->frame_count + 1, sizeof *r->frames);
-    r->places = calloc(r->frame_count + 1, sizeof *r->places);
-    if (index == NULL || r->frames == NULL || r->places == NULL)
+    r->offsets = calloc(r->frame_count + 1, sizeof *r->offsets);
+    if (index == NULL || r->frames == NULL || r->offsets == NULL)
         err = SEALED_E_NOMEM;
     else
         err = plain_read(r, r->plain_bytes - size, index, size);
@@ -201,7 +201,7 @@ static enum sealed_err index_open(struct sealed_reader *r, const struct signer *
         err =
             sealed_index_decode(slice_of(index, size), r->head, signer, r->frames, r->frame_count);
     free(index);
-    return err == SEALED_OK ? frames_path(r) : err;
+    return err == SEALED_OK ? frames_locate(r) : err;
 }
 
 static enum sealed_err open_all(struct sealed_reader *r, const struct sealed_keys *keys)
@@ -252,7 +252,7 @@ void sealed_reader_close(struct sealed_reader *r)
     free(r->plain);
     free((void *)(uintptr_t)r->head.data);
     free(r->frames);
-    free(r->places);
+    free(r->offsets);
     free(r->packed);
     free(r->content);
     free(r);
@@ -277,7 +277,7 @@ static enum sealed_err frame_read(struct sealed_reader *r, size_t i)
     r->content_frame = 0;
     const struct sealed_frame *frame = &r->frames[i];
     uint8_t hash[SIGNATURE_HASH_BYTES];
-    enum sealed_err err = plain_read(r, r->places[i], r->packed, frame->file_bytes);
+    enum sealed_err err = plain_read(r, r->offsets[i], r->packed, frame->file_bytes);
     if (err != SEALED_OK)
         return err;
     if (EVP_Digest(r->packed, frame->file_bytes, hash, NULL, EVP_sha256(), NULL) != 1)
@@ -329,13 +329,13 @@ static enum sealed_err header_find(struct slice first, uint8_t **ret_note, struc
 
 bool sealed_is_signed(struct slice first)
 {
-    static const struct signer nobody = { 0 };
+    static const struct signer no_signer = { 0 };
     uint8_t *note;
     struct slice header;
     struct signer signer;
     enum sealed_err err = header_find(first, &note, &header, &signer);
     free(note);
-    return err == SEALED_OK && memcmp(&signer, &nobody, sizeof signer) != 0;
+    return err == SEALED_OK && memcmp(&signer, &no_signer, sizeof signer) != 0;
 }
 
 enum sealed_err sealed_header_read(struct slice first, const struct signer *signers,

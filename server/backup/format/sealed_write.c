@@ -18,10 +18,10 @@ struct sealed_writer {
     ZSTD_CCtx *zstd;
     struct buffer content; /* of the frame that is being filled */
     uint8_t *packed;       /* a compressed frame */
-    size_t packed_room;
+    size_t packed_capacity;
     struct sealed_frame *frames;
     size_t frame_count;
-    size_t frame_room;
+    size_t frame_capacity;
     /* Only for an encrypted file. A chunk is written when the next one starts, because the last
      * chunk must be flagged. */
     struct age_stream *stream;
@@ -33,28 +33,28 @@ struct sealed_writer {
 
 /* ---- output ---- */
 
-static enum sealed_err give(struct sealed_writer *w, struct slice bytes)
+static enum sealed_err emit(struct sealed_writer *w, struct slice bytes)
 {
     return w->write(w->owner, bytes) ? SEALED_OK : SEALED_E_ACCESS;
 }
 
-static enum sealed_err chunk_give(struct sealed_writer *w)
+static enum sealed_err chunk_emit(struct sealed_writer *w)
 {
     if (age_chunk_seal(w->stream, w->chunk, buffer_slice(&w->plain), w->sealed) != AGE_OK)
         return SEALED_E_NOMEM;
     w->chunk.number++;
     size_t size = w->plain.size + AGE_TAG_BYTES;
     buffer_truncate(&w->plain, 0);
-    return give(w, slice_of(w->sealed, size));
+    return emit(w, slice_of(w->sealed, size));
 }
 
 static enum sealed_err put(struct sealed_writer *w, struct slice bytes)
 {
     if (w->stream == NULL)
-        return give(w, bytes);
+        return emit(w, bytes);
     while (bytes.size > 0) {
         if (w->plain.size == AGE_CHUNK_BYTES) {
-            enum sealed_err err = chunk_give(w);
+            enum sealed_err err = chunk_emit(w);
             if (err != SEALED_OK)
                 return err;
         }
@@ -85,7 +85,7 @@ static enum sealed_err encryption_begin(struct sealed_writer *w,
     if (age_header_make(options->recipients, options->recipient_count, &note, &header, &size,
                         &key) != AGE_OK)
         return SEALED_E_NOMEM;
-    enum sealed_err err = give(w, slice_of(header, size));
+    enum sealed_err err = emit(w, slice_of(header, size));
     free(header);
     w->stream = age_stream_open(&key);
     return err == SEALED_OK && w->stream == NULL ? SEALED_E_NOMEM : err;
@@ -106,8 +106,8 @@ enum sealed_err sealed_writer_open(struct sealed_writer **ret_writer,
     w->zstd = ZSTD_createCCtx();
     w->plain = buffer_fixed(w->plain_storage, sizeof w->plain_storage);
     w->content = buffer_growable(SEALED_FRAME_BYTES);
-    w->packed_room = ZSTD_compressBound(SEALED_FRAME_BYTES);
-    w->packed = malloc(w->packed_room);
+    w->packed_capacity = ZSTD_compressBound(SEALED_FRAME_BYTES);
+    w->packed = malloc(w->packed_capacity);
     bool ok = w->zstd != NULL && buffer_reserve(&w->content, SEALED_FRAME_BYTES) &&
               w->packed != NULL &&
               !ZSTD_isError(ZSTD_CCtx_setParameter(w->zstd, ZSTD_c_compressionLevel, ZSTD_LEVEL)) &&
@@ -143,13 +143,13 @@ void sealed_writer_close(struct sealed_writer *w)
 
 static struct sealed_frame *frame_add(struct sealed_writer *w)
 {
-    if (w->frame_count == w->frame_room) {
-        size_t room = w->frame_room == 0 ? 16 : 2 * w->frame_room;
-        struct sealed_frame *larger = realloc(w->frames, room * sizeof *larger);
+    if (w->frame_count == w->frame_capacity) {
+        size_t capacity = w->frame_capacity == 0 ? 16 : 2 * w->frame_capacity;
+        struct sealed_frame *larger = realloc(w->frames, capacity * sizeof *larger);
         if (larger == NULL)
             return NULL;
         w->frames = larger;
-        w->frame_room = room;
+        w->frame_capacity = capacity;
     }
     return &w->frames[w->frame_count++];
 }
@@ -160,7 +160,7 @@ static enum sealed_err frame_put(struct sealed_writer *w)
         return SEALED_E_TOO_LARGE;
     struct sealed_frame *frame = frame_add(w);
     size_t size = frame == NULL ? 0
-                                : ZSTD_compress2(w->zstd, w->packed, w->packed_room,
+                                : ZSTD_compress2(w->zstd, w->packed, w->packed_capacity,
                                                  w->content.data, w->content.size);
     if (frame == NULL || ZSTD_isError(size) ||
         EVP_Digest(w->packed, size, frame->hash, NULL, EVP_sha256(), NULL) != 1)
@@ -204,5 +204,5 @@ enum sealed_err sealed_writer_end(struct sealed_writer *w)
     if (err != SEALED_OK || w->stream == NULL)
         return err;
     w->chunk.is_last = true;
-    return chunk_give(w);
+    return chunk_emit(w);
 }

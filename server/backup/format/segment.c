@@ -58,7 +58,7 @@ static uint64_t sum_at(const struct segment *segment, struct slice entries, uint
     return sum;
 }
 
-bool segment_goes_on(const struct segment *segment, struct slice entries, uint64_t index,
+bool segment_extends(const struct segment *segment, struct slice entries, uint64_t index,
                      uint64_t sum)
 {
     if (segment->first_index > index + 1)
@@ -172,9 +172,9 @@ static enum sealed_err head_read(const Holdfastpb__ArchiveSegment *m, struct seg
         .sum = m->sum,
         .entry_bytes = m->entry_bytes,
     };
-    bool is_whole = m->first_index > 0 && m->last_index >= m->first_index &&
+    bool is_valid = m->first_index > 0 && m->last_index >= m->first_index &&
                     timeline_id_of(m->cluster_id, m->timeline, &ret_segment->timeline);
-    return is_whole ? SEALED_OK : SEALED_E_DAMAGED;
+    return is_valid ? SEALED_OK : SEALED_E_DAMAGED;
 }
 
 enum sealed_err segment_head(const struct backup_keys *keys, struct slice first_bytes,

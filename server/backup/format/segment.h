@@ -47,7 +47,7 @@ uint64_t segment_sum(uint64_t sum, const struct raft_entry *entries, size_t coun
 /* Whether the segment continues a log that ends at `index` with checksum `sum`. The segment may
  * overlap that log. After a gap the checksum restarts at 0, as it does in a segment that fills the
  * gap later. */
-bool segment_goes_on(const struct segment *segment, struct slice entries, uint64_t index,
+bool segment_extends(const struct segment *segment, struct slice entries, uint64_t index,
                      uint64_t sum);
 
 /* Whether `segment` directly follows `before`. Only a replaced or lost segment breaks the chain. */

@@ -21,7 +21,7 @@ static enum stored_err repository_failed(const struct repository *r, enum reposi
     return err == REPOSITORY_E_ABSENT ? STORED_ABSENT : STORED_FAILED;
 }
 
-static enum stored_err judge(const char *name, enum sealed_err err, struct error *error)
+static enum stored_err err_report(const char *name, enum sealed_err err, struct error *error)
 {
     if (err == SEALED_OK)
         return STORED_OK;
@@ -53,8 +53,8 @@ static enum stored_err head_get(struct repository *r, const char *name, struct s
     enum repository_err failed = repository_get(r, name, 0, bytes, sizeof bytes, &got);
     if (failed != REPOSITORY_OK)
         return repository_failed(r, failed, error);
-    return judge(name, segment_head(repository_keys(r), slice_of(bytes, got.size), ret_segment),
-                 error);
+    return err_report(
+        name, segment_head(repository_keys(r), slice_of(bytes, got.size), ret_segment), error);
 }
 
 enum stored_err stored_segment_head(struct repository *r, const struct timeline_id *timeline,
@@ -65,7 +65,8 @@ enum stored_err stored_segment_head(struct repository *r, const struct timeline_
     enum stored_err err = head_get(r, name.text, ret_segment, error);
     return err != STORED_OK
                ? err
-               : judge(name.text, segment_path_check(ret_segment, timeline, first_index), error);
+               : err_report(name.text, segment_path_check(ret_segment, timeline, first_index),
+                            error);
 }
 
 static enum stored_err object_get(struct repository *r, const char *name, size_t size_max,
@@ -87,7 +88,7 @@ static enum stored_err segment_get(struct repository *r, const char *name, uint8
     if (err != STORED_OK)
         return err;
     if (head.entry_bytes > OBJECT_CONTENT_BYTES_MAX)
-        return judge(name, SEALED_E_TOO_LARGE, error);
+        return err_report(name, SEALED_E_TOO_LARGE, error);
     return object_get(r, name, OBJECT_STORED_BYTES(head.entry_bytes), ret_bytes, ret_size, error);
 }
 
@@ -115,7 +116,7 @@ static enum stored_err segment_read(struct repository *r, const char *name,
         segment_unpack(repository_keys(r), slice_of(bytes, size), OBJECT_CONTENT_BYTES_MAX,
                        ret_segment, ret_entries, ret_size);
     free(bytes);
-    return judge(name, err, error);
+    return err_report(name, err, error);
 }
 
 enum stored_err stored_segment(struct repository *r, const struct timeline_id *timeline,
@@ -127,7 +128,7 @@ enum stored_err stored_segment(struct repository *r, const struct timeline_id *t
     if (err != STORED_OK || segment_path_check(ret_segment, timeline, first_index) == SEALED_OK)
         return err;
     free(*ret_entries);
-    return judge(name.text, SEALED_E_FOREIGN, error);
+    return err_report(name.text, SEALED_E_FOREIGN, error);
 }
 
 static bool is_tail_of(const struct segment *segment, const struct timeline_id *timeline,
@@ -144,7 +145,7 @@ enum stored_err stored_tail_head(struct repository *r, const struct timeline_id 
     enum stored_err err = head_get(r, name.text, ret_segment, error);
     return err != STORED_OK || is_tail_of(ret_segment, timeline, number)
                ? err
-               : judge(name.text, SEALED_E_FOREIGN, error);
+               : err_report(name.text, SEALED_E_FOREIGN, error);
 }
 
 enum stored_err stored_tail(struct repository *r, const struct timeline_id *timeline,
@@ -156,7 +157,7 @@ enum stored_err stored_tail(struct repository *r, const struct timeline_id *time
     if (err != STORED_OK || is_tail_of(ret_segment, timeline, number))
         return err;
     free(*ret_entries);
-    return judge(name.text, SEALED_E_FOREIGN, error);
+    return err_report(name.text, SEALED_E_FOREIGN, error);
 }
 
 static enum sealed_err bundle_path_check(const struct segment *all,
@@ -184,7 +185,7 @@ static enum stored_err log_file_get(struct repository *r, const struct timeline_
                                   : bundle_path_check(ret_segment, timeline, log);
     if (err != SEALED_OK)
         free(*ret_bytes);
-    return judge(name.text, err, error);
+    return err_report(name.text, err, error);
 }
 
 enum stored_err stored_log_file(struct repository *r, const struct timeline_id *timeline,
@@ -204,7 +205,7 @@ enum stored_err stored_log_file(struct repository *r, const struct timeline_id *
             ? segment_unpack(keys, bytes, OBJECT_CONTENT_BYTES_MAX, ret_segment, &entries, &size)
             : bundle_unpack(keys, bytes, ret_segment, &entries, &size);
     free(err == SEALED_OK ? entries : *ret_bytes);
-    failed = judge(path_log(timeline, log).text, err, error);
+    failed = err_report(path_log(timeline, log).text, err, error);
     return err == SEALED_E_NO_KEY ? STORED_FAILED : failed;
 }
 
@@ -243,7 +244,7 @@ enum stored_err stored_log(struct repository *r, const struct timeline_id *timel
         if (err != SEALED_OK)
             free(*ret_entries);
     }
-    return judge(name.text, err, error);
+    return err_report(name.text, err, error);
 }
 
 bool stored_log_salvage(struct repository *r, const struct timeline_id *timeline,
@@ -278,7 +279,7 @@ enum stored_err stored_timeline(struct repository *r, const struct timeline_id *
     free(bytes);
     if (err == SEALED_OK && !timeline_is(&ret_timeline->id, id))
         err = SEALED_E_FOREIGN;
-    return judge(name.text, err, error);
+    return err_report(name.text, err, error);
 }
 
 enum stored_err stored_base(struct repository *r, const struct timeline_id *timeline,
@@ -295,7 +296,7 @@ enum stored_err stored_base(struct repository *r, const struct timeline_id *time
     if (err == SEALED_OK &&
         (!timeline_is(&ret_base->timeline, timeline) || ret_base->pos.index != index))
         err = SEALED_E_FOREIGN;
-    return judge(name.text, err, error);
+    return err_report(name.text, err, error);
 }
 
 /* A ring buffer of the highest indexes below a bound. */
@@ -318,20 +319,20 @@ enum stored_err stored_base_newest(struct repository *r, const struct timeline_i
                                    uint64_t below, struct base *ret_base, struct error *error)
 {
     struct manifests m = { .below = below };
-    struct object_path folder = path_folder(timeline, "base");
-    if (repository_list(r, folder.text, "", on_manifest_name, &m) != REPOSITORY_OK)
+    struct object_path dir = path_dir(timeline, "base");
+    if (repository_list(r, dir.text, "", on_manifest_name, &m) != REPOSITORY_OK)
         return repository_failed(r, REPOSITORY_E_IO, error);
     for (size_t tried = 0; tried < m.count; tried++) {
         if (tried == MANIFESTS_TRIED_MAX)
             return FAIL(error, STORED_FAILED,
                         "the last %d manifests in %.200s are damaged or forged: remove them",
-                        MANIFESTS_TRIED_MAX, folder.text);
+                        MANIFESTS_TRIED_MAX, dir.text);
         uint64_t index = m.indexes[(m.count - 1 - tried) % MANIFESTS_TRIED_MAX];
         enum stored_err err = stored_base(r, timeline, index, ret_base, error);
         if (err == STORED_OK || err == STORED_FAILED)
             return err;
     }
-    return FAIL(error, STORED_ABSENT, "%s has no valid manifest", folder.text);
+    return FAIL(error, STORED_ABSENT, "%s has no valid manifest", dir.text);
 }
 
 /* No file is larger than all files together, whose size is in the signed manifest. */
@@ -353,5 +354,5 @@ enum stored_err stored_base_rows(struct repository *r, const struct base *base, 
     enum sealed_err err = base_rows_unpack(repository_keys(r), slice_of(bytes, size), base, number,
                                            ret_chunks, ret_size);
     free(bytes);
-    return judge(name.text, err, error);
+    return err_report(name.text, err, error);
 }

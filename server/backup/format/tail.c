@@ -40,22 +40,22 @@ static int tail_compare(const void *a, const void *b)
     return position_is_newer(y, x) - position_is_newer(x, y);
 }
 
-bool tails_list(struct repository *r, const struct timeline_id *line, struct tails *ret_tails,
+bool tails_list(struct repository *r, const struct timeline_id *timeline, struct tails *ret_tails,
                 struct error *error)
 {
-    struct object_path folder = path_folder(line, "tail");
+    struct object_path dir = path_dir(timeline, "tail");
     size_t kept = 0;
     ret_tails->count = 0;
     error_clear(&ret_tails->damaged);
-    if (repository_list(r, folder.text, "", on_name, ret_tails) != REPOSITORY_OK)
+    if (repository_list(r, dir.text, "", on_name, ret_tails) != REPOSITORY_OK)
         return error_set(error, "%s", repository_error(r));
     if (ret_tails->count == TAILS_MAX)
-        return error_set(error, "%s has %d files or more: remove foreign ones", folder.text,
+        return error_set(error, "%s has %d files or more: remove foreign ones", dir.text,
                          TAILS_MAX);
     for (size_t i = 0; i < ret_tails->count; i++) {
         struct segment head;
         uint64_t number = ret_tails->items[i].number;
-        enum stored_err err = stored_tail_head(r, line, number, &head, &ret_tails->damaged);
+        enum stored_err err = stored_tail_head(r, timeline, number, &head, &ret_tails->damaged);
         if (err == STORED_FAILED)
             return error_set(error, "%s", ret_tails->damaged.message);
         if (err == STORED_OK)

@@ -34,7 +34,7 @@ bool tail_put(struct repository *r, struct segment *end, const struct raft_entry
               size_t count, struct error *error) MUST_USE;
 
 /* Lists the tails of a timeline, reading only their headers. */
-bool tails_list(struct repository *r, const struct timeline_id *line, struct tails *ret_tails,
+bool tails_list(struct repository *r, const struct timeline_id *timeline, struct tails *ret_tails,
                 struct error *error) MUST_USE;
 
 #endif

@@ -57,7 +57,7 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
     m.begin_index = timeline->begin_index;
     m.began_ms = timeline->began_ms;
     m.is_failover = timeline->is_failover;
-    m.gives_way = timeline->gives_way;
+    m.gives_way = timeline->is_preempted;
     m.continues = timeline->continues;
     m.archive = timeline->archive;
     m.first_term = timeline->first_term;
@@ -84,7 +84,7 @@ enum sealed_err timeline_unpack(const struct backup_keys *keys, struct slice byt
                                               .begin_index = m->begin_index,
                                               .began_ms = m->began_ms,
                                               .is_failover = m->is_failover,
-                                              .gives_way = m->gives_way,
+                                              .is_preempted = m->gives_way,
                                               .continues = m->continues,
                                               .archive = m->archive,
                                               .first_term = m->first_term };

@@ -20,7 +20,7 @@ struct timeline_record {
     uint64_t begin_index;        /* its own log starts after this entry */
     uint64_t began_ms;
     bool is_failover;     /* a promotion: the parent's cluster must refuse writes */
-    bool gives_way;       /* another promotion won, so this cluster must refuse writes too */
+    bool is_preempted;    /* another promotion won, so this cluster must refuse writes too */
     bool continues;       /* started by the parent's own cluster, not by a restore or promotion */
     uint64_t first_term;  /* of the entry after parent_index; 0: unknown */
     uint64_t parent_hash; /* of the state at parent_index; 0: unknown or unreadable */
@@ -32,7 +32,7 @@ struct timeline_record {
  * nothing, so it has none. */
 static inline struct history_id timeline_history(const struct timeline_record *timeline)
 {
-    return timeline->gives_way ? (struct history_id){ 0 } : timeline->history;
+    return timeline->is_preempted ? (struct history_id){ 0 } : timeline->history;
 }
 
 /* Creates the record of a child of `parent`, which may be "". The name is unique and sorts by time:

@@ -10,10 +10,10 @@
 
 /* ---- directories ---- */
 
-enum { FOLDERS_PAGE_BYTES = 4 << 20 };
+enum { DIRS_PAGE_BYTES = 4 << 20 };
 
 /* Names are collected a page at a time, because a visitor may not use the repository's handle. */
-struct folders {
+struct dirs {
     struct repository *repository;
     const char *prefix;
     struct buffer names; /* each with its NUL */
@@ -21,13 +21,13 @@ struct folders {
     size_t count;        /* on all pages */
     char last[REPOSITORY_NAME_BYTES_MAX];
     bool has_more;
-    bool is_short;
+    bool is_out_of_memory;
     struct error error; /* unset unless the listing is incomplete */
 };
 
-static bool on_folder(void *owner, const struct repository_entry *entry)
+static bool on_dir(void *owner, const struct repository_entry *entry)
 {
-    struct folders *f = owner;
+    struct dirs *f = owner;
     size_t size = strlen(entry->name) + 1;
     f->has_more = size > buffer_space(&f->names);
     if (f->has_more)
@@ -35,28 +35,28 @@ static bool on_folder(void *owner, const struct repository_entry *entry)
     memcpy(f->last, entry->name, size);
     f->count++;
     if (size <= sizeof(struct timeline_text) + 1) /* no cluster or timeline has a longer name */
-        f->is_short = !buffer_add(&f->names, slice_of(entry->name, size));
-    return !f->is_short;
+        f->is_out_of_memory = !buffer_add(&f->names, slice_of(entry->name, size));
+    return !f->is_out_of_memory;
 }
 
-static struct folders folders_begin(struct repository *r, const char *prefix)
+static struct dirs dirs_begin(struct repository *r, const char *prefix)
 {
-    return (struct folders){ .repository = r,
-                             .prefix = prefix,
-                             .names = buffer_growable(FOLDERS_PAGE_BYTES),
-                             .has_more = true };
+    return (struct dirs){ .repository = r,
+                          .prefix = prefix,
+                          .names = buffer_growable(DIRS_PAGE_BYTES),
+                          .has_more = true };
 }
 
-static void page_list(struct folders *f)
+static void page_list(struct dirs *f)
 {
     char after[REPOSITORY_NAME_BYTES_MAX];
     memcpy(after, f->last, sizeof after);
     buffer_truncate(&f->names, 0);
     f->offset = 0;
     f->has_more = false;
-    if (repository_list_folders(f->repository, f->prefix, after, on_folder, f) != REPOSITORY_OK)
+    if (repository_list_dirs(f->repository, f->prefix, after, on_dir, f) != REPOSITORY_OK)
         error_set(&f->error, "%s", repository_error(f->repository));
-    else if (f->is_short)
+    else if (f->is_out_of_memory)
         error_set(&f->error, "out of memory");
     else if (f->count > REPOSITORY_LIST_OBJECTS_MAX)
         error_set(&f->error, "\"%s\" has more than %d directories: remove foreign ones", f->prefix,
@@ -66,7 +66,7 @@ static void page_list(struct folders *f)
 
 /* Returns the next name, which is valid until the next call, or NULL at the end or after an
  * error. */
-static const char *folders_next(struct folders *f)
+static const char *dirs_next(struct dirs *f)
 {
     if (f->offset == f->names.size && f->has_more)
         page_list(f);
@@ -78,7 +78,7 @@ static const char *folders_next(struct folders *f)
 }
 
 /* Returns false if a listing failed. */
-static bool folders_end(struct folders *f)
+static bool dirs_end(struct dirs *f)
 {
     buffer_done(&f->names);
     return !error_is_set(&f->error);
@@ -154,10 +154,10 @@ static struct timeline item_derive(const struct timelines *t, const struct timel
         item.origin = parent.origin;
         item.source = parent.source;
         item.has_lost = parent.has_lost;
-    } else if (record->is_failover || record->gives_way) {
+    } else if (record->is_failover || record->is_preempted) {
         const struct timeline_record *first = promotion_find(t, &parent.origin);
         item.source = parent.has_lost ? parent.source : parent.origin;
-        item.has_lost = record->gives_way || parent.has_lost ||
+        item.has_lost = record->is_preempted || parent.has_lost ||
                         (first && (strcmp(first->parent.text, record->parent.text) != 0 ||
                                    era_overrules(first->first_term, record->first_term)));
     }
@@ -175,7 +175,7 @@ static bool item_add(struct timelines *t, const struct timeline_record *record)
     return true;
 }
 
-static void ancestors_restore_point(struct timelines *t)
+static void ancestors_mark(struct timelines *t)
 {
     for (size_t i = t->count; i > 0; i--) {
         const struct timeline *item = &t->items[i - 1];
@@ -190,10 +190,10 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
 {
     char cluster[32];
     snprintf(cluster, sizeof cluster, "%016" PRIx64 "/", cluster_id);
-    struct folders folders = folders_begin(r, cluster);
+    struct dirs dirs = dirs_begin(r, cluster);
     bool is_complete = true;
     *t = (struct timelines){ 0 };
-    for (const char *name; (name = folders_next(&folders)) != NULL;) {
+    for (const char *name; (name = dirs_next(&dirs)) != NULL;) {
         struct timeline_id id;
         struct timeline_record record;
         struct error cause;
@@ -215,13 +215,13 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
             is_complete = false;
         }
     }
-    if (!folders_end(&folders)) {
-        *error = folders.error;
+    if (!dirs_end(&dirs)) {
+        *error = dirs.error;
         is_complete = false;
     }
     for (size_t i = 0; i < t->count; i++) /* a later record may have overruled an earlier one */
         t->items[i] = item_derive(t, &t->items[i].record);
-    ancestors_restore_point(t);
+    ancestors_mark(t);
     return is_complete;
 }
 
@@ -278,18 +278,18 @@ static bool ranks_higher(const struct timelines *t, uint32_t archive, const stru
     return (order != 0 ? order : strcmp(a->name, b->name)) > 0;
 }
 
-size_t timelines_rank(const struct timelines *t, struct timeline_id *places, size_t count)
+size_t timelines_rank(const struct timelines *t, struct timeline_id *ids, size_t count)
 {
     const uint32_t archive = newest_archive(t);
     size_t kept = 0;
     for (size_t i = 0; i < count; i++) {
-        const struct timeline_id id = places[i];
+        const struct timeline_id id = ids[i];
         if (timelines_is_superseded(t, &id) && !item_or_default(t, &id).precedes_live)
             continue;
         size_t at = kept++;
-        for (; at > 0 && ranks_higher(t, archive, &places[at - 1], &id); at--)
-            places[at] = places[at - 1];
-        places[at] = id;
+        for (; at > 0 && ranks_higher(t, archive, &ids[at - 1], &id); at--)
+            ids[at] = ids[at - 1];
+        ids[at] = id;
     }
     return kept;
 }
@@ -326,8 +326,8 @@ static bool restored_find(struct repository *r, const char *cluster, uint64_t so
                           uint64_t after_ms, uint64_t *ret_id)
 {
     struct error error;
-    struct folders folders = folders_begin(r, cluster);
-    for (const char *name; *ret_id == 0 && (name = folders_next(&folders)) != NULL;) {
+    struct dirs dirs = dirs_begin(r, cluster);
+    for (const char *name; *ret_id == 0 && (name = dirs_next(&dirs)) != NULL;) {
         struct timeline_id id, parent;
         struct timeline_record record;
         if (path_parse_timeline(name, &id) &&
@@ -335,20 +335,20 @@ static bool restored_find(struct repository *r, const char *cluster, uint64_t so
             timeline_id_parse(record.parent.text, &parent) && parent.cluster_id == source_id)
             *ret_id = id.cluster_id;
     }
-    return folders_end(&folders);
+    return dirs_end(&dirs);
 }
 
 enum repository_err timelines_find_restored(struct repository *r, uint64_t cluster_id,
                                             uint64_t after_ms, uint64_t *ret_id)
 {
     uint64_t id;
-    struct folders clusters = folders_begin(r, "");
+    struct dirs clusters = dirs_begin(r, "");
     bool ok = true;
     *ret_id = 0;
-    for (const char *name; *ret_id == 0 && (name = folders_next(&clusters)) != NULL;)
+    for (const char *name; *ret_id == 0 && (name = dirs_next(&clusters)) != NULL;)
         if (path_parse_cluster(name, &id) && id != cluster_id)
             ok &= restored_find(r, name, cluster_id, after_ms, ret_id);
-    ok &= folders_end(&clusters);
+    ok &= dirs_end(&clusters);
     return ok || *ret_id != 0 ? REPOSITORY_OK : REPOSITORY_E_IO;
 }
 
@@ -384,7 +384,7 @@ static enum repository_err content_find(struct repository *r, const struct timel
     for (*ret_found = false; !*ret_found;) {
         struct object_path name = { "" };
         enum repository_err err =
-            repository_list(r, path_folder(id, "").text, after.text, on_content, &name);
+            repository_list(r, path_dir(id, "").text, after.text, on_content, &name);
         if (err != REPOSITORY_OK || name.text[0] == '\0')
             return err;
         enum stored_err checked = content_check(r, id, name.text);
@@ -483,8 +483,9 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
 
 /* A continuation gets content only after the replication slot names it. Until then its record is
  * only an intent, and the next leader, which knows nothing of it, may continue the parent. */
-static bool parent_went_on(struct repository *r, const struct timelines *timelines,
-                           const struct timeline_record *record, bool *ret_did, struct error *error)
+static bool parent_has_continued(struct repository *r, const struct timelines *timelines,
+                                 const struct timeline_record *record, bool *ret_did,
+                                 struct error *error)
 {
     const struct timeline_record *parent = timelines_parent(timelines, record);
     struct raft_pos end = { 0 };
@@ -504,7 +505,7 @@ static bool abandoned_skip(struct repository *r, const struct timelines *timelin
     bool is_abandoned = true;
     while (is_abandoned && *count > 1) {
         const struct timeline_record *last = timelines_find(timelines, &ranked[*count - 1]);
-        if (!parent_went_on(r, timelines, last, &is_abandoned, error))
+        if (!parent_has_continued(r, timelines, last, &is_abandoned, error))
             return false;
         for (size_t i = 0; i < *count - 1 && !is_abandoned; i++)
             if (timelines_is_abandoned(r, last, timelines_find(timelines, &ranked[i]),

@@ -63,7 +63,7 @@ bool timelines_is_superseded(const struct timelines *t, const struct timeline_id
 
 /* Sorts `ids` so that the current timeline is last, and returns how many remain. Superseded
  * timelines are removed, unless they are ancestors of one that is not superseded. */
-size_t timelines_rank(const struct timelines *t, struct timeline_id *places, size_t count);
+size_t timelines_rank(const struct timelines *t, struct timeline_id *ids, size_t count);
 
 /* Call before using a timeline that timelines_rank chose. Fails if a timeline of another archive
  * started later or has later changes. A timeline without a valid record could belong to any

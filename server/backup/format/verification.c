@@ -39,8 +39,7 @@ enum repository_err verification_find(struct repository *r, const struct timelin
                                       uint64_t *ret_wall_ms)
 {
     *ret_wall_ms = 0;
-    return repository_list(r, path_folder(timeline, "verifications").text, "", on_name,
-                           ret_wall_ms);
+    return repository_list(r, path_dir(timeline, "verifications").text, "", on_name, ret_wall_ms);
 }
 
 static bool on_drill_name(void *owner, const struct repository_entry *entry)
@@ -53,6 +52,6 @@ enum repository_err verification_find_drill(struct repository *r,
                                             uint64_t *ret_wall_ms)
 {
     *ret_wall_ms = 0;
-    return repository_list(r, path_folder(timeline, "verifications").text, "", on_drill_name,
+    return repository_list(r, path_dir(timeline, "verifications").text, "", on_drill_name,
                            ret_wall_ms);
 }

@@ -15,14 +15,14 @@ enum { ARGUMENTS_MAX = 8, TURN_MS = 100 };
 
 struct run {
     const struct command *command;
-    char *complaint;
+    char *stderr_line;
     pid_t pid;
     int status;
     int output_fd;
     int error_fd;
     bool has_ended;
     bool is_stopped;
-    bool is_silent;
+    bool has_timed_out;
 };
 
 /* ---- start ---- */
@@ -84,7 +84,7 @@ static bool start(struct run *run)
     run->output_fd = output[0];
     run->error_fd = error[0];
     if (err != 0)
-        snprintf(run->complaint, COMMAND_COMPLAINT_BYTES, "cannot start the command: %s",
+        snprintf(run->stderr_line, COMMAND_STDERR_BYTES, "cannot start the command: %s",
                  strerror(err));
     return err == 0;
 }
@@ -92,10 +92,10 @@ static bool start(struct run *run)
 /* ---- output ---- */
 
 /* Keeps the last non-empty line. */
-static void complaint_add(char complaint[COMMAND_COMPLAINT_BYTES], struct slice bytes,
-                          bool *line_has_ended)
+static void stderr_add(char stderr_line[COMMAND_STDERR_BYTES], struct slice bytes,
+                       bool *line_has_ended)
 {
-    size_t at = strlen(complaint);
+    size_t at = strlen(stderr_line);
     for (size_t i = 0; i < bytes.size; i++) {
         char c = (char)bytes.data[i];
         if (c == '\n' || c == '\0') {
@@ -105,16 +105,16 @@ static void complaint_add(char complaint[COMMAND_COMPLAINT_BYTES], struct slice 
         if (*line_has_ended)
             at = 0;
         *line_has_ended = false;
-        if (at + 1 < COMMAND_COMPLAINT_BYTES)
-            complaint[at++] = c;
-        complaint[at] = '\0';
+        if (at + 1 < COMMAND_STDERR_BYTES)
+            stderr_line[at++] = c;
+        stderr_line[at] = '\0';
     }
 }
 
 /* Returns false at end of file or after an error. */
-static bool pipe_read(int fd, uint8_t *to, size_t room, struct slice *ret_bytes)
+static bool pipe_read(int fd, uint8_t *to, size_t capacity, struct slice *ret_bytes)
 {
-    ssize_t got = read(fd, to, room);
+    ssize_t got = read(fd, to, capacity);
     *ret_bytes = slice_of(to, got > 0 ? (size_t)got : 0);
     return got > 0 || (got < 0 && errno == EINTR);
 }
@@ -122,7 +122,7 @@ static bool pipe_read(int fd, uint8_t *to, size_t room, struct slice *ret_bytes)
 /* Reads until the command has exited and its output is drained, or it must be killed. The pipes do
  * not indicate either: the command may close them and keep running, and a background process may
  * keep them open, as ssh does with a shared connection. */
-static void listen_to(struct run *run)
+static void output_read(struct run *run)
 {
     uint8_t bytes[16 << 10];
     bool line_has_ended = false;
@@ -135,8 +135,8 @@ static void listen_to(struct run *run)
         int turn_ms = fds[0].fd >= 0 || fds[1].fd >= 0 ? TURN_MS : 1;
         ready = poll(fds, 2, run->has_ended ? 0 : turn_ms);
         waited_ms = ready == 0 ? waited_ms + turn_ms : 0;
-        run->is_silent = waited_ms >= COMMAND_MS_MAX;
-        run->is_stopped = run->is_silent || atomic_load(run->command->is_cancelled);
+        run->has_timed_out = waited_ms >= COMMAND_MS_MAX;
+        run->is_stopped = run->has_timed_out || atomic_load(run->command->is_cancelled);
         if (ready <= 0)
             continue;
         if (fds[0].revents != 0) {
@@ -146,18 +146,18 @@ static void listen_to(struct run *run)
         }
         if (fds[1].revents != 0) {
             fds[1].fd = pipe_read(run->error_fd, bytes, sizeof bytes, &got) ? run->error_fd : -1;
-            complaint_add(run->complaint, got, &line_has_ended);
+            stderr_add(run->stderr_line, got, &line_has_ended);
         }
     }
 }
 
-int command_run(const struct command *command, char ret_complaint[COMMAND_COMPLAINT_BYTES])
+int command_run(const struct command *command, char ret_stderr_line[COMMAND_STDERR_BYTES])
 {
-    struct run run = { .command = command, .complaint = ret_complaint };
-    ret_complaint[0] = '\0';
+    struct run run = { .command = command, .stderr_line = ret_stderr_line };
+    ret_stderr_line[0] = '\0';
     if (!start(&run))
         return COMMAND_FAILED;
-    listen_to(&run);
+    output_read(&run);
     if (!run.has_ended)
         kill(-run.pid, SIGKILL);
     close(run.output_fd);
@@ -165,6 +165,6 @@ int command_run(const struct command *command, char ret_complaint[COMMAND_COMPLA
     while (!run.has_ended && waitpid(run.pid, &run.status, 0) < 0 && errno == EINTR)
         continue;
     if (run.is_stopped)
-        return run.is_silent ? COMMAND_SILENT : COMMAND_STOPPED;
+        return run.has_timed_out ? COMMAND_TIMED_OUT : COMMAND_STOPPED;
     return WIFEXITED(run.status) ? WEXITSTATUS(run.status) : COMMAND_FAILED;
 }

@@ -13,10 +13,10 @@
 
 enum {
     COMMAND_MS_MAX = 10 * 60 * 1000,
-    COMMAND_COMPLAINT_BYTES = 256,
-    COMMAND_FAILED = -1,  /* it could not be started, or was killed */
-    COMMAND_STOPPED = -2, /* by `output`, or by cancellation */
-    COMMAND_SILENT = -3,  /* no output for COMMAND_MS_MAX */
+    COMMAND_STDERR_BYTES = 256,
+    COMMAND_FAILED = -1,    /* it could not be started, or was killed */
+    COMMAND_STOPPED = -2,   /* by `output`, or by cancellation */
+    COMMAND_TIMED_OUT = -3, /* no output for COMMAND_MS_MAX */
 };
 
 struct command {
@@ -31,6 +31,6 @@ struct command {
 
 /* Returns the exit status, or one of the negative values above. ret_stderr_line is the last line of
  * standard error, or "". */
-int command_run(const struct command *command, char ret_complaint[COMMAND_COMPLAINT_BYTES]);
+int command_run(const struct command *command, char ret_stderr_line[COMMAND_STDERR_BYTES]);
 
 #endif

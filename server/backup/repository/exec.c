@@ -26,7 +26,7 @@ enum status {
     STATUS_EXISTS = 41,
     STATUS_DENIED = 42,
     STATUS_FULL = 43,
-    STATUS_AWAY = 44, /* may be retried */
+    STATUS_UNAVAILABLE = 44, /* may be retried */
 };
 
 struct exec_repository {
@@ -65,46 +65,48 @@ static void exec_close(struct repository *repository)
 
 /* ---- running the command ---- */
 
-static enum repository_err judge(struct exec_repository *r, int status, const char *verb,
-                                 const char *name, const char *complaint)
+static enum repository_err status_report(struct exec_repository *r, int status, const char *verb,
+                                         const char *name, const char *stderr_line)
 {
     static const struct {
         int status;
         enum repository_err err;
-    } known[] = {
-        { STATUS_ABSENT, REPOSITORY_E_ABSENT },    { STATUS_EXISTS, REPOSITORY_E_EXISTS },
-        { STATUS_DENIED, REPOSITORY_E_DENIED },    { STATUS_FULL, REPOSITORY_E_FULL },
-        { STATUS_AWAY, REPOSITORY_E_UNAVAILABLE }, { COMMAND_SILENT, REPOSITORY_E_UNAVAILABLE }
-    };
+    } known[] = { { STATUS_ABSENT, REPOSITORY_E_ABSENT },
+                  { STATUS_EXISTS, REPOSITORY_E_EXISTS },
+                  { STATUS_DENIED, REPOSITORY_E_DENIED },
+                  { STATUS_FULL, REPOSITORY_E_FULL },
+                  { STATUS_UNAVAILABLE, REPOSITORY_E_UNAVAILABLE },
+                  { COMMAND_TIMED_OUT, REPOSITORY_E_UNAVAILABLE } };
     enum repository_err err = REPOSITORY_E_IO;
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
         if (known[i].status == status)
             err = known[i].err;
     if (atomic_load(&r->base.is_cancelled))
         err = REPOSITORY_E_CANCELLED;
-    if (status == COMMAND_SILENT)
-        complaint = "the command produced no output for ten minutes";
+    if (status == COMMAND_TIMED_OUT)
+        stderr_line = "the command produced no output for ten minutes";
     if (status == COMMAND_STOPPED)
-        complaint = "the command printed more than was requested";
+        stderr_line = "the command printed more than was requested";
     return repository_fail(&r->base, err, "cannot %s %s: %s", verb,
                            name[0] != '\0' ? name : "the repository",
-                           complaint[0] != '\0' ? complaint : repository_strerror(err));
+                           stderr_line[0] != '\0' ? stderr_line : repository_strerror(err));
 }
 
 static enum repository_err run(struct exec_repository *r, const char *const *arguments,
                                int input_fd, bool (*output)(void *owner, struct slice bytes),
                                void *owner)
 {
-    char complaint[COMMAND_COMPLAINT_BYTES];
+    char stderr_line[COMMAND_STDERR_BYTES];
     const struct command command = { .text = r->command,
                                      .arguments = arguments,
                                      .input_fd = input_fd,
                                      .output = output,
                                      .owner = owner,
                                      .is_cancelled = &r->base.is_cancelled };
-    int status = command_run(&command, complaint);
-    return status == STATUS_DONE ? REPOSITORY_OK
-                                 : judge(r, status, arguments[0], arguments[1], complaint);
+    int status = command_run(&command, stderr_line);
+    return status == STATUS_DONE
+               ? REPOSITORY_OK
+               : status_report(r, status, arguments[0], arguments[1], stderr_line);
 }
 
 /* ---- put ---- */
@@ -114,16 +116,16 @@ static enum repository_err exec_put_begin(struct repository *repository, const c
                                           struct repository_put **ret_put)
 {
     (void)mode;
-    const char *folder = getenv("TMPDIR");
+    const char *dir = getenv("TMPDIR");
     struct exec_put *put = calloc(1, sizeof *put);
     if (put == NULL)
         return repository_fail(repository, REPOSITORY_E_NOMEM, "out of memory for %s", name);
-    folder = folder != NULL ? folder : "/tmp";
-    put->fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    dir = dir != NULL ? dir : "/tmp";
+    put->fd = open(dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     if (put->fd < 0) {
         free(put);
         return repository_fail(repository, REPOSITORY_E_IO,
-                               "cannot create a temporary file in %s: %s", folder, strerror(errno));
+                               "cannot create a temporary file in %s: %s", dir, strerror(errno));
     }
     *ret_put = &put->base;
     return REPOSITORY_OK;

@@ -26,7 +26,7 @@
 #define UNFINISHED ".unfinished"
 
 enum {
-    PLACE_BYTES_MAX = 256,      /* of the path in messages */
+    LOCATION_BYTES_MAX = 256,   /* of the path in messages */
     UNFINISHED_NAME_BYTES = 17, /* 16 hexadecimal digits */
     UNFINISHED_TRIES_MAX = 16,  /* a legitimate sweep rarely wins the race even once */
     /* For the names in a listing. Each directory level may use half of what is left. */
@@ -35,12 +35,12 @@ enum {
     LIST_READS_MAX = 1 << 30,
     /* The umask determines group access. Other users never have access. */
     FILE_MODE = 0660,
-    FOLDER_MODE = 0770,
+    DIR_MODE = 0770,
 };
 
 struct file_repository {
     struct repository base;
-    char place[PLACE_BYTES_MAX];
+    char location[LOCATION_BYTES_MAX];
     char path[PATH_MAX];
     int root_fd;
     uint32_t put_count; /* open puts */
@@ -71,22 +71,22 @@ static enum repository_err fail(struct file_repository *r, const char *what, con
     const char *reason = number == ELOOP ? "the path contains a symbolic link, which is not "
                                            "allowed inside a repository; remove the link"
                                          : strerror(number);
-    return repository_fail(&r->base, err, "cannot %s %s/%s: %s%s", what, r->place, name, reason,
+    return repository_fail(&r->base, err, "cannot %s %s/%s: %s%s", what, r->location, name, reason,
                            advice(err));
 }
 
 /* ---- open and close ---- */
 
-static enum repository_err file_open(struct repository **ret_repository, const char *place,
+static enum repository_err file_open(struct repository **ret_repository, const char *location,
                                      struct error *error)
 {
-    if (place[0] != '/')
+    if (location[0] != '/')
         return FAIL(error, REPOSITORY_E_URL,
-                    "file://%.200s: the path must be absolute, as in file:///srv/backup", place);
-    int root_fd = open(place, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+                    "file://%.200s: the path must be absolute, as in file:///srv/backup", location);
+    int root_fd = open(location, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (root_fd < 0) {
         int number = errno;
-        error_set(error, "cannot open the repository %.200s: %s%s", place, strerror(number),
+        error_set(error, "cannot open the repository %.200s: %s%s", location, strerror(number),
                   number == ENOENT ? "; mount its file system, or create the directory with mkdir"
                                    : "");
         return repository_err_of_errno(number);
@@ -96,8 +96,8 @@ static enum repository_err file_open(struct repository **ret_repository, const c
         close(root_fd);
         return FAIL(error, REPOSITORY_E_NOMEM, "out of memory");
     }
-    snprintf(r->place, sizeof r->place, "%s", place);
-    snprintf(r->path, sizeof r->path, "%s", place);
+    snprintf(r->location, sizeof r->location, "%s", location);
+    snprintf(r->path, sizeof r->path, "%s", location);
     r->root_fd = root_fd;
     r->unfinished_fd = -1;
     *ret_repository = &r->base;
@@ -126,7 +126,7 @@ static enum repository_err root_renew(struct file_repository *r)
     int root_fd = open(r->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (root_fd < 0)
         return repository_fail(&r->base, REPOSITORY_E_UNAVAILABLE,
-                               "cannot open the repository %s: %s", r->place, strerror(errno));
+                               "cannot open the repository %s: %s", r->location, strerror(errno));
     close(r->root_fd);
     if (r->unfinished_fd >= 0)
         close(r->unfinished_fd);
@@ -146,12 +146,12 @@ static void close_keeping_errno(int fd)
 }
 
 /* Takes ownership of fd. Returns NULL and sets errno on failure. */
-static DIR *folder_read(int fd)
+static DIR *dir_read(int fd)
 {
-    DIR *folder = fd < 0 ? NULL : fdopendir(fd);
-    if (folder == NULL && fd >= 0)
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    if (dir == NULL && fd >= 0)
         close(fd);
-    return folder;
+    return dir;
 }
 
 /* When running as root, first tries to create the entry as the repository's owner. Otherwise one
@@ -159,38 +159,38 @@ static DIR *folder_read(int fd)
  * they cannot read. A later chown would follow links that the owner has planted. setfsuid affects
  * only this thread. Returns the result of `create`, with its errno. */
 static int create_as_owner(const struct file_repository *r, int (*create)(int, const char *),
-                           int folder_fd, const char *name)
+                           int dir_fd, const char *name)
 {
     struct stat st;
     if (geteuid() == 0 && fstat(r->root_fd, &st) == 0 && st.st_uid != 0) {
         setfsuid(st.st_uid);
-        int result = create(folder_fd, name);
+        int result = create(dir_fd, name);
         setfsuid(0);
         if (result >= 0)
             return result;
     }
-    return create(folder_fd, name);
+    return create(dir_fd, name);
 }
 
-static int folder_create(int folder_fd, const char *name)
+static int dir_create(int dir_fd, const char *name)
 {
-    return mkdirat(folder_fd, name, FOLDER_MODE);
+    return mkdirat(dir_fd, name, DIR_MODE);
 }
 
-static int file_create(int folder_fd, const char *name)
+static int file_create(int dir_fd, const char *name)
 {
-    return openat(folder_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+    return openat(dir_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
 }
 
 /* Returns false and sets errno on failure. */
-static bool folder_make(const struct file_repository *r, int parent_fd, const char *component)
+static bool dir_make(const struct file_repository *r, int parent_fd, const char *component)
 {
-    return create_as_owner(r, folder_create, parent_fd, component) == 0 || errno == EEXIST;
+    return create_as_owner(r, dir_create, parent_fd, component) == 0 || errno == EEXIST;
 }
 
 /* Returns -1 and sets errno on failure: ELOOP for a symbolic link, which the kernel reports as
  * ENOTDIR and would otherwise pass for a missing object. */
-static int folder_open(int parent_fd, const char *component)
+static int dir_open(int parent_fd, const char *component)
 {
     int fd = openat(parent_fd, component, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     struct stat st;
@@ -223,13 +223,13 @@ enum walk {
  * caller closes the result. Returns -1 and sets errno on failure. */
 static int parent_open(const struct file_repository *r, const char *name, enum walk walk)
 {
-    int fd = folder_open(r->root_fd, ".");
+    int fd = dir_open(r->root_fd, ".");
     for (const char *end = strchr(name, '/'); end != NULL && fd >= 0; end = strchr(name, '/')) {
         char component[REPOSITORY_NAME_BYTES_MAX];
         snprintf(component, sizeof component, "%.*s", (int)(end - name), name);
-        bool ok = (walk == WALK_EXISTING || folder_make(r, fd, component)) &&
+        bool ok = (walk == WALK_EXISTING || dir_make(r, fd, component)) &&
                   (walk != WALK_CREATE_SYNC || fsync(fd) == 0);
-        int child_fd = ok ? folder_open(fd, component) : -1;
+        int child_fd = ok ? dir_open(fd, component) : -1;
         close_keeping_errno(fd);
         fd = child_fd;
         name = end + 1;
@@ -247,10 +247,10 @@ static bool is_unfinished_name(const char *name)
 /* Removes the files of crashed writers. A live writer keeps its file locked. */
 static void unfinished_sweep(struct file_repository *r)
 {
-    DIR *folder = folder_read(folder_open(r->unfinished_fd, "."));
-    if (folder == NULL)
+    DIR *dir = dir_read(dir_open(r->unfinished_fd, "."));
+    if (dir == NULL)
         return;
-    for (struct dirent *entry = readdir(folder); entry != NULL; entry = readdir(folder)) {
+    for (struct dirent *entry = readdir(dir); entry != NULL; entry = readdir(dir)) {
         if (atomic_load(&r->base.is_cancelled))
             break;
         if (!is_unfinished_name(entry->d_name))
@@ -262,7 +262,7 @@ static void unfinished_sweep(struct file_repository *r)
             unlinkat(r->unfinished_fd, entry->d_name, 0);
         close(fd);
     }
-    closedir(folder);
+    closedir(dir);
 }
 
 /* Anyone may remove or replace the directory, so it is opened again unless a put is using it. */
@@ -274,9 +274,9 @@ static enum repository_err unfinished_open(struct file_repository *r)
     if (was_open)
         close(r->unfinished_fd);
     r->unfinished_fd = -1;
-    if (!folder_make(r, r->root_fd, UNFINISHED))
+    if (!dir_make(r, r->root_fd, UNFINISHED))
         return fail(r, "create", UNFINISHED);
-    r->unfinished_fd = folder_open(r->root_fd, UNFINISHED);
+    r->unfinished_fd = dir_open(r->root_fd, UNFINISHED);
     if (r->unfinished_fd < 0)
         return fail(r, "open", UNFINISHED);
     if (!was_open)
@@ -365,7 +365,8 @@ static bool is_linked(const struct file_put *put, int parent_fd, const char *com
     return is_same;
 }
 
-static enum repository_err name_give(struct file_repository *r, struct file_put *put, int parent_fd)
+static enum repository_err name_assign(struct file_repository *r, struct file_put *put,
+                                       int parent_fd)
 {
     const char *name = put->base.name;
     const char *component = last_component(name);
@@ -379,10 +380,10 @@ static enum repository_err name_give(struct file_repository *r, struct file_put 
         is_linked(put, parent_fd, component))
         return REPOSITORY_OK;
     if (errno == EPERM || errno == EOPNOTSUPP || errno == ENOSYS)
-        return repository_fail(&r->base, REPOSITORY_E_UNSUITED,
+        return repository_fail(&r->base, REPOSITORY_E_UNSUPPORTED,
                                "the file system of %s does not support hard links, so two writers "
                                "could overwrite each other's files; use another file system",
-                               r->place);
+                               r->location);
     return fail(r, "link a file to", name);
 }
 
@@ -394,21 +395,20 @@ static enum repository_err file_put_commit(struct repository_put *base)
         return fail(r, "sync", base->name);
     /* Another writer may have created the directories and not synced them yet, so the first object
      * in a directory syncs all of its ancestors. */
-    char folder[REPOSITORY_NAME_BYTES_MAX];
-    snprintf(folder, sizeof folder, "%.*s", (int)(last_component(base->name) - base->name),
-             base->name);
-    bool is_durable = strcmp(folder, r->durable) == 0;
-    int parent_fd = parent_open(r, folder, is_durable ? WALK_CREATE : WALK_CREATE_SYNC);
+    char dir[REPOSITORY_NAME_BYTES_MAX];
+    snprintf(dir, sizeof dir, "%.*s", (int)(last_component(base->name) - base->name), base->name);
+    bool is_durable = strcmp(dir, r->durable) == 0;
+    int parent_fd = parent_open(r, dir, is_durable ? WALK_CREATE : WALK_CREATE_SYNC);
     if (parent_fd < 0 && errno == ENOTDIR)
         return repository_fail(&r->base, REPOSITORY_E_OBSTRUCTED,
-                               "cannot create %s/%s: a file is in the way; remove it", r->place,
-                               folder);
+                               "cannot create %s/%s: a file is in the way; remove it", r->location,
+                               dir);
     if (parent_fd < 0)
-        return fail(r, "create", folder);
-    memcpy(r->durable, folder, strlen(folder) + 1);
-    enum repository_err err = name_give(r, put, parent_fd);
+        return fail(r, "create", dir);
+    memcpy(r->durable, dir, strlen(dir) + 1);
+    enum repository_err err = name_assign(r, put, parent_fd);
     if (err == REPOSITORY_OK && fsync(parent_fd) != 0)
-        err = fail(r, "sync", folder);
+        err = fail(r, "sync", dir);
     close(parent_fd);
     return err;
 }
@@ -465,7 +465,7 @@ static enum repository_err file_get(struct repository *repository, const char *n
         err = fail(r, "read", name);
     } else if (!S_ISREG(st.st_mode)) {
         err = repository_fail(repository, REPOSITORY_E_ABSENT,
-                              "cannot read %s/%s: not a regular file", r->place, name);
+                              "cannot read %s/%s: not a regular file", r->location, name);
     } else {
         got.total = (uint64_t)st.st_size;
         if (offset < got.total)
@@ -485,7 +485,7 @@ struct listing {
     const char *after;
     repository_visit_fn *visit;
     void *owner;
-    bool lists_folders; /* list the prefix's subdirectories instead of objects */
+    bool lists_dirs;   /* list the prefix's subdirectories instead of objects */
     int parent_fd;     /* of the objects being visited, or -1; just one, however deep the tree is */
     size_t read_count; /* of directory entries */
     bool is_over;
@@ -499,7 +499,7 @@ static bool is_wanted(const struct listing *l, const char *path)
 {
     size_t path_bytes = strlen(path);
     size_t prefix_bytes = strlen(l->prefix);
-    if (l->lists_folders)
+    if (l->lists_dirs)
         return path[path_bytes - 1] == '/' && strcmp(path, l->after) > 0;
     if (path[path_bytes - 1] != '/')
         return strncmp(path, l->prefix, prefix_bytes) == 0 && strcmp(path, l->after) > 0;
@@ -507,7 +507,7 @@ static bool is_wanted(const struct listing *l, const char *path)
     return strncmp(path, l->prefix, common) == 0 && strncmp(path, l->after, path_bytes) >= 0;
 }
 
-static bool is_folder(int fd, const struct dirent *entry)
+static bool is_dir(int fd, const struct dirent *entry)
 {
     struct stat st;
     if (entry->d_type != DT_UNKNOWN)
@@ -517,16 +517,16 @@ static bool is_folder(int fd, const struct dirent *entry)
 
 /* Appends the entry's name to the first dir_bytes of l->path. Returns false if the entry is outside
  * the listing or is not a valid name. */
-static bool entry_select(struct listing *l, size_t folder_bytes, int fd, const struct dirent *entry)
+static bool entry_select(struct listing *l, size_t dir_bytes, int fd, const struct dirent *entry)
 {
     size_t size = strlen(entry->d_name);
     if (size > NAME_MAX || !repository_name_is_valid(entry->d_name))
         return false;
-    size_t slash_bytes = is_folder(fd, entry);
-    if (folder_bytes + size + slash_bytes >= sizeof l->path)
+    size_t slash_bytes = is_dir(fd, entry);
+    if (dir_bytes + size + slash_bytes >= sizeof l->path)
         return false;
-    memcpy(l->path + folder_bytes, entry->d_name, size);
-    memcpy(l->path + folder_bytes + size, slash_bytes > 0 ? "/" : "", slash_bytes + 1);
+    memcpy(l->path + dir_bytes, entry->d_name, size);
+    memcpy(l->path + dir_bytes + size, slash_bytes > 0 ? "/" : "", slash_bytes + 1);
     return is_wanted(l, l->path);
 }
 
@@ -534,32 +534,32 @@ static bool entry_select(struct listing *l, size_t folder_bytes, int fd, const s
 static enum repository_err batch_read(struct listing *l, const char *from, struct name_batch *batch)
 {
     struct file_repository *r = l->repository;
-    DIR *folder = folder_read(parent_open(r, l->path, WALK_EXISTING));
-    if (folder == NULL)
+    DIR *dir = dir_read(parent_open(r, l->path, WALK_EXISTING));
+    if (dir == NULL)
         return errno == ENOENT || errno == ENOTDIR ? REPOSITORY_OK : fail(r, "list", l->path);
-    size_t folder_bytes = strlen(l->path);
+    size_t dir_bytes = strlen(l->path);
     size_t wanted = 0;
-    const char *name = l->path + folder_bytes;
+    const char *name = l->path + dir_bytes;
     enum repository_err err = REPOSITORY_OK;
     bool ok = true;
     while (ok && (err = repository_check_cancelled(&r->base)) == REPOSITORY_OK) {
         errno = 0;
-        const struct dirent *entry = readdir(folder);
+        const struct dirent *entry = readdir(dir);
         if (entry == NULL && errno != 0)
             err = fail(r, "list", l->path);
         if (entry == NULL)
             break;
-        if (entry_select(l, folder_bytes, dirfd(folder), entry) && strcmp(name, from) >= 0) {
+        if (entry_select(l, dir_bytes, dirfd(dir), entry) && strcmp(name, from) >= 0) {
             ok = name_batch_add(batch, name);
             wanted++;
         }
-        l->path[folder_bytes] = '\0';
+        l->path[dir_bytes] = '\0';
         if (++l->read_count > LIST_READS_MAX || wanted > REPOSITORY_LIST_OBJECTS_MAX) {
             err = repository_fail_long_list(&r->base, l->path);
             break;
         }
     }
-    closedir(folder);
+    closedir(dir);
     if (err == REPOSITORY_OK && !(ok && name_batch_sort(batch)))
         err = repository_fail(&r->base, REPOSITORY_E_NOMEM, "out of memory for a listing");
     return err;
@@ -588,7 +588,7 @@ static void listing_parent_close(struct listing *l)
     l->parent_fd = -1;
 }
 
-static enum repository_err folder_visit(struct listing *l, size_t free_bytes);
+static enum repository_err dir_visit(struct listing *l, size_t free_bytes);
 
 /* Listing directories opens none of them, so an unreadable one does not hide the others. */
 static enum repository_err entry_visit(struct listing *l, size_t free_bytes)
@@ -598,26 +598,26 @@ static enum repository_err entry_visit(struct listing *l, size_t free_bytes)
         return err;
     if (l->path[strlen(l->path) - 1] != '/')
         return object_visit(l, l->path);
-    if (!l->lists_folders)
-        return folder_visit(l, free_bytes);
+    if (!l->lists_dirs)
+        return dir_visit(l, free_bytes);
     l->is_over = !l->visit(l->owner, &(struct repository_entry){ .name = l->path });
     return REPOSITORY_OK;
 }
 
 /* Visits the directory l->path. The maximum name length bounds the recursion. */
-static enum repository_err folder_visit(struct listing *l, size_t free_bytes)
+static enum repository_err dir_visit(struct listing *l, size_t free_bytes)
 {
     char from[NAME_BATCH_NAME_BYTES] = "";
-    size_t folder_bytes = strlen(l->path);
+    size_t dir_bytes = strlen(l->path);
     enum repository_err err;
     listing_parent_close(l);
     do {
         struct name_batch batch = name_batch_begin(free_bytes / 2);
-        l->path[folder_bytes] = '\0';
+        l->path[dir_bytes] = '\0';
         err = batch_read(l, from, &batch);
         size_t used = batch.next[0] != '\0' ? free_bytes / 2 : name_batch_bytes(&batch);
         for (size_t i = 0; i < batch.count && err == REPOSITORY_OK && !l->is_over; i++) {
-            memcpy(l->path + folder_bytes, batch.sorted[i], strlen(batch.sorted[i]) + 1);
+            memcpy(l->path + dir_bytes, batch.sorted[i], strlen(batch.sorted[i]) + 1);
             err = entry_visit(l, free_bytes > used ? free_bytes - used : 0);
         }
         memcpy(from, batch.next, sizeof from);
@@ -634,7 +634,7 @@ static enum repository_err listing_run(struct repository *repository, struct lis
     l.repository = (struct file_repository *)repository;
     l.parent_fd = -1;
     enum repository_err err = root_renew(l.repository);
-    return err == REPOSITORY_OK ? folder_visit(&l, LIST_BYTES_MAX) : err;
+    return err == REPOSITORY_OK ? dir_visit(&l, LIST_BYTES_MAX) : err;
 }
 
 static enum repository_err file_list(struct repository *repository, const char *prefix,
@@ -644,12 +644,12 @@ static enum repository_err file_list(struct repository *repository, const char *
     return listing_run(repository, l);
 }
 
-static enum repository_err file_list_folders(struct repository *repository, const char *prefix,
-                                             const char *after, repository_visit_fn *visit,
-                                             void *owner)
+static enum repository_err file_list_dirs(struct repository *repository, const char *prefix,
+                                          const char *after, repository_visit_fn *visit,
+                                          void *owner)
 {
     const struct listing l = {
-        .prefix = prefix, .after = after, .visit = visit, .owner = owner, .lists_folders = true
+        .prefix = prefix, .after = after, .visit = visit, .owner = owner, .lists_dirs = true
     };
     return listing_run(repository, l);
 }
@@ -682,6 +682,6 @@ const struct repository_kind repository_file_kind = {
     .put_free = file_put_free,
     .get = file_get,
     .list = file_list,
-    .list_folders = file_list_folders,
+    .list_dirs = file_list_dirs,
     .remove = file_remove,
 };

@@ -33,7 +33,7 @@ struct repository_kind {
 
     /* `location` is the URL after the scheme. The kind allocates its struct with calloc and sets
      * its own fields. It returns nothing after an error. */
-    enum repository_err (*open)(struct repository **ret_repository, const char *place,
+    enum repository_err (*open)(struct repository **ret_repository, const char *location,
                                 struct error *error);
     void (*close)(struct repository *repository);
 
@@ -49,8 +49,8 @@ struct repository_kind {
     enum repository_err (*list)(struct repository *repository, const char *prefix,
                                 const char *after, repository_visit_fn *visit, void *owner);
     /* NULL: directories are derived from `list`. */
-    enum repository_err (*list_folders)(struct repository *repository, const char *prefix,
-                                        const char *after, repository_visit_fn *visit, void *owner);
+    enum repository_err (*list_dirs)(struct repository *repository, const char *prefix,
+                                     const char *after, repository_visit_fn *visit, void *owner);
     /* The number of objects that cost as much to list as starting a new listing at any name. 0: a
      * new listing may cost as much as a complete one. */
     size_t list_page_objects;

@@ -13,9 +13,10 @@ static enum repository_err failed(const struct repository *r, enum repository_er
     return FAIL(error, err, "%s", repository_error(r));
 }
 
-static enum repository_err unsuited(struct error *error, const char *why)
+static enum repository_err unsupported(struct error *error, const char *why)
 {
-    return FAIL(error, REPOSITORY_E_UNSUITED, "this repository is not safe for backups: %s", why);
+    return FAIL(error, REPOSITORY_E_UNSUPPORTED, "this repository is not safe for backups: %s",
+                why);
 }
 
 /* Of two writers of the same name, the first must win. */
@@ -27,8 +28,8 @@ static enum repository_err writers_check(struct repository *r, const char *name,
         return failed(r, err, error);
     err = repository_put(r, name, REPOSITORY_IF_ABSENT, slice_of_text("second"));
     if (err == REPOSITORY_OK)
-        return unsuited(error, "it ignores conditional writes (If-None-Match) and overwrites "
-                               "existing files; use another server, or upgrade it");
+        return unsupported(error, "it ignores conditional writes (If-None-Match) and overwrites "
+                                  "existing files; use another server, or upgrade it");
     return err == REPOSITORY_E_EXISTS ? REPOSITORY_OK : failed(r, err, error);
 }
 
@@ -42,7 +43,7 @@ static enum repository_err content_check(struct repository *r, const char *name,
         return failed(r, err, error);
     return got.total == 5 && slice_equal(slice_of(bytes, got.size), slice_of_text("irst"))
                ? REPOSITORY_OK
-               : unsuited(error, "it does not return the data that was written");
+               : unsupported(error, "it does not return the data that was written");
 }
 
 static bool on_entry(void *owner, const struct repository_entry *entry)
@@ -58,7 +59,8 @@ static enum repository_err list_check(struct repository *r, const char *name, st
     enum repository_err err = repository_list(r, name, "", on_entry, &count);
     if (err != REPOSITORY_OK)
         return failed(r, err, error);
-    return count == 1 ? REPOSITORY_OK : unsuited(error, "a new file is missing from its listing");
+    return count == 1 ? REPOSITORY_OK
+                      : unsupported(error, "a new file is missing from its listing");
 }
 
 enum repository_err probe_run(struct repository *r, struct error *error)
@@ -66,7 +68,7 @@ enum repository_err probe_run(struct repository *r, struct error *error)
     char name[64];
     uint64_t random;
     if (getrandom(&random, sizeof random, 0) != sizeof random)
-        return unsuited(error, "cannot generate a random name");
+        return unsupported(error, "cannot generate a random name");
     snprintf(name, sizeof name, "probe/%016" PRIx64, random);
     enum repository_err err = writers_check(r, name, error);
     if (err == REPOSITORY_OK)

@@ -376,55 +376,54 @@ enum repository_err repository_list(struct repository *repository, const char *p
 }
 
 /* Derives directories from the names of their objects. */
-struct folder_list {
+struct dir_list {
     size_t prefix_bytes;
     size_t objects_max; /* per directory, before a new listing skips the rest; 0: no limit */
     repository_visit_fn *visit;
     void *owner;
-    char folder[REPOSITORY_NAME_BYTES_MAX]; /* the last one visited */
-    size_t objects;                         /* in that directory */
+    char dir[REPOSITORY_NAME_BYTES_MAX]; /* the last one visited */
+    size_t objects;                      /* in that directory */
     bool skips;
 };
 
-static bool on_folder_object(void *owner, const struct repository_entry *entry)
+static bool on_dir_object(void *owner, const struct repository_entry *entry)
 {
-    struct folder_list *list = owner;
+    struct dir_list *list = owner;
     const char *slash = strchr(entry->name + list->prefix_bytes, '/');
     if (slash == NULL)
         return true;
     size_t size = (size_t)(slash + 1 - entry->name);
-    if (strncmp(entry->name, list->folder, size) == 0) {
+    if (strncmp(entry->name, list->dir, size) == 0) {
         list->skips = ++list->objects == list->objects_max;
         return !list->skips;
     }
-    memcpy(list->folder, entry->name, size);
-    list->folder[size] = '\0';
+    memcpy(list->dir, entry->name, size);
+    list->dir[size] = '\0';
     list->objects = 1;
-    return list->visit(list->owner, &(struct repository_entry){ .name = list->folder });
+    return list->visit(list->owner, &(struct repository_entry){ .name = list->dir });
 }
 
-enum repository_err repository_list_folders(struct repository *repository, const char *prefix,
-                                            const char *after, repository_visit_fn *visit,
-                                            void *owner)
+enum repository_err repository_list_dirs(struct repository *repository, const char *prefix,
+                                         const char *after, repository_visit_fn *visit, void *owner)
 {
     enum repository_err err = check(repository, "x");
     if (err != REPOSITORY_OK)
         return err;
     ASSERT(is_prefix(prefix) && (prefix[0] == '\0' || prefix[strlen(prefix) - 1] == '/'));
-    if (repository->kind->list_folders != NULL)
-        return repository->kind->list_folders(repository, prefix, after, visit, owner);
-    struct folder_list list = { .prefix_bytes = strlen(prefix),
-                                .objects_max = repository->kind->list_page_objects,
-                                .visit = visit,
-                                .owner = owner };
-    snprintf(list.folder, sizeof list.folder, "%s", after);
+    if (repository->kind->list_dirs != NULL)
+        return repository->kind->list_dirs(repository, prefix, after, visit, owner);
+    struct dir_list list = { .prefix_bytes = strlen(prefix),
+                             .objects_max = repository->kind->list_page_objects,
+                             .visit = visit,
+                             .owner = owner };
+    snprintf(list.dir, sizeof list.dir, "%s", after);
     for (size_t listed = 0; listed <= REPOSITORY_LIST_OBJECTS_MAX; listed += list.objects_max) {
         char from[REPOSITORY_NAME_BYTES_MAX];
-        memcpy(from, list.folder, sizeof from);
+        memcpy(from, list.dir, sizeof from);
         if (from[0] != '\0')
             from[strlen(from) - 1] = '0'; /* follows '/', so it sorts after the whole directory */
         list.skips = false;
-        err = repository_list(repository, prefix, from, on_folder_object, &list);
+        err = repository_list(repository, prefix, from, on_dir_object, &list);
         if (err != REPOSITORY_OK || !list.skips)
             return err;
     }

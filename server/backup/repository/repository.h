@@ -38,7 +38,7 @@ enum {
     X(REPOSITORY_E_LOCKED, "the object is protected by a retention lock")                         \
     X(REPOSITORY_E_FULL, "the repository is full")                                                \
     X(REPOSITORY_E_UNAVAILABLE, "the repository is temporarily unavailable")                      \
-    X(REPOSITORY_E_UNSUITED, "the repository does not support conditional writes")                \
+    X(REPOSITORY_E_UNSUPPORTED, "the repository does not support conditional writes")             \
     X(REPOSITORY_E_IO, "the repository failed")                                                   \
     X(REPOSITORY_E_TOO_LARGE, "the object is larger than expected")                               \
     X(REPOSITORY_E_CANCELLED, "the operation was cancelled")                                      \
@@ -147,9 +147,9 @@ enum repository_err repository_list(struct repository *repository, const char *p
  * order and under the same limit. Their names include the prefix and end with a slash; they may be
  * empty. The cost is at most linear in the number of objects. After an error, the names that were
  * visited are valid but incomplete. `after` is "" or the name of such a directory. */
-enum repository_err repository_list_folders(struct repository *repository, const char *prefix,
-                                            const char *after, repository_visit_fn *visit,
-                                            void *owner) MUST_USE;
+enum repository_err repository_list_dirs(struct repository *repository, const char *prefix,
+                                         const char *after, repository_visit_fn *visit, void *owner)
+    MUST_USE;
 
 /* Succeeds if the object does not exist. A removed object may reappear after a power failure. */
 enum repository_err repository_remove(struct repository *repository, const char *name) MUST_USE;

@@ -19,7 +19,7 @@ enum {
 
 /* ---- errors ---- */
 
-static enum repository_err judge(enum s3_err err)
+static enum repository_err err_translate(enum s3_err err)
 {
     switch (err) {
     case S3_OK:
@@ -34,8 +34,8 @@ static enum repository_err judge(enum s3_err err)
         return REPOSITORY_E_FULL;
     case S3_E_UNAVAILABLE:
         return REPOSITORY_E_UNAVAILABLE;
-    case S3_E_UNSUITED:
-        return REPOSITORY_E_UNSUITED;
+    case S3_E_UNSUPPORTED:
+        return REPOSITORY_E_UNSUPPORTED;
     case S3_E_REFUSED:
     case S3_E_TOO_LARGE:
         return REPOSITORY_E_IO;
@@ -50,18 +50,18 @@ static enum repository_err judge(enum s3_err err)
 enum repository_err s3_fail(struct s3_repository *r, enum s3_err err, const char *verb,
                             const char *name)
 {
-    return repository_fail(&r->base, judge(err), "cannot %s %s: %s", verb, name,
+    return repository_fail(&r->base, err_translate(err), "cannot %s %s: %s", verb, name,
                            s3_error(r->client));
 }
 
 /* ---- the URL: BUCKET/PREFIX?NAME=VALUE&… ---- */
 
-struct place {
+struct url {
     char text[1024];
     const char *bucket, *prefix, *endpoint, *region, *credentials, *lock;
 };
 
-static enum repository_err wrong(struct error *error, const char *what, const char *word)
+static enum repository_err url_fail(struct error *error, const char *what, const char *word)
 {
     return FAIL(error, REPOSITORY_E_URL,
                 "%s \"%.200s\" in the URL; expected s3://bucket/prefix?endpoint=https://host:port, "
@@ -69,15 +69,15 @@ static enum repository_err wrong(struct error *error, const char *what, const ch
                 what, word);
 }
 
-static bool option_take(struct place *place, char *option)
+static bool option_take(struct url *url, char *option)
 {
     const struct {
         const char *name;
         const char **value;
-    } options[] = { { "endpoint", &place->endpoint },
-                    { "region", &place->region },
-                    { "credentials", &place->credentials },
-                    { "lock", &place->lock } };
+    } options[] = { { "endpoint", &url->endpoint },
+                    { "region", &url->region },
+                    { "credentials", &url->credentials },
+                    { "lock", &url->lock } };
     char *value = strchr(option, '=');
     if (value == NULL)
         return false;
@@ -107,28 +107,28 @@ static bool bucket_is_valid(const char *bucket)
     return size >= 3 && size <= 63 && strspn(bucket, letters) == size;
 }
 
-static enum repository_err place_parse(struct place *place, const char *text, struct error *error)
+static enum repository_err url_parse(struct url *url, const char *text, struct error *error)
 {
     const char *region = getenv("AWS_REGION");
-    *place = (struct place){ .prefix = "",
-                             .endpoint = "",
-                             .region = region != NULL && region[0] != '\0' ? region : "us-east-1" };
-    if (strlen(text) >= sizeof place->text)
-        return wrong(error, "overlong text", text);
-    memcpy(place->text, text, strlen(text) + 1);
-    char *rest = place->text;
+    *url = (struct url){ .prefix = "",
+                         .endpoint = "",
+                         .region = region != NULL && region[0] != '\0' ? region : "us-east-1" };
+    if (strlen(text) >= sizeof url->text)
+        return url_fail(error, "overlong text", text);
+    memcpy(url->text, text, strlen(text) + 1);
+    char *rest = url->text;
     char *location = strsep(&rest, "?");
     for (char *option = strsep(&rest, "&"); option != NULL; option = strsep(&rest, "&"))
-        if (!option_take(place, option))
-            return wrong(error, "unknown option", option);
-    place->bucket = strsep(&location, "/");
+        if (!option_take(url, option))
+            return url_fail(error, "unknown option", option);
+    url->bucket = strsep(&location, "/");
     if (location != NULL)
-        place->prefix = location;
-    if (!bucket_is_valid(place->bucket))
-        return wrong(error, "invalid bucket name", place->bucket);
-    if (place->endpoint[0] != '\0' && strncmp(place->endpoint, "http://", 7) != 0 &&
-        strncmp(place->endpoint, "https://", 8) != 0)
-        return wrong(error, "missing http:// or https:// in endpoint", place->endpoint);
+        url->prefix = location;
+    if (!bucket_is_valid(url->bucket))
+        return url_fail(error, "invalid bucket name", url->bucket);
+    if (url->endpoint[0] != '\0' && strncmp(url->endpoint, "http://", 7) != 0 &&
+        strncmp(url->endpoint, "https://", 8) != 0)
+        return url_fail(error, "missing http:// or https:// in endpoint", url->endpoint);
     return REPOSITORY_OK;
 }
 
@@ -159,24 +159,24 @@ static bool prefix_set(struct s3_repository *r, const char *prefix)
 static enum repository_err s3_open(struct repository **ret_repository, const char *text,
                                    struct error *error)
 {
-    struct place place;
-    enum repository_err err = place_parse(&place, text, error);
+    struct url url;
+    enum repository_err err = url_parse(&url, text, error);
     if (err != REPOSITORY_OK)
         return err;
     struct s3_repository *r = calloc(1, sizeof *r);
     if (r == NULL)
         return FAIL(error, REPOSITORY_E_NOMEM, "out of memory");
-    const struct s3_options options = { .bucket = place.bucket,
-                                        .endpoint = place.endpoint,
-                                        .region = place.region,
-                                        .credentials_file = place.credentials,
+    const struct s3_options options = { .bucket = url.bucket,
+                                        .endpoint = url.endpoint,
+                                        .region = url.region,
+                                        .credentials_file = url.credentials,
                                         .is_cancelled = &r->base.is_cancelled };
-    if (!prefix_set(r, place.prefix))
-        err = wrong(error, "invalid prefix", place.prefix);
-    else if (place.lock != NULL && !days_read(place.lock, &r->lock_days))
-        err = wrong(error, "invalid lock duration (1 to 400 days)", place.lock);
+    if (!prefix_set(r, url.prefix))
+        err = url_fail(error, "invalid prefix", url.prefix);
+    else if (url.lock != NULL && !days_read(url.lock, &r->lock_days))
+        err = url_fail(error, "invalid lock duration (1 to 400 days)", url.lock);
     else
-        err = judge(s3_client_open(&r->client, &options, error));
+        err = err_translate(s3_client_open(&r->client, &options, error));
     if (err == REPOSITORY_OK)
         *ret_repository = &r->base;
     else
@@ -208,9 +208,9 @@ static bool total_read(const char *range, uint64_t *ret_total)
 static enum repository_err size_get(struct s3_repository *r, const char *name, const char *key,
                                     struct repository_got *ret_got)
 {
-    struct s3_answer answer;
+    struct s3_response response;
     const struct s3_call call = { .method = "HEAD", .key = key };
-    enum s3_err err = s3_call(r->client, &call, &answer);
+    enum s3_err err = s3_call(r->client, &call, &response);
     if (err != S3_OK)
         return s3_fail(r, err, "read", name);
     const char *size = s3_header(r->client, "content-length");
@@ -224,24 +224,24 @@ static enum repository_err s3_get(struct repository *repository, const char *nam
     struct s3_repository *r = (struct s3_repository *)repository;
     const struct s3_key key = s3_key_of(r, name);
     char range[64];
-    struct s3_answer answer;
+    struct s3_response response;
     if (size == 0)
         return size_get(r, name, key.text, ret_got);
     snprintf(range, sizeof range, "bytes=%" PRIu64 "-%" PRIu64, offset, offset + size - 1);
     const struct s3_call call = {
-        .method = "GET", .key = key.text, .range = range, .to = to, .room = size
+        .method = "GET", .key = key.text, .range = range, .to = to, .capacity = size
     };
-    enum s3_err err = s3_call(r->client, &call, &answer);
-    if (answer.status == 416) /* the offset is past the end */
+    enum s3_err err = s3_call(r->client, &call, &response);
+    if (response.status == 416) /* the offset is past the end */
         return size_get(r, name, key.text, ret_got);
     if (err != S3_OK)
         return s3_fail(r, err, "read", name);
-    uint64_t total = answer.size; /* correct if the whole object was returned */
-    if (answer.status == 206 ? !total_read(s3_header(r->client, "content-range"), &total)
-                             : offset > 0)
-        return repository_fail(repository, REPOSITORY_E_UNSUITED,
+    uint64_t total = response.size; /* correct if the whole object was returned */
+    if (response.status == 206 ? !total_read(s3_header(r->client, "content-range"), &total)
+                               : offset > 0)
+        return repository_fail(repository, REPOSITORY_E_UNSUPPORTED,
                                "the server does not support range requests");
-    *ret_got = (struct repository_got){ .size = answer.size, .total = total };
+    *ret_got = (struct repository_got){ .size = response.size, .total = total };
     return REPOSITORY_OK;
 }
 
@@ -291,9 +291,9 @@ static enum repository_err page_get(struct s3_repository *r, const char *prefix,
     const struct s3_key prefix_key = s3_key_of(r, prefix), after_key = s3_key_of(r, after);
     char query[S3_QUERY_BYTES_MAX];
     struct buffer parameters = buffer_text(query, sizeof query);
-    struct s3_answer answer;
+    struct s3_response response;
     const struct s3_call call = {
-        .method = "GET", .key = "", .query = query, .to = to, .room = LIST_BYTES
+        .method = "GET", .key = "", .query = query, .to = to, .capacity = LIST_BYTES
     };
     bool ok =
         (page->next[0] == '\0' || s3_query_add(&parameters, "continuation-token", page->next)) &&
@@ -303,10 +303,10 @@ static enum repository_err page_get(struct s3_repository *r, const char *prefix,
     if (!ok)
         return repository_fail(&r->base, REPOSITORY_E_IO, "cannot list %s: the names are too long",
                                prefix);
-    enum s3_err err = s3_call(r->client, &call, &answer);
+    enum s3_err err = s3_call(r->client, &call, &response);
     if (err != S3_OK)
         return s3_fail(r, err, "list", prefix[0] != '\0' ? prefix : "the bucket");
-    *ret_size = answer.size;
+    *ret_size = response.size;
     return REPOSITORY_OK;
 }
 
@@ -339,18 +339,18 @@ static enum repository_err s3_list(struct repository *repository, const char *pr
 
 bool s3_object_is_locked(struct s3_repository *r, const struct s3_key *key)
 {
-    struct s3_answer answer;
+    struct s3_response response;
     const struct s3_call call = { .method = "HEAD", .key = key->text };
-    return s3_call(r->client, &call, &answer) == S3_OK && s3_is_locked(r->client);
+    return s3_call(r->client, &call, &response) == S3_OK && s3_is_locked(r->client);
 }
 
 static enum repository_err s3_remove(struct repository *repository, const char *name)
 {
     struct s3_repository *r = (struct s3_repository *)repository;
     const struct s3_key key = s3_key_of(r, name);
-    struct s3_answer answer;
+    struct s3_response response;
     const struct s3_call call = { .method = "DELETE", .key = key.text };
-    enum s3_err err = s3_call(r->client, &call, &answer);
+    enum s3_err err = s3_call(r->client, &call, &response);
     if (err == S3_OK || err == S3_E_ABSENT)
         return REPOSITORY_OK;
     enum repository_err failed = s3_fail(r, err, "remove", name);
@@ -382,19 +382,19 @@ static enum repository_err s3_lock_days(struct repository *repository, uint32_t 
 {
     struct s3_repository *r = (struct s3_repository *)repository;
     uint8_t xml[LOCK_BYTES];
-    struct s3_answer answer;
+    struct s3_response response;
     const struct s3_call call = {
-        .method = "GET", .key = "", .query = "object-lock=", .to = xml, .room = sizeof xml
+        .method = "GET", .key = "", .query = "object-lock=", .to = xml, .capacity = sizeof xml
     };
     *ret_days = r->lock_days;
     if (r->lock_days > 0)
         return REPOSITORY_OK;
-    enum s3_err err = s3_call(r->client, &call, &answer);
-    if (err == S3_E_ABSENT || err == S3_E_UNSUITED) /* no object lock on this bucket or server */
+    enum s3_err err = s3_call(r->client, &call, &response);
+    if (err == S3_E_ABSENT || err == S3_E_UNSUPPORTED) /* no object lock on this bucket or server */
         return REPOSITORY_OK;
     if (err != S3_OK)
         return s3_fail(r, err, "read", "the bucket's object lock configuration");
-    *ret_days = lock_read(slice_of(xml, answer.size));
+    *ret_days = lock_read(slice_of(xml, response.size));
     return REPOSITORY_OK;
 }
 

@@ -24,15 +24,15 @@ enum {
     DATE_BYTES = 24,
 };
 
-#define MARK_HEADER "x-amz-meta-mark"
-#define LOCK_HEADER "x-amz-object-lock-retain-until-date"
+#define PUT_ID_HEADER "x-amz-meta-mark"
+#define LOCK_HEADER   "x-amz-object-lock-retain-until-date"
 
 struct s3_client {
     struct exchange *exchange;
     const atomic_bool *is_cancelled;
     bool is_secure;
-    char host[HOST_BYTES_MAX];   /* with the port, as in the Host header */
-    char folder[HOST_BYTES_MAX]; /* "/bucket", or "" if the host name includes the bucket */
+    char host[HOST_BYTES_MAX];        /* with the port, as in the Host header */
+    char bucket_path[HOST_BYTES_MAX]; /* "/bucket", or "" if the host name includes the bucket */
     char region[64];
     char *credentials_file; /* NULL: not configured */
     struct credentials credentials;
@@ -43,20 +43,20 @@ struct s3_client {
 
 /* Uses virtual-hosted addressing for AWS, and path-style addressing for other servers, which rarely
  * have the necessary DNS records. */
-static bool place_set(struct s3_client *c, const struct s3_options *options)
+static bool endpoint_set(struct s3_client *c, const struct s3_options *options)
 {
     const char *endpoint = options->endpoint;
-    int host, folder = 0;
+    int host, bucket_path = 0;
     c->is_secure = strncmp(endpoint, "http://", 7) != 0;
     if (endpoint[0] == '\0') {
         host = snprintf(c->host, sizeof c->host, "%s.s3.%s.amazonaws.com", options->bucket,
                         options->region);
     } else {
         host = snprintf(c->host, sizeof c->host, "%s", endpoint + (c->is_secure ? 8 : 7));
-        folder = snprintf(c->folder, sizeof c->folder, "/%s", options->bucket);
+        bucket_path = snprintf(c->bucket_path, sizeof c->bucket_path, "/%s", options->bucket);
     }
     int region = snprintf(c->region, sizeof c->region, "%s", options->region);
-    return host < (int)sizeof c->host && folder < (int)sizeof c->folder &&
+    return host < (int)sizeof c->host && bucket_path < (int)sizeof c->bucket_path &&
            region < (int)sizeof c->region;
 }
 
@@ -71,7 +71,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
     if (curl_library() == NULL) {
         error_set(error, "S3 requires libcurl: install the libcurl4 package");
         free(c);
-        return S3_E_UNSUITED;
+        return S3_E_UNSUPPORTED;
     }
     c->is_cancelled = options->is_cancelled;
     c->exchange = exchange_open(&exchange);
@@ -81,7 +81,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
         s3_client_close(c);
         return S3_E_NOMEM;
     }
-    if (!place_set(c, options)) {
+    if (!endpoint_set(c, options)) {
         error_set(error, "the endpoint, bucket or region name is too long");
         s3_client_close(c);
         return S3_E_REFUSED;
@@ -184,8 +184,8 @@ static void headers_make(struct signed_request *r, const struct s3_client *c,
         header_add(r, "range:%s", call->range);
     header_add(r, "x-amz-content-sha256:%s", r->hash);
     header_add(r, "x-amz-date:%s", r->time);
-    if (call->mark != NULL)
-        header_add(r, MARK_HEADER ":%s", call->mark);
+    if (call->put_id != NULL)
+        header_add(r, PUT_ID_HEADER ":%s", call->put_id);
     if (call->lock_days > 0) {
         char until[DATE_BYTES];
         date_make(until, call->lock_days);
@@ -213,7 +213,7 @@ static bool request_sign(struct signed_request *r, const struct s3_client *c,
     const char *query = call->query != NULL ? call->query : "";
     r->header_count = 0;
     struct buffer path = buffer_text(r->path, sizeof r->path);
-    buffer_add_format(&path, "%s/", c->folder);
+    buffer_add_format(&path, "%s/", c->bucket_path);
     if (!encoded_add(&path, call->key, "/") || !time_make(r->time) ||
         !sigv4_hash(call->body, r->hash))
         return false;
@@ -241,24 +241,22 @@ static bool request_sign(struct signed_request *r, const struct s3_client *c,
 /* ---- responses ---- */
 
 /* The body of an S3 error response. */
-struct complaint {
+struct s3_error_body {
     char code[64];
     char message[256];
 };
 
-static struct complaint complaint_read(struct slice xml)
+static struct s3_error_body error_body_read(struct slice xml)
 {
-    struct complaint complaint = { 0 };
+    struct s3_error_body body = { 0 };
     struct xml_element element;
     while (xml_next(&xml, &element)) {
         if (xml_is(&element, "Code"))
-            IGNORE(xml_text(&element, complaint.code, sizeof complaint.code),
-                   "truncation is harmless");
+            IGNORE(xml_text(&element, body.code, sizeof body.code), "truncation is harmless");
         if (xml_is(&element, "Message"))
-            IGNORE(xml_text(&element, complaint.message, sizeof complaint.message),
-                   "truncation is harmless");
+            IGNORE(xml_text(&element, body.message, sizeof body.message), "truncation is harmless");
     }
-    return complaint;
+    return body;
 }
 
 static bool code_is_one_of(const char *code, const char *const *codes)
@@ -269,7 +267,7 @@ static bool code_is_one_of(const char *code, const char *const *codes)
     return false;
 }
 
-static enum s3_err status_judge(long status, const char *code)
+static enum s3_err status_classify(long status, const char *code)
 {
     static const char *const busy[] = { "ConditionalRequestConflict", "OperationAborted",
                                         "RequestTimeout", "SlowDown", NULL };
@@ -293,7 +291,7 @@ static enum s3_err status_judge(long status, const char *code)
         return S3_E_EXISTS;
     case 405:
     case 501:
-        return S3_E_UNSUITED;
+        return S3_E_UNSUPPORTED;
     case 408:
     case 429:
         return S3_E_UNAVAILABLE;
@@ -302,26 +300,26 @@ static enum s3_err status_judge(long status, const char *code)
     }
 }
 
-static enum s3_err answer_judge(struct s3_client *c, const struct exchange_answer *answer)
+static enum s3_err response_check(struct s3_client *c, const struct exchange_response *response)
 {
-    if (answer->status >= 200 && answer->status < 300)
+    if (response->status >= 200 && response->status < 300)
         return S3_OK;
-    const struct complaint complaint = complaint_read(answer->error);
+    const struct s3_error_body body = error_body_read(response->error);
     const char *region = exchange_header(c->exchange, "x-amz-bucket-region");
-    enum s3_err err = status_judge(answer->status, complaint.code);
+    enum s3_err err = status_classify(response->status, body.code);
     if (region != NULL && strcmp(region, c->region) != 0)
         return FAIL(&c->error, S3_E_REFUSED,
                     "the bucket is in another region: add region=%.64s to the URL", region);
-    if (strcmp(complaint.code, "NoSuchBucket") == 0)
+    if (strcmp(body.code, "NoSuchBucket") == 0)
         return FAIL(&c->error, S3_E_REFUSED, "no such bucket; create it first");
-    if (strcmp(complaint.code, "RequestTimeTooSkewed") == 0)
+    if (strcmp(body.code, "RequestTimeTooSkewed") == 0)
         return FAIL(&c->error, err, "this machine's clock is off by more than 15 minutes");
-    if (complaint.code[0] == '\0')
-        return FAIL(&c->error, err, "%s returned HTTP status %ld", c->host, answer->status);
-    return FAIL(&c->error, err, "%s returned %s: %s", c->host, complaint.code, complaint.message);
+    if (body.code[0] == '\0')
+        return FAIL(&c->error, err, "%s returned HTTP status %ld", c->host, response->status);
+    return FAIL(&c->error, err, "%s returned %s: %s", c->host, body.code, body.message);
 }
 
-static enum s3_err exchange_judge(struct s3_client *c, enum exchange_err err)
+static enum s3_err exchange_check(struct s3_client *c, enum exchange_err err)
 {
     const char *detail = exchange_detail(c->exchange);
     switch (err) {
@@ -359,9 +357,9 @@ static bool credentials_get(const struct s3_client *c, struct credentials *ret_c
 }
 
 static enum s3_err try_once(struct s3_client *c, const struct s3_call *call,
-                            struct signed_request *signed_request, struct s3_answer *answer)
+                            struct signed_request *signed_request, struct s3_response *response)
 {
-    struct exchange_answer got;
+    struct exchange_response got;
     if (c->credentials.key_id[0] == '\0' && !credentials_get(c, &c->credentials, &c->error))
         return S3_E_DENIED;
     if (!request_sign(signed_request, c, call))
@@ -372,16 +370,16 @@ static enum s3_err try_once(struct s3_client *c, const struct s3_call *call,
                                               .header_count = signed_request->header_count,
                                               .body = call->body,
                                               .to = call->to,
-                                              .room = call->room };
+                                              .capacity = call->capacity };
     enum exchange_err err = exchange_run(c->exchange, &request, &got);
     if (err != EXCHANGE_OK) {
-        answer->is_uncertain |= err == EXCHANGE_E_UNCERTAIN;
-        return exchange_judge(c, err);
+        response->is_uncertain |= err == EXCHANGE_E_UNCERTAIN;
+        return exchange_check(c, err);
     }
-    answer->status = (int)got.status;
-    answer->size = got.size;
-    answer->is_uncertain |= got.status >= 500;
-    return answer_judge(c, &got);
+    response->status = (int)got.status;
+    response->size = got.size;
+    response->is_uncertain |= got.status >= 500;
+    return response_check(c, &got);
 }
 
 /* Backs off with jitter, so that members do not retry in lockstep. Sleeps in short steps, to notice
@@ -419,20 +417,21 @@ static uint64_t now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-enum s3_err s3_call(struct s3_client *c, const struct s3_call *call, struct s3_answer *ret_answer)
+enum s3_err s3_call(struct s3_client *c, const struct s3_call *call,
+                    struct s3_response *ret_response)
 {
     struct signed_request *signed_request = malloc(sizeof *signed_request);
-    *ret_answer = (struct s3_answer){ 0 };
+    *ret_response = (struct s3_response){ 0 };
     if (signed_request == NULL)
         return FAIL(&c->error, S3_E_NOMEM, "out of memory");
     uint64_t until_ms = now_ms() + TRIES_MS_MAX;
-    enum s3_err err = try_once(c, call, signed_request, ret_answer);
+    enum s3_err err = try_once(c, call, signed_request, ret_response);
     for (int try = 1; err == S3_E_UNAVAILABLE && try < TRIES && now_ms() < until_ms; try++) {
         pause_before(try, c->is_cancelled);
-        err = try_once(c, call, signed_request, ret_answer);
+        err = try_once(c, call, signed_request, ret_response);
     }
     if (err == S3_E_DENIED && credentials_are_new(c))
-        err = try_once(c, call, signed_request, ret_answer);
+        err = try_once(c, call, signed_request, ret_response);
     free(signed_request);
     return err;
 }
@@ -442,9 +441,9 @@ const char *s3_header(struct s3_client *c, const char *name)
     return exchange_header(c->exchange, name);
 }
 
-const char *s3_mark(struct s3_client *c)
+const char *s3_put_id(struct s3_client *c)
 {
-    return exchange_header(c->exchange, MARK_HEADER);
+    return exchange_header(c->exchange, PUT_ID_HEADER);
 }
 
 bool s3_is_locked(struct s3_client *c)

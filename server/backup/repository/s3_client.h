@@ -26,7 +26,7 @@ enum s3_err {
     S3_E_DENIED,      /* the credentials are missing, wrong or lack permission */
     S3_E_FULL,        /* a quota is exhausted */
     S3_E_UNAVAILABLE, /* no response, or the server is busy */
-    S3_E_UNSUITED,    /* the server does not implement this request */
+    S3_E_UNSUPPORTED, /* the server does not implement this request */
     S3_E_REFUSED,     /* anything else */
     S3_E_TOO_LARGE,   /* the response does not fit */
     S3_E_CANCELLED,
@@ -53,28 +53,28 @@ struct s3_call {
     const char *key;    /* of the object; "": the bucket itself */
     const char *query;  /* built with s3_query_add, sorted by name; NULL: none */
     const char *range;  /* "bytes=0-9"; NULL: all */
-    const char *mark;   /* stored as object metadata, for s3_put_id; NULL: none */
+    const char *put_id; /* stored as object metadata, for s3_put_id; NULL: none */
     bool if_absent;     /* only if no object has this key */
     uint32_t lock_days; /* object lock for the new object; 0: the bucket's default */
     struct slice body;
     uint8_t *to; /* receives the response body */
-    size_t room;
+    size_t capacity;
 };
 
-struct s3_answer {
+struct s3_response {
     int status;
     size_t size;       /* of the body */
     bool is_uncertain; /* an earlier attempt may also have taken effect */
 };
 
 enum s3_err s3_call(struct s3_client *client, const struct s3_call *call,
-                    struct s3_answer *ret_answer) MUST_USE;
+                    struct s3_response *ret_response) MUST_USE;
 
 /* Returns a header of the last response, or NULL. Valid until the next call. */
 const char *s3_header(struct s3_client *client, const char *name);
 
 /* Returns the object's put ID from the last response to a GET or HEAD, or NULL. */
-const char *s3_mark(struct s3_client *client);
+const char *s3_put_id(struct s3_client *client);
 
 /* Whether the last response to a HEAD shows that the object is still locked. */
 bool s3_is_locked(struct s3_client *client);

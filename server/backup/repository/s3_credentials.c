@@ -51,9 +51,9 @@ static bool line_take(struct credentials *c, char *line)
 static bool profile_read(struct credentials *c, FILE *file, const char *profile)
 {
     char *line = NULL;
-    size_t room = 0;
+    size_t capacity = 0;
     bool ok = true, is_ours = false;
-    while (ok && getline(&line, &room, file) >= 0) {
+    while (ok && getline(&line, &capacity, file) >= 0) {
         char *text = trimmed(line);
         char *end = text[0] == '[' ? strchr(text, ']') : NULL;
         if (end != NULL) {

@@ -147,7 +147,7 @@ static bool request_set(struct exchange *e, struct curl_slist *headers)
            curl->easy_setopt(handle, CURLOPT_URL, request->url) == CURLE_OK;
 }
 
-static enum exchange_err judge(const struct exchange *e, CURLcode result)
+static enum exchange_err err_translate(const struct exchange *e, CURLcode result)
 {
     if (result == CURLE_OK)
         return EXCHANGE_OK;
@@ -165,11 +165,11 @@ static enum exchange_err judge(const struct exchange *e, CURLcode result)
 }
 
 enum exchange_err exchange_run(struct exchange *e, const struct exchange_request *request,
-                               struct exchange_answer *ret_answer)
+                               struct exchange_response *ret_response)
 {
     e->request = request;
     e->header_bytes = 0;
-    e->body = buffer_fixed(request->to, request->room);
+    e->body = buffer_fixed(request->to, request->capacity);
     e->error = buffer_fixed(e->error_storage, sizeof e->error_storage);
     e->detail[0] = '\0';
     struct curl_slist *headers = headers_make(e->curl, request);
@@ -181,12 +181,12 @@ enum exchange_err exchange_run(struct exchange *e, const struct exchange_request
     if (result != CURLE_OK && e->detail[0] == '\0')
         memcpy(e->detail, e->curl->easy_strerror(result),
                strlen(e->curl->easy_strerror(result)) + 1);
-    enum exchange_err err = judge(e, result);
-    struct exchange_answer answer = { .size = e->body.size, .error = buffer_slice(&e->error) };
-    e->curl->easy_getinfo(e->handle, CURLINFO_RESPONSE_CODE, &answer.status);
+    enum exchange_err err = err_translate(e, result);
+    struct exchange_response response = { .size = e->body.size, .error = buffer_slice(&e->error) };
+    e->curl->easy_getinfo(e->handle, CURLINFO_RESPONSE_CODE, &response.status);
     e->curl->slist_free_all(headers);
     if (err == EXCHANGE_OK)
-        *ret_answer = answer;
+        *ret_response = response;
     return err;
 }
 

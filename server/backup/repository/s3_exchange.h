@@ -44,17 +44,17 @@ struct exchange_request {
     size_t header_count;
     struct slice body;
     uint8_t *to; /* receives the body if the status is below 300 */
-    size_t room;
+    size_t capacity;
 };
 
-struct exchange_answer {
+struct exchange_response {
     long status;
     size_t size;        /* of the body */
     struct slice error; /* the body otherwise, possibly truncated; valid until the next run */
 };
 
 enum exchange_err exchange_run(struct exchange *exchange, const struct exchange_request *request,
-                               struct exchange_answer *ret_answer) MUST_USE;
+                               struct exchange_response *ret_response) MUST_USE;
 
 /* Returns a header of the last response, or NULL. Valid until the next run. */
 const char *exchange_header(struct exchange *exchange, const char *name);

@@ -19,19 +19,19 @@ enum {
     PART_BYTES = 8 << 20,
     PARTS_MAX = 10000, /* S3's limit */
     PART_TEXT_BYTES = 256,
-    MARK_BYTES = 33,
+    PUT_ID_BYTES = 33,
     UPLOAD_ID_BYTES = 2048,
-    ANSWER_BYTES = 4096,
+    RESPONSE_BYTES = 4096,
 };
 
 struct s3_put {
     struct repository_put base;
-    char mark[MARK_BYTES];
+    char put_id[PUT_ID_BYTES];
     struct buffer part;              /* being filled */
     char upload_id[UPLOAD_ID_BYTES]; /* "": no multipart upload has started */
     struct buffer parts;             /* the body of CompleteMultipartUpload */
     int part_count;
-    bool is_whole;
+    bool is_committed;
 };
 
 enum repository_err s3_put_begin(struct repository *repository, const char *name,
@@ -49,7 +49,7 @@ enum repository_err s3_put_begin(struct repository *repository, const char *name
     }
     put->part = part;
     put->parts = buffer_growable(PARTS_MAX * PART_TEXT_BYTES);
-    snprintf(put->mark, sizeof put->mark, "%016" PRIx64 "%016" PRIx64, random[0], random[1]);
+    snprintf(put->put_id, sizeof put->put_id, "%016" PRIx64 "%016" PRIx64, random[0], random[1]);
     *ret_put = &put->base;
     return REPOSITORY_OK;
 }
@@ -57,12 +57,12 @@ enum repository_err s3_put_begin(struct repository *repository, const char *name
 /* Whether the object was created by this put, in an attempt whose response was lost. */
 static bool is_ours(struct s3_repository *r, const struct s3_put *put, const struct s3_key *key)
 {
-    struct s3_answer answer;
+    struct s3_response response;
     const struct s3_call call = { .method = "HEAD", .key = key->text };
-    if (s3_call(r->client, &call, &answer) != S3_OK)
+    if (s3_call(r->client, &call, &response) != S3_OK)
         return false;
-    const char *mark = s3_mark(r->client);
-    return mark != NULL && strcmp(mark, put->mark) == 0;
+    const char *put_id = s3_put_id(r->client);
+    return put_id != NULL && strcmp(put_id, put->put_id) == 0;
 }
 
 /* Sends the request that creates the object. */
@@ -70,12 +70,12 @@ static enum repository_err object_make(struct s3_put *put, const struct s3_key *
                                        struct s3_call *call)
 {
     struct s3_repository *r = (struct s3_repository *)put->base.repository;
-    struct s3_answer answer;
+    struct s3_response response;
     call->if_absent = put->base.mode == REPOSITORY_IF_ABSENT;
-    enum s3_err err = s3_call(r->client, call, &answer);
+    enum s3_err err = s3_call(r->client, call, &response);
     if (err != S3_OK) {
         enum repository_err failed = s3_fail(r, err, "put", put->base.name);
-        bool is_done = answer.is_uncertain && (err == S3_E_EXISTS || err == S3_E_ABSENT) &&
+        bool is_done = response.is_uncertain && (err == S3_E_EXISTS || err == S3_E_ABSENT) &&
                        is_ours(r, put, key);
         if (is_done)
             return REPOSITORY_OK;
@@ -84,7 +84,7 @@ static enum repository_err object_make(struct s3_put *put, const struct s3_key *
         return is_taken ? REPOSITORY_E_EXISTS : failed;
     }
     /* CompleteMultipartUpload can fail after S3 has sent status 200. */
-    struct slice xml = slice_of(call->to, answer.size);
+    struct slice xml = slice_of(call->to, response.size);
     struct xml_element element;
     while (xml_next(&xml, &element))
         if (xml_is(&element, "Error"))
@@ -97,19 +97,19 @@ static enum repository_err object_make(struct s3_put *put, const struct s3_key *
 static enum repository_err upload_begin(struct s3_put *put, const struct s3_key *key)
 {
     struct s3_repository *r = (struct s3_repository *)put->base.repository;
-    char xml[ANSWER_BYTES];
-    struct s3_answer answer;
+    char xml[RESPONSE_BYTES];
+    struct s3_response response;
     const struct s3_call call = { .method = "POST",
                                   .key = key->text,
                                   .query = "uploads=",
-                                  .mark = put->mark,
+                                  .put_id = put->put_id,
                                   .lock_days = r->lock_days,
                                   .to = (uint8_t *)xml,
-                                  .room = sizeof xml };
-    enum s3_err err = s3_call(r->client, &call, &answer);
+                                  .capacity = sizeof xml };
+    enum s3_err err = s3_call(r->client, &call, &response);
     if (err != S3_OK)
         return s3_fail(r, err, "put", put->base.name);
-    struct slice rest = slice_of(xml, answer.size);
+    struct slice rest = slice_of(xml, response.size);
     struct xml_element element;
     while (xml_next(&rest, &element))
         if (xml_is(&element, "UploadId") &&
@@ -143,11 +143,11 @@ static enum repository_err part_put(struct s3_put *put)
     if (!s3_query_add(&parameters, "partNumber", number) ||
         !s3_query_add(&parameters, "uploadId", put->upload_id))
         return repository_fail(&r->base, REPOSITORY_E_IO, "the server's upload ID is too long");
-    struct s3_answer answer;
+    struct s3_response response;
     const struct s3_call call = {
         .method = "PUT", .key = key.text, .query = query, .body = buffer_slice(&put->part)
     };
-    enum s3_err err = s3_call(r->client, &call, &answer);
+    enum s3_err err = s3_call(r->client, &call, &response);
     if (err != S3_OK)
         return s3_fail(r, err, "put", put->base.name);
     const char *etag = s3_header(r->client, "etag");
@@ -179,7 +179,7 @@ static enum repository_err parts_join(struct s3_put *put, const struct s3_key *k
     enum repository_err err = part_put(put);
     if (err != REPOSITORY_OK)
         return err;
-    char query[S3_QUERY_BYTES_MAX], xml[ANSWER_BYTES];
+    char query[S3_QUERY_BYTES_MAX], xml[RESPONSE_BYTES];
     struct buffer parameters = buffer_text(query, sizeof query);
     if (!buffer_add_text(&put->parts, "</CompleteMultipartUpload>") ||
         !s3_query_add(&parameters, "uploadId", put->upload_id))
@@ -189,7 +189,7 @@ static enum repository_err parts_join(struct s3_put *put, const struct s3_key *k
                             .query = query,
                             .body = buffer_slice(&put->parts),
                             .to = (uint8_t *)xml,
-                            .room = sizeof xml };
+                            .capacity = sizeof xml };
     return object_make(put, key, &call);
 }
 
@@ -200,12 +200,12 @@ enum repository_err s3_put_commit(struct repository_put *base)
     const struct s3_key key = s3_key_of(r, base->name);
     struct s3_call call = { .method = "PUT",
                             .key = key.text,
-                            .mark = put->mark,
+                            .put_id = put->put_id,
                             .lock_days = r->lock_days,
                             .body = buffer_slice(&put->part) };
     enum repository_err err =
         put->upload_id[0] == '\0' ? object_make(put, &key, &call) : parts_join(put, &key);
-    put->is_whole = err == REPOSITORY_OK;
+    put->is_committed = err == REPOSITORY_OK;
     return err;
 }
 
@@ -215,17 +215,17 @@ static void upload_abort(struct s3_put *put)
     const struct s3_key key = s3_key_of(r, put->base.name);
     char query[S3_QUERY_BYTES_MAX];
     struct buffer parameters = buffer_text(query, sizeof query);
-    struct s3_answer answer;
+    struct s3_response response;
     const struct s3_call call = { .method = "DELETE", .key = key.text, .query = query };
     if (s3_query_add(&parameters, "uploadId", put->upload_id))
-        IGNORE(s3_call(r->client, &call, &answer),
+        IGNORE(s3_call(r->client, &call, &response),
                "the bucket's lifecycle rules clean up otherwise");
 }
 
 void s3_put_free(struct repository_put *base)
 {
     struct s3_put *put = (struct s3_put *)base;
-    if (put->upload_id[0] != '\0' && !put->is_whole)
+    if (put->upload_id[0] != '\0' && !put->is_committed)
         upload_abort(put);
     buffer_done(&put->part);
     buffer_done(&put->parts);

@@ -8,15 +8,15 @@
 #include "server/backup/repository/s3_xml.h"
 
 enum {
-    ANSWER_BYTES = 16 << 10,
+    RESPONSE_BYTES = 16 << 10,
     TOKEN_BYTES = 8192,
     URL_BYTES = 1024,
     QUICK_MS = 1000, /* a metadata service is local, if it exists at all */
 };
 
-struct asking {
+struct fetcher {
     struct exchange *exchange;
-    char answer[ANSWER_BYTES]; /* NUL-terminated */
+    char response[RESPONSE_BYTES]; /* NUL-terminated */
     struct error *error;
 };
 
@@ -29,21 +29,21 @@ static const char *environment(const char *name)
 /* ---- requests ---- */
 
 /* `header` may be NULL. */
-static bool ask(struct asking *a, const char *method, const char *url, const char *header,
-                const char *body)
+static bool fetch(struct fetcher *a, const char *method, const char *url, const char *header,
+                  const char *body)
 {
-    struct exchange_answer answer;
+    struct exchange_response response;
     const struct exchange_request request = { .method = method,
                                               .url = url,
                                               .headers = &header,
                                               .header_count = header != NULL,
                                               .body = slice_of_text(body),
-                                              .to = (uint8_t *)a->answer,
-                                              .room = sizeof a->answer - 1 };
-    enum exchange_err err = exchange_run(a->exchange, &request, &answer);
-    if (err != EXCHANGE_OK || answer.status != 200)
+                                              .to = (uint8_t *)a->response,
+                                              .capacity = sizeof a->response - 1 };
+    enum exchange_err err = exchange_run(a->exchange, &request, &response);
+    if (err != EXCHANGE_OK || response.status != 200)
         return false;
-    a->answer[answer.size] = '\0';
+    a->response[response.size] = '\0';
     return true;
 }
 
@@ -109,7 +109,7 @@ static void form_add(struct buffer *form, const char *name, const char *value)
         buffer_add_format(form, strchr(":/+=@,", *value) ? "%%%02X" : "%c", (uint8_t)*value);
 }
 
-static bool web_identity_ask(struct asking *a, struct credentials *c, const char *region)
+static bool web_identity_fetch(struct fetcher *a, struct credentials *c, const char *region)
 {
     static const char begin[] = "Action=AssumeRoleWithWebIdentity&Version=2011-06-15";
     const char *path = environment("AWS_WEB_IDENTITY_TOKEN_FILE");
@@ -132,14 +132,14 @@ static bool web_identity_ask(struct asking *a, struct credentials *c, const char
         snprintf(url, sizeof url, "%s/", endpoint);
     else
         snprintf(url, sizeof url, "https://sts.%s.amazonaws.com/", region);
-    return (ask(a, "POST", url, "content-type:application/x-www-form-urlencoded", form) &&
-            xml_take(c, a->answer)) ||
+    return (fetch(a, "POST", url, "content-type:application/x-www-form-urlencoded", form) &&
+            xml_take(c, a->response)) ||
            error_set(a->error, "%s returned no credentials for role %s", url, role);
 }
 
 /* ---- containers and instances ---- */
 
-static bool container_ask(struct asking *a, struct credentials *c)
+static bool container_fetch(struct fetcher *a, struct credentials *c)
 {
     const char *full = environment("AWS_CONTAINER_CREDENTIALS_FULL_URI");
     const char *relative = environment("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
@@ -151,14 +151,14 @@ static bool container_ask(struct asking *a, struct credentials *c)
     if (path != NULL)
         token = file_read(path, read, sizeof read) ? read : NULL;
     snprintf(header, sizeof header, "authorization:%s", token != NULL ? token : "");
-    return (ask(a, "GET", url, token != NULL ? header : NULL, "") && json_take(c, a->answer)) ||
+    return (fetch(a, "GET", url, token != NULL ? header : NULL, "") && json_take(c, a->response)) ||
            error_set(a->error, "%s returned no credentials for this container", url);
 }
 
 /* IMDSv2: requests a session token, then the instance's role name, then its credentials. */
-static bool machine_ask(struct asking *a, struct credentials *c)
+static bool instance_fetch(struct fetcher *a, struct credentials *c)
 {
-    static const char folder[] = "latest/meta-data/iam/security-credentials/";
+    static const char path[] = "latest/meta-data/iam/security-credentials/";
     const char *endpoint = environment("AWS_EC2_METADATA_SERVICE_ENDPOINT");
     const char *disabled = environment("AWS_EC2_METADATA_DISABLED");
     char url[URL_BYTES], header[URL_BYTES], role[128];
@@ -166,16 +166,16 @@ static bool machine_ask(struct asking *a, struct credentials *c)
     if (disabled != NULL && strcmp(disabled, "true") == 0)
         return false;
     snprintf(url, sizeof url, "%s/latest/api/token", endpoint);
-    if (!ask(a, "PUT", url, "x-aws-ec2-metadata-token-ttl-seconds:300", ""))
+    if (!fetch(a, "PUT", url, "x-aws-ec2-metadata-token-ttl-seconds:300", ""))
         return false;
-    snprintf(header, sizeof header, "x-aws-ec2-metadata-token:%.512s", a->answer);
-    snprintf(url, sizeof url, "%s/%s", endpoint, folder);
-    if (!ask(a, "GET", url, header, ""))
+    snprintf(header, sizeof header, "x-aws-ec2-metadata-token:%.512s", a->response);
+    snprintf(url, sizeof url, "%s/%s", endpoint, path);
+    if (!fetch(a, "GET", url, header, ""))
         return error_set(a->error,
                          "this instance has no IAM role; attach one that has access to the bucket");
-    snprintf(role, sizeof role, "%.*s", (int)strcspn(a->answer, "\r\n"), a->answer);
-    snprintf(url, sizeof url, "%s/%s%s", endpoint, folder, role);
-    return (ask(a, "GET", url, header, "") && json_take(c, a->answer)) ||
+    snprintf(role, sizeof role, "%.*s", (int)strcspn(a->response, "\r\n"), a->response);
+    snprintf(url, sizeof url, "%s/%s%s", endpoint, path, role);
+    return (fetch(a, "GET", url, header, "") && json_take(c, a->response)) ||
            error_set(a->error, "%s returned no credentials for role %s", endpoint, role);
 }
 
@@ -191,17 +191,17 @@ bool role_find(struct credentials *ret_credentials, const char *region,
                                               .ca_file = getenv("AWS_CA_BUNDLE"),
                                               .connect_ms = is_web ? 0 : QUICK_MS,
                                               .is_direct = !is_web };
-    struct asking *a = calloc(1, sizeof *a);
+    struct fetcher *a = calloc(1, sizeof *a);
     if (a == NULL)
         return false;
     a->error = error;
     a->exchange = exchange_open(&options);
     *ret_credentials = (struct credentials){ 0 };
-    bool ok = a->exchange != NULL && (is_web         ? web_identity_ask(a, ret_credentials, region)
-                                      : is_container ? container_ask(a, ret_credentials)
-                                                     : machine_ask(a, ret_credentials));
+    bool ok = a->exchange != NULL && (is_web ? web_identity_fetch(a, ret_credentials, region)
+                                      : is_container ? container_fetch(a, ret_credentials)
+                                                     : instance_fetch(a, ret_credentials));
     exchange_close(a->exchange);
-    explicit_bzero(a->answer, sizeof a->answer);
+    explicit_bzero(a->response, sizeof a->response);
     free(a);
     return ok;
 }

@@ -11,7 +11,7 @@
 
 enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the node needs later */
 
-struct seed {
+struct bootstrap {
     const struct bootstrap_options *options;
     struct loop *loop; /* private: no clients are served yet, so its jobs need not yield */
     struct repository *handles[WORKER_POOL_HANDLES_MAX];
@@ -21,7 +21,7 @@ struct seed {
     struct error *error;
 };
 
-static bool repository_begin(struct seed *s)
+static bool repository_begin(struct bootstrap *s)
 {
     const struct loop_options options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
     if (loop_open(&s->loop, &options, s->error) != LOOP_OK)
@@ -29,7 +29,7 @@ static bool repository_begin(struct seed *s)
     return worker_pool_handles_open(s->handles, s->options->url, s->options->keys, s->error);
 }
 
-static bool catalog_begin(struct seed *s)
+static bool catalog_begin(struct bootstrap *s)
 {
     const char *cluster = s->options->cluster;
     return s->is_fork ? catalog_open(&s->catalog, s->handles[0], cluster, "", s->error)
@@ -42,7 +42,7 @@ static void on_warning(void *owner, const char *text)
     LOG_WARNF("the archive is incomplete for this copy", log_text("what", text));
 }
 
-static bool store_make(struct seed *s, const struct directory *d, struct raft_pos *ret_applied)
+static bool store_make(struct bootstrap *s, const struct directory *d, struct raft_pos *ret_applied)
 {
     const struct replay_options options = {
         .loop = s->loop,
@@ -53,31 +53,31 @@ static bool store_make(struct seed *s, const struct directory *d, struct raft_po
         .memtable_bytes = MEMTABLE_BYTES,
         .leaves_space = true,
     };
-    const struct play_options play = { .catalog = &s->catalog,
+    const struct redo_options redo = { .catalog = &s->catalog,
                                        .handles = s->handles,
                                        .handle_count = WORKER_POOL_HANDLES_MAX,
                                        .loop = s->loop,
                                        .recovery_target = s->plan.recovery_target };
-    struct play_result played;
+    struct redo_result replayed;
     struct replay *replay;
     plan_warn(&s->catalog, &s->plan, on_warning, NULL);
-    if (!fallback_open(&replay, &options, &play, d->error))
+    if (!fallback_open(&replay, &options, &redo, d->error))
         return false;
     if (error_is_set(&s->catalog.fallback))
         on_warning(NULL, s->catalog.fallback.message);
-    bool ok = !s->is_fork || (play_log(replay, &play, &played, s->error) && replay_save(replay));
+    bool ok = !s->is_fork || (redo_run(replay, &redo, &replayed, s->error) && replay_save(replay));
     *ret_applied = replay_state(replay)->applied;
     replay_close(replay);
     return ok;
 }
 
-static bool timeline_save(struct seed *s, const struct directory *d)
+static bool timeline_save(struct bootstrap *s, const struct directory *d)
 {
     int err = timeline_file_save(d->io, d->dir_fd, timeline_id_text(&s->catalog.timeline.id).text);
     return err == 0 || error_set(s->error, "cannot write %.200s: %s", d->path, strerror(-err));
 }
 
-static bool directory_make(struct seed *s)
+static bool directory_make(struct bootstrap *s)
 {
     const struct directory_options options = {
         .loop = s->loop,
@@ -93,7 +93,7 @@ static bool directory_make(struct seed *s)
     return ok;
 }
 
-static void seed_done(struct seed *s)
+static void bootstrap_done(struct bootstrap *s)
 {
     catalog_done(&s->catalog);
     if (s->loop != NULL)
@@ -101,7 +101,7 @@ static void seed_done(struct seed *s)
     worker_pool_handles_close(s->handles);
 }
 
-struct history_pos seed_newest_base(const struct catalog *c)
+struct history_pos bootstrap_newest_base(const struct catalog *c)
 {
     struct timeline_record timeline;
     struct error ignored;
@@ -111,9 +111,9 @@ struct history_pos seed_newest_base(const struct catalog *c)
     return base;
 }
 
-static bool base_check(struct seed *s, struct history_pos *ret_base)
+static bool base_check(struct bootstrap *s, struct history_pos *ret_base)
 {
-    *ret_base = seed_newest_base(&s->catalog);
+    *ret_base = bootstrap_newest_base(&s->catalog);
     return history_pos_is_later(ret_base, &s->options->replaces) ||
            error_set(s->error,
                      "the newest base backup, of timeline %s, is not later than this standby's "
@@ -124,7 +124,7 @@ static bool base_check(struct seed *s, struct history_pos *ret_base)
 bool bootstrap_standby(const struct bootstrap_options *options, struct history_pos *ret_made,
                        bool *ret_is_early, struct error *error)
 {
-    struct seed s = { .options = options, .error = error };
+    struct bootstrap s = { .options = options, .error = error };
     *ret_is_early = false;
     bool is_begun = repository_begin(&s);
     bool ok = is_begun && catalog_begin(&s);
@@ -134,13 +134,13 @@ bool bootstrap_standby(const struct bootstrap_options *options, struct history_p
         s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];
         ok = base_check(&s, ret_made) && directory_make(&s);
     }
-    seed_done(&s);
+    bootstrap_done(&s);
     return ok;
 }
 
 /* Text that is not a recovery target may name a restore point. A fork enforces the users and roles
  * of its target and starts unattended, so the repository's writer must not be able to choose it. */
-static bool recovery_target_find(struct seed *s, const char *text, uint64_t now_ms,
+static bool recovery_target_find(struct bootstrap *s, const char *text, uint64_t now_ms,
                                  struct recovery_target *ret_target)
 {
     struct error error;
@@ -158,12 +158,12 @@ static bool recovery_target_find(struct seed *s, const char *text, uint64_t now_
 bool bootstrap_fork(const struct bootstrap_options *options, const char *text, uint64_t now_ms,
                     struct error *error)
 {
-    struct seed s = { .options = options, .is_fork = true, .error = error };
+    struct bootstrap s = { .options = options, .is_fork = true, .error = error };
     struct recovery_target target;
     bool ok = repository_begin(&s) && catalog_begin(&s) && trust_check(s.handles[0], error) &&
               recovery_target_find(&s, text, now_ms, &target) &&
               plan_make(&s.catalog, &target, &s.plan, error) &&
               plan_check_timeline(&s.catalog, &target, error) && directory_make(&s);
-    seed_done(&s);
+    bootstrap_done(&s);
     return ok;
 }

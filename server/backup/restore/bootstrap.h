@@ -19,7 +19,7 @@ struct bootstrap_options {
 
 /* Returns the base backup that bootstrap_standby would copy. Without a readable timeline record,
  * its history ID is zero, so it replaces nothing. */
-struct history_pos seed_newest_base(const struct catalog *c);
+struct history_pos bootstrap_newest_base(const struct catalog *c);
 
 /* Copies the newest base backup. Sets *ret_is_early if there is none yet, or if the repository is
  * unreachable. */

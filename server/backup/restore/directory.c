@@ -221,7 +221,7 @@ static bool role_make(const struct directory *d)
 }
 
 /* Renames the directory to its final name, which marks it as complete. */
-static bool name_give(struct directory *d)
+static bool name_assign(struct directory *d)
 {
     const char *data_dir = d->options->data_dir;
     int err = d->io->ops->file_rename(d->io, AT_FDCWD, d->path, data_dir);
@@ -238,5 +238,5 @@ static bool name_give(struct directory *d)
 
 bool directory_finish(struct directory *d, struct raft_pos applied)
 {
-    return journal_make(d, applied) && identity_make(d) && role_make(d) && name_give(d);
+    return journal_make(d, applied) && identity_make(d) && role_make(d) && name_assign(d);
 }

@@ -7,7 +7,7 @@
 #include "server/keyspace/auth.h"
 #include "server/keyspace/lease_rows.h"
 
-struct parts {
+struct tables {
     struct etcd_file *file;
     struct memtable *rows;
     int64_t row_count;
@@ -15,7 +15,7 @@ struct parts {
     struct memtable *keys; /* keys that ever had a lease, each with its current lease */
 };
 
-static bool row_add(struct parts *p, enum keyspace_table table, struct slice key, struct slice row)
+static bool row_add(struct tables *p, enum keyspace_table table, struct slice key, struct slice row)
 {
     uint8_t bytes[1 + KEYSPACE_ROW_KEY_BYTES_MAX];
     bytes[0] = (uint8_t)table;
@@ -26,7 +26,7 @@ static bool row_add(struct parts *p, enum keyspace_table table, struct slice key
     return memtable_insert(p->rows, &record);
 }
 
-static bool lease_is_there(const struct parts *p, int64_t id)
+static bool lease_is_there(const struct tables *p, int64_t id)
 {
     const struct keyspace_lease lease = { .id = id };
     uint8_t key[1 + LEASE_KEY_BYTES] = { KEYSPACE_TABLE_LEASES };
@@ -37,7 +37,7 @@ static bool lease_is_there(const struct parts *p, int64_t id)
 
 /* ---- leases ---- */
 
-static enum bolt_err granted_read(struct parts *p, bool *ret_any)
+static enum bolt_err granted_read(struct tables *p, bool *ret_any)
 {
     struct bolt_walk walk;
     bool found;
@@ -67,7 +67,7 @@ static enum bolt_err granted_read(struct parts *p, bool *ret_any)
 }
 
 /* A later change may detach a key from its lease, so changes without a lease count as well. */
-static enum bolt_err keys_follow(struct parts *p)
+static enum bolt_err keys_follow(struct tables *p)
 {
     struct etcd_walk walk;
     enum bolt_err err = etcd_walk_open(&walk, p->file);
@@ -89,7 +89,7 @@ static enum bolt_err keys_follow(struct parts *p)
     return err;
 }
 
-static enum bolt_err keys_attach(struct parts *p)
+static enum bolt_err keys_attach(struct tables *p)
 {
     struct slice last = { 0 };
     const struct memtable_node *at = memtable_seek(p->keys, slice_of(NULL, 0), INT64_MAX);
@@ -131,7 +131,7 @@ static bool row_is_sound(const struct etcd_table *table, struct slice key, struc
     return is_sound;
 }
 
-static enum bolt_err bucket_copy(struct parts *p, const struct etcd_table *table)
+static enum bolt_err bucket_copy(struct tables *p, const struct etcd_table *table)
 {
     struct bolt_walk walk;
     bool found;
@@ -157,7 +157,7 @@ static enum bolt_err bucket_copy(struct parts *p, const struct etcd_table *table
     return err;
 }
 
-static enum bolt_err users_copy(struct parts *p)
+static enum bolt_err users_copy(struct tables *p)
 {
     enum bolt_err err = BOLT_OK;
     for (const struct etcd_table *table = keyspace_etcd_tables; table->bucket && err == BOLT_OK;
@@ -174,10 +174,10 @@ static enum bolt_err users_copy(struct parts *p)
     return err;
 }
 
-enum bolt_err backup_etcd_parts_read(struct etcd_file *file, struct memtable **ret_rows)
+enum bolt_err etcd_tables_read(struct etcd_file *file, struct memtable **ret_rows)
 {
     struct hash_seed seed = hash_seed_random(file->bolt.io);
-    struct parts p = { .file = file, .rows = memtable_new(seed), .keys = memtable_new(seed) };
+    struct tables p = { .file = file, .rows = memtable_new(seed), .keys = memtable_new(seed) };
     bool any = false;
     enum bolt_err err = p.rows && p.keys ? granted_read(&p, &any) : BOLT_E_NOMEM;
     if (err == BOLT_OK && any)

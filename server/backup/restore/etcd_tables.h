@@ -11,6 +11,6 @@
 
 /* Returns rows keyed as in the `part` tree. The caller must unref *ret_rows, which is NULL after an
  * error. file->bolt.error then locates the damage. */
-enum bolt_err backup_etcd_parts_read(struct etcd_file *file, struct memtable **ret_rows) MUST_USE;
+enum bolt_err etcd_tables_read(struct etcd_file *file, struct memtable **ret_rows) MUST_USE;
 
 #endif

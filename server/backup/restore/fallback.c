@@ -34,22 +34,22 @@ static bool fail_without_older(const struct catalog *c, const struct base *wante
 
 /* Replays the log up to the position of the wanted base backup. */
 static bool catch_up(struct replay *replay, const struct base *wanted,
-                     const struct play_options *play, struct error *error)
+                     const struct redo_options *redo, struct error *error)
 {
-    struct play_result played;
-    struct play_options options = *play;
+    struct redo_result replayed;
+    struct redo_options options = *redo;
     options.recovery_target =
         (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = wanted->pos.index };
     options.progress = NULL;
     options.on_change = NULL;
-    bool ok = play_log(replay, &options, &played, error);
+    bool ok = redo_run(replay, &options, &replayed, error);
     const struct machine_state *state = replay_state(replay);
-    if (!ok && !played.is_broken)
+    if (!ok && !replayed.is_broken)
         return false;
     /* The missing entries may not have changed the revision. */
     if (state->applied.index == wanted->pos.index ||
-        (play->recovery_target.kind == RECOVERY_TARGET_REVISION &&
-         play->recovery_target.revision == state->revision))
+        (redo->recovery_target.kind == RECOVERY_TARGET_REVISION &&
+         redo->recovery_target.revision == state->revision))
         return replay_save(replay);
     return ok && error_set(error,
                            "the log ends too early; everything up to its end can be restored: "
@@ -58,9 +58,9 @@ static bool catch_up(struct replay *replay, const struct base *wanted,
 }
 
 bool fallback_open(struct replay **ret_replay, const struct replay_options *options,
-                   const struct play_options *play, struct error *error)
+                   const struct redo_options *redo, struct error *error)
 {
-    struct catalog *c = play->catalog;
+    struct catalog *c = redo->catalog;
     struct replay_options older = *options;
     struct replay *replay;
     struct error damage = { 0 };
@@ -73,7 +73,7 @@ bool fallback_open(struct replay **ret_replay, const struct replay_options *opti
         older.base--;
     }
     if (older.base != options->base) {
-        if (!catch_up(replay, options->base, play, error)) {
+        if (!catch_up(replay, options->base, redo, error)) {
             replay_close(replay);
             cause = *error;
             return error_set(error, "%.400s; cannot fall back to an older base backup: %s",

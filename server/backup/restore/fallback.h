@@ -10,12 +10,12 @@
 #define SERVER_BACKUP_RESTORE_FALLBACK_H
 
 #include "base/error.h"
-#include "server/backup/restore/play.h"
+#include "server/backup/restore/redo.h"
 
 /* Like replay_open. options->base must be in the catalog of `redo`, whose callbacks are not called.
  * If an older base backup was used, the catalog's `fallback` is set, and the caller should warn the
  * operator. */
 bool fallback_open(struct replay **ret_replay, const struct replay_options *options,
-                   const struct play_options *play, struct error *error) MUST_USE;
+                   const struct redo_options *redo, struct error *error) MUST_USE;
 
 #endif

@@ -179,7 +179,7 @@ static bool files_make(struct merge *m)
 
 /* ---- leftovers of an interrupted run ---- */
 
-static bool on_spare(void *owner, size_t number, void *item)
+static bool on_duplicate(void *owner, size_t number, void *item)
 {
     struct merge *m = owner;
     const struct single *single = item;
@@ -192,25 +192,25 @@ static bool on_spare(void *owner, size_t number, void *item)
     return true;
 }
 
-static void spares_find(struct merge *m, struct path_log log)
+static void duplicates_find(struct merge *m, struct path_log log)
 {
     const struct catalog *c = m->catalog;
     m->count = 0;
-    for (size_t i = c->segment_count; i < c->segment_count + c->spare_count; i++) {
-        struct path_log spare = c->segments[i].file;
-        if (spare.last_index == 0 && spare.first_index >= log.first_index &&
-            spare.first_index <= log.last_index)
+    for (size_t i = c->segment_count; i < c->segment_count + c->redundant_count; i++) {
+        struct path_log duplicate = c->segments[i].file;
+        if (duplicate.last_index == 0 && duplicate.first_index >= log.first_index &&
+            duplicate.first_index <= log.last_index)
             m->numbers[m->count++] = i;
     }
 }
 
 /* Removes the segments that the bundle contains byte for byte, once all of it is verified. */
-static bool spares_remove(struct merge *m, struct path_log log)
+static bool duplicates_remove(struct merge *m, struct path_log log)
 {
     uint8_t *bytes;
     size_t size;
     struct segment all;
-    spares_find(m, log);
+    duplicates_find(m, log);
     if (m->count == 0)
         return true;
     struct catalog *c = m->catalog;
@@ -219,7 +219,7 @@ static bool spares_remove(struct merge *m, struct path_log log)
         return false;
     m->file = slice_of(bytes, size);
     m->same = 0;
-    bool ok = singles_read(m, on_spare) && singles_remove(m, m->same);
+    bool ok = singles_read(m, on_duplicate) && singles_remove(m, m->same);
     free(bytes);
     return ok;
 }
@@ -231,14 +231,14 @@ bool merge_run(const struct merge_options *options, struct merge_result *ret_res
     struct merge m = { .options = options, .catalog = c, .error = error };
     if (!catalog_log_list(c))
         return error_set(error, "%s", c->error->message);
-    size_t room = options->segments_max + c->spare_count;
-    m.numbers = calloc(room, sizeof *m.numbers);
+    size_t capacity = options->segments_max + c->redundant_count;
+    m.numbers = calloc(capacity, sizeof *m.numbers);
     bool ok = m.numbers != NULL || error_set(error, "out of memory");
     ok = ok && old_count_find(&m);
     /* The newest segments are kept, even if another writer has bundled them. */
     for (size_t i = 0; i < m.old_count && ok; i++)
         if (c->segments[i].file.last_index > 0)
-            ok = spares_remove(&m, c->segments[i].file);
+            ok = duplicates_remove(&m, c->segments[i].file);
     ok = ok && files_make(&m);
     free(m.numbers);
     *ret_result = m.result;

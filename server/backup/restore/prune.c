@@ -38,7 +38,7 @@ static bool order_check(struct prune *p)
     return catalog_is_ordered(p->catalog) ||
            error_set(p->error,
                      "nothing is removed: the listing of %s has duplicates or is not sorted",
-                     path_folder(&p->catalog->timeline.id, "").text);
+                     path_dir(&p->catalog->timeline.id, "").text);
 }
 
 static bool alarm_check(struct prune *p)
@@ -110,8 +110,8 @@ static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t 
 
 /* Finds the last entry that a restore point needs. One at a base backup needs no log, and one
  * before the first base backup cannot be restored (0). */
-static bool restore_point_path(struct prune *p, const struct restore_point *restore_point,
-                               uint64_t *ret_index)
+static bool restore_point_index_find(struct prune *p, const struct restore_point *restore_point,
+                                     uint64_t *ret_index)
 {
     const struct catalog *c = p->catalog;
     size_t i = c->base_count;
@@ -134,12 +134,12 @@ static bool restore_points_find(struct prune *p)
     p->restore_points = calloc(p->restore_point_count + 1, sizeof *p->restore_points);
     bool ok = p->restore_points != NULL || error_set(p->error, "out of memory");
     for (size_t i = 0; i < p->restore_point_count && ok; i++)
-        ok = restore_point_path(p, &restore_points[i], &p->restore_points[i].index);
+        ok = restore_point_index_find(p, &restore_points[i], &p->restore_points[i].index);
     free(restore_points);
     return ok;
 }
 
-static bool judge(struct prune *p)
+static bool retention_decide(struct prune *p)
 {
     const struct catalog *c = p->catalog;
     uint64_t end_ms = catalog_end(c).wall_ms;
@@ -149,8 +149,9 @@ static bool judge(struct prune *p)
     for (size_t i = 0; i < c->base_count; i++)
         p->bases[i] = (struct retention_base){ .index = c->bases[i].pos.index,
                                                .wall_ms = c->bases[i].wall_ms };
-    retention_judge(&p->options->rules, end_ms < p->options->now_ms ? end_ms : p->options->now_ms,
-                    p->bases, c->base_count, p->restore_points, p->restore_point_count);
+    retention_evaluate(&p->options->rules,
+                       end_ms < p->options->now_ms ? end_ms : p->options->now_ms, p->bases,
+                       c->base_count, p->restore_points, p->restore_point_count);
     for (size_t i = c->base_count; i > 0 && p->bases[i - 1].log_kept_until == UINT64_MAX; i--)
         p->result.since_ms = c->bases[i - 1].wall_ms;
     for (size_t i = 0; i < c->base_count; i++) {
@@ -200,41 +201,42 @@ static const struct retention_base *base_find(const struct prune *p, uint64_t in
     return NULL;
 }
 
-struct states {
+struct base_scan {
     uint64_t newest; /* may still be uploading, so it is kept */
     uint64_t kept;   /* its manifest is locked or unreadable, so all its files are kept */
 };
 
-static bool on_state(void *owner, const struct repository_entry *entry)
+static bool on_base_file(void *owner, const struct repository_entry *entry)
 {
-    struct states *states = owner;
+    struct base_scan *base_scan = owner;
     uint64_t index;
     if (path_parse_base_file(entry->name, &index))
-        states->newest = index;
+        base_scan->newest = index;
     return true;
 }
 
 /* Names arrive in order, so a manifest precedes the other files of its base backup. */
-static bool file_goes(const struct prune *p, struct states *states, const char *name)
+static bool file_is_expired(const struct prune *p, struct base_scan *base_scan, const char *name)
 {
     uint64_t index;
     if (!path_parse_base_file(name, &index))
         return false;
     const struct retention_base *base = base_find(p, index);
     if (base == NULL && path_parse_base(name, &index))
-        states->kept = index;
-    return index < states->newest && index != states->kept && (base == NULL || !base->is_kept);
+        base_scan->kept = index;
+    return index < base_scan->newest && index != base_scan->kept &&
+           (base == NULL || !base->is_kept);
 }
 
-static bool state_file_remove(struct prune *p, struct states *states, const char *name,
-                              uint64_t bytes)
+static bool base_file_remove(struct prune *p, struct base_scan *base_scan, const char *name,
+                             uint64_t bytes)
 {
     uint64_t index;
     size_t locked = p->result.objects_locked;
     if (!object_remove(p, name, bytes))
         return false;
     if (p->result.objects_locked > locked && path_parse_base(name, &index))
-        states->kept = index;
+        base_scan->kept = index;
     return true;
 }
 
@@ -242,21 +244,21 @@ static bool state_file_remove(struct prune *p, struct states *states, const char
 static bool bases_remove(struct prune *p)
 {
     struct repository *r = p->catalog->repository;
-    struct object_path folder = path_folder(&p->catalog->timeline.id, "base");
+    struct object_path dir = path_dir(&p->catalog->timeline.id, "base");
     struct object_path after = { "" };
-    struct states states = { 0 };
+    struct base_scan base_scan = { 0 };
     struct files *files = malloc(sizeof *files);
     if (files == NULL)
         return error_set(p->error, "out of memory");
-    bool ok = repository_list(r, folder.text, "", on_state, &states) == REPOSITORY_OK ||
+    bool ok = repository_list(r, dir.text, "", on_base_file, &base_scan) == REPOSITORY_OK ||
               error_set(p->error, "%s", repository_error(r));
     do {
         files->count = 0;
-        ok = ok && (repository_list(r, folder.text, after.text, on_file, files) == REPOSITORY_OK ||
+        ok = ok && (repository_list(r, dir.text, after.text, on_file, files) == REPOSITORY_OK ||
                     error_set(p->error, "%s", repository_error(r)));
         for (size_t i = 0; i < files->count && ok; i++)
-            if (file_goes(p, &states, files->names[i].text))
-                ok = state_file_remove(p, &states, files->names[i].text, files->bytes[i]);
+            if (file_is_expired(p, &base_scan, files->names[i].text))
+                ok = base_file_remove(p, &base_scan, files->names[i].text, files->bytes[i]);
         if (files->count > 0)
             after = files->names[files->count - 1];
     } while (ok && files->count > 0);
@@ -370,15 +372,15 @@ static bool on_verification(void *owner, const struct repository_entry *entry)
 }
 
 /* Keeps only the newest verification record and that of the newest drill, which is not empty. */
-static bool proofs_remove(struct prune *p)
+static bool verifications_remove(struct prune *p)
 {
     struct repository *r = p->catalog->repository;
-    struct object_path folder = path_folder(&p->catalog->timeline.id, "verifications");
+    struct object_path dir = path_dir(&p->catalog->timeline.id, "verifications");
     struct files *files = malloc(sizeof *files);
     if (files == NULL)
         return error_set(p->error, "out of memory");
     files->count = 0;
-    bool ok = repository_list(r, folder.text, "", on_verification, files) == REPOSITORY_OK ||
+    bool ok = repository_list(r, dir.text, "", on_verification, files) == REPOSITORY_OK ||
               error_set(p->error, "%s", repository_error(r));
     size_t drill = files->count;
     for (size_t i = 0; i < files->count; i++)
@@ -395,8 +397,8 @@ bool prune_run(const struct prune_options *options, struct prune_result *ret_res
 {
     struct prune p = { .options = options, .catalog = options->catalog, .error = error };
     bool ok = order_check(&p) && alarm_check(&p) && window_check(&p) && restore_points_find(&p) &&
-              judge(&p) && replacements_verify(&p) && bases_remove(&p) && log_remove(&p) &&
-              proofs_remove(&p) && notes_put(&p);
+              retention_decide(&p) && replacements_verify(&p) && bases_remove(&p) &&
+              log_remove(&p) && verifications_remove(&p) && notes_put(&p);
     free(p.old_log);
     free(p.bases);
     free(p.restore_points);

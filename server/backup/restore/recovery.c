@@ -29,7 +29,7 @@ static bool store_make(const struct recovery_options *o, const struct directory 
         .progress = on_base_progress,
         .owner = (void *)(uintptr_t)o, /* only read */
     };
-    const struct play_options play_options = {
+    const struct redo_options redo_options = {
         .catalog = o->catalog,
         .handles = o->handles,
         .handle_count = o->handle_count,
@@ -39,15 +39,15 @@ static bool store_make(const struct recovery_options *o, const struct directory 
         .owner = (void *)(uintptr_t)o,
     };
     struct replay *replay;
-    struct play_result played;
-    if (!fallback_open(&replay, &replay_options, &play_options, d->error))
+    struct redo_result replayed;
+    if (!fallback_open(&replay, &replay_options, &redo_options, d->error))
         return false;
-    bool ok = play_log(replay, &play_options, &played, d->error);
+    bool ok = redo_run(replay, &redo_options, &replayed, d->error);
     if (ok) {
         result->restored_revision = replay_state(replay)->revision;
-        result->wall_ms = played.wall_ms;
-        result->entries = played.entries;
-        ok = replay_found(replay, &d->members, d->cluster_id, o->bump_revisions);
+        result->wall_ms = replayed.wall_ms;
+        result->entries = replayed.entries;
+        ok = replay_create_cluster(replay, &d->members, d->cluster_id, o->bump_revisions);
         result->revision = replay_state(replay)->revision;
         *ret_applied = replay_state(replay)->applied;
     }

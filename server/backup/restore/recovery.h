@@ -10,7 +10,7 @@
 
 #include "base/error.h"
 #include "server/backup/restore/directory.h"
-#include "server/backup/restore/play.h"
+#include "server/backup/restore/redo.h"
 
 struct recovery_options {
     struct directory_options directory;

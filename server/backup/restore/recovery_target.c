@@ -31,7 +31,7 @@ bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_ta
         return true;
     }
     ret_target->kind = RECOVERY_TARGET_TIME;
-    if (!when_parse(text, now_ms, &ret_target->wall_ms))
+    if (!time_spec_parse(text, now_ms, &ret_target->wall_ms))
         return error_set(error,
                          "invalid recovery target \"%.100s\": use a time such as "
                          "2026-12-21T04:01:02Z or \"10m ago\", a revision, or latest",
@@ -62,7 +62,7 @@ bool recovery_target_follows(const struct recovery_target *target, const struct 
  * so it remains a valid target. */
 static void fork_note(struct recovery_target *target, const struct timeline_record *child)
 {
-    bool is_restore = !child->continues && !child->is_failover && !child->gives_way;
+    bool is_restore = !child->continues && !child->is_failover && !child->is_preempted;
     bool is_earlier = target->kind != RECOVERY_TARGET_TIME || target->wall_ms < child->began_ms;
     target->fork_index = is_restore && is_earlier ? 0 : child->parent_index;
 }
@@ -79,7 +79,7 @@ bool recovery_target_timeline_find(struct recovery_target *target, struct catalo
     while (found && !c->is_chosen && !recovery_target_follows(target, &c->bases[0])) {
         struct timeline_record child;
         if (stored_timeline(c->repository, &c->timeline.id, &child, c->error) != STORED_OK ||
-            !catalog_go_back(c, &index, &found))
+            !catalog_open_parent(c, &index, &found))
             return false;
         fork_note(target, &child);
     }
@@ -87,10 +87,10 @@ bool recovery_target_timeline_find(struct recovery_target *target, struct catalo
 }
 
 /* Reads only the named restore point, so that damage to another one does not matter. */
-static bool restore_point_look(const char *name, const struct catalog *c,
-                               struct recovery_target *target)
+static bool restore_point_lookup(const char *name, const struct catalog *c,
+                                 struct recovery_target *target)
 {
-    struct restore_point restore_point = { .is_genuine = false };
+    struct restore_point restore_point = { .is_authentic = false };
     struct error error;
     if (strlen(name) >= sizeof restore_point.name)
         return true;
@@ -106,7 +106,7 @@ static bool restore_point_look(const char *name, const struct catalog *c,
                                                                   : RECOVERY_TARGET_REVISION,
                                   .revision = restore_point.revision,
                                   .index = restore_point.index,
-                                  .is_unsigned = !restore_point.is_genuine };
+                                  .is_unsigned = !restore_point.is_authentic };
     return err == STORED_OK || error_set(c->error, "%s", error.message);
 }
 
@@ -117,8 +117,8 @@ bool recovery_target_restore_point_find(const char *name, struct catalog *c,
     bool found = true;
     *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION };
     while (found && ret_target->revision == 0)
-        if (!restore_point_look(name, c, ret_target) ||
-            (ret_target->revision == 0 && !catalog_go_back_any(c, &index, &found)))
+        if (!restore_point_lookup(name, c, ret_target) ||
+            (ret_target->revision == 0 && !catalog_open_parent_any(c, &index, &found)))
             return false;
     if (found && c->base_count == 0)
         return error_set(c->error,

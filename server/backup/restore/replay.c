@@ -19,16 +19,16 @@ enum {
     BATCH_ENTRIES = 1024, /* the view of a batch pins memory */
     MEMBERSHIP_BYTES_MAX = 1 << 20,
     CHUNK_BYTES = 256 << 10,
-    LEFT_BYTES = 128 << 20, /* enough that a member raises no alarm (daemon/disk_space.c) */
-    LEFT_SAMPLE = 8,        /* reserve only 1/8 of the free space, if that is less */
+    RESERVE_BYTES = 128 << 20, /* enough that a member raises no alarm (daemon/disk_space.c) */
+    RESERVE_DIVISOR = 8,       /* reserve only 1/8 of the free space, if that is less */
 };
 #define MAP_BYTES ((uint64_t)4 << 40)
 
 struct replay {
     struct replay_options options;
     struct error *error;
-    uint64_t left_bytes;   /* free space that must remain */
-    int64_t kept_revision; /* nothing from here on is compacted */
+    uint64_t reserve_bytes; /* free space that must remain */
+    int64_t kept_revision;  /* nothing from here on is compacted */
     /* The chunks of the base backup. */
     uint32_t file_number;
     uint8_t *chunks;
@@ -63,12 +63,12 @@ static uint64_t free_space(const struct replay *r)
 static bool space_check(struct replay *r, uint64_t bytes)
 {
     uint64_t free_bytes = r->options.leaves_space ? free_space(r) : UINT64_MAX;
-    return (free_bytes >= bytes && free_bytes - bytes >= r->left_bytes) ||
+    return (free_bytes >= bytes && free_bytes - bytes >= r->reserve_bytes) ||
            error_set(r->error,
                      "not enough free space for %.200s: %llu MiB are free, the next step needs "
                      "%llu MiB, and %llu MiB are reserved",
                      r->options.dir, (unsigned long long)free_bytes >> 20,
-                     (unsigned long long)bytes >> 20, (unsigned long long)r->left_bytes >> 20);
+                     (unsigned long long)bytes >> 20, (unsigned long long)r->reserve_bytes >> 20);
 }
 
 /* Call while no flush is running. The store's free pages are reused first. */
@@ -182,8 +182,8 @@ bool replay_open(struct replay **ret_replay, const struct replay_options *option
         r->options.memtable_bytes = MEMTABLE_BYTES;
     r->error = error;
     r->kept_revision = INT64_MAX;
-    uint64_t sample = free_space(r) / LEFT_SAMPLE;
-    r->left_bytes = sample < LEFT_BYTES ? sample : LEFT_BYTES;
+    uint64_t share = free_space(r) / RESERVE_DIVISOR;
+    r->reserve_bytes = share < RESERVE_BYTES ? share : RESERVE_BYTES;
     membership_init(&r->membership);
     arena_init(&r->flush_arena, MEMBERSHIP_BYTES_MAX);
     if (!space_check(r, options->base->row_bytes) || !base_build(r) || !state_begin(r) ||
@@ -381,8 +381,8 @@ bool replay_export(struct replay *r, uint64_t id,
                   error_set(r->error, "cannot read the state: %s", snapshot_strerror(err)));
 }
 
-bool replay_found(struct replay *r, const struct membership *members, uint64_t cluster_id,
-                  uint64_t bump_revisions)
+bool replay_create_cluster(struct replay *r, const struct membership *members, uint64_t cluster_id,
+                           uint64_t bump_revisions)
 {
     batch_end(r);
     if (r->is_flushing && !flush_await(r))

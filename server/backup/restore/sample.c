@@ -2,7 +2,7 @@
 
 #define DAY_MS ((uint64_t)24 * 60 * 60 * 1000)
 
-bool sample_has_state(const struct sample *sample, const struct base *base)
+bool sample_has_base(const struct sample *sample, const struct base *base)
 {
     if (sample->days == 0)
         return false;
@@ -12,7 +12,7 @@ bool sample_has_state(const struct sample *sample, const struct base *base)
     return (today + sample->days - made) % sample->days == 1 % sample->days;
 }
 
-const struct base *sample_state_of(const struct catalog *c, size_t number)
+const struct base *sample_base_of(const struct catalog *c, size_t number)
 {
     size_t i = c->base_count - 1;
     while (i > 0 && c->bases[i].pos.index >= c->segments[number].file.first_index)
@@ -22,7 +22,7 @@ const struct base *sample_state_of(const struct catalog *c, size_t number)
 
 enum sample_depth sample_of_log(const struct sample *sample, const struct catalog *c, size_t number)
 {
-    if (sample_has_state(sample, sample_state_of(c, number)))
+    if (sample_has_base(sample, sample_base_of(c, number)))
         return SAMPLE_WHOLE;
     bool is_single = c->segments[number].file.last_index == 0;
     return is_single && number + SAMPLE_HEADS_MAX >= c->segment_count ? SAMPLE_HEAD : SAMPLE_NAME;

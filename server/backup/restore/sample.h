@@ -26,13 +26,13 @@ enum sample_depth {
     SAMPLE_WHOLE,
 };
 
-bool sample_has_state(const struct sample *sample, const struct base *base);
+bool sample_has_base(const struct sample *sample, const struct base *base);
 
 /* `number` is the position of a log file in the catalog. */
 enum sample_depth sample_of_log(const struct sample *sample, const struct catalog *c,
                                 size_t number);
 
 /* Returns the newest base backup before a log file, or the oldest one if there is none. */
-const struct base *sample_state_of(const struct catalog *c, size_t number);
+const struct base *sample_base_of(const struct catalog *c, size_t number);
 
 #endif

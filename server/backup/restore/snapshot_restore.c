@@ -172,7 +172,7 @@ static bool file_read(struct restore *r)
         return file_fail(r, err);
     if (!hash_check(r) || !log_check(r))
         return false;
-    err = backup_etcd_parts_read(&r->file, &r->rows);
+    err = etcd_tables_read(&r->file, &r->rows);
     return err == BOLT_OK ? import_open(r) : file_fail(r, err);
 }
 

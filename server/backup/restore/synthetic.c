@@ -66,7 +66,7 @@ static bool manifest_put(struct synthetic *r)
                : error_set(r->error, "out of memory");
 }
 
-static bool state_put(struct synthetic *r, struct replay *replay)
+static bool base_put(struct synthetic *r, struct replay *replay)
 {
     const struct machine_state *state = replay_state(replay);
     struct snapshot_progress progress;
@@ -86,10 +86,10 @@ static bool state_put(struct synthetic *r, struct replay *replay)
 }
 
 /* Builds a store from a base backup, replacing the previous store. */
-static bool state_open(struct synthetic *r, const struct base *base, struct replay **ret_replay)
+static bool base_open(struct synthetic *r, const struct base *base, struct replay **ret_replay)
 {
     const struct replay_options options = {
-        .loop = r->options->play->loop,
+        .loop = r->options->redo->loop,
         .repository = r->catalog->repository,
         .dir = r->dir,
         .base = base,
@@ -105,7 +105,7 @@ static bool state_open(struct synthetic *r, const struct base *base, struct repl
         return error_set(r->error, "cannot create %.200s: %s", r->dir, strerror(errno));
     if (base == &r->base) /* the new base backup must be intact */
         return replay_open(ret_replay, &options, r->error);
-    return fallback_open(ret_replay, &options, r->options->play, r->error);
+    return fallback_open(ret_replay, &options, r->options->redo, r->error);
 }
 
 static bool keys_hash(struct synthetic *r, struct replay *replay, uint64_t *ret_hash)
@@ -127,11 +127,11 @@ static bool state_confirm(struct synthetic *r, struct replay *replay)
             o->confirm(o->owner, replay_state(replay)->revision, r->keys_hash));
 }
 
-static bool state_read_back(struct synthetic *r)
+static bool base_read_back(struct synthetic *r)
 {
     struct replay *replay;
     uint64_t hash = 0;
-    bool ok = state_open(r, &r->base, &replay) && keys_hash(r, replay, &hash);
+    bool ok = base_open(r, &r->base, &replay) && keys_hash(r, replay, &hash);
     replay_close(replay);
     return ok && (hash == r->keys_hash ||
                   error_set(r->error, "the new base backup has different keys when read back, and "
@@ -141,24 +141,24 @@ static bool state_read_back(struct synthetic *r)
 bool synthetic_run(const struct synthetic_options *options, struct synthetic_result *ret_result,
                    struct error *error)
 {
-    struct catalog *c = options->play->catalog;
+    struct catalog *c = options->redo->catalog;
     struct synthetic r = { .options = options,
                            .catalog = c,
                            .error = error,
                            .file = buffer_growable(BASE_FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX) };
     const struct base *before = &c->bases[c->base_count - 1];
     struct replay *replay;
-    struct play_result played;
+    struct redo_result replayed;
     *ret_result = (struct synthetic_result){ .base.file_count = 0 };
-    if (!plan_check_timeline(c, &options->play->recovery_target, error) ||
-        !state_open(&r, before, &replay))
+    if (!plan_check_timeline(c, &options->redo->recovery_target, error) ||
+        !base_open(&r, before, &replay))
         return false;
-    bool ok = play_log(replay, options->play, &played, error);
+    bool ok = redo_run(replay, options->redo, &replayed, error);
     if (ok && replay_state(replay)->applied.index > before->pos.index)
-        ok = state_confirm(&r, replay) && state_put(&r, replay);
+        ok = state_confirm(&r, replay) && base_put(&r, replay);
     replay_close(replay);
     if (ok && r.base.file_count > 0)
-        ok = state_read_back(&r) && manifest_put(&r);
+        ok = base_read_back(&r) && manifest_put(&r);
     *ret_result = (struct synthetic_result){ .base = r.base,
                                              .finding = r.anomaly.finding,
                                              .others = r.anomaly.others };

@@ -12,10 +12,10 @@
 
 #include "base/error.h"
 #include "server/backup/format/profile.h"
-#include "server/backup/restore/play.h"
+#include "server/backup/restore/redo.h"
 
 struct synthetic_options {
-    const struct play_options *play; /* targeting the end of the archive */
+    const struct redo_options *redo; /* targeting the end of the archive */
     const char *dir;                 /* must exist and be empty */
     uint64_t id;                     /* of the snapshot; chosen at random by the caller */
     /* As in recovery.h. */

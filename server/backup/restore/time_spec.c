@@ -52,7 +52,7 @@ static const char *offset_parse(const char *at, int64_t *ret_s)
     return at + 1 + size;
 }
 
-bool when_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms)
+bool time_spec_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms)
 {
     struct tm when = { .tm_isdst = -1 };
     uint64_t fraction_ms = 999;

@@ -13,6 +13,6 @@
 #include <stdint.h>
 
 /* now_ms is Unix time. Returns false if the text has none of these forms. */
-bool when_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms);
+bool time_spec_parse(const char *text, uint64_t now_ms, uint64_t *ret_wall_ms);
 
 #endif

@@ -41,7 +41,7 @@ static bool timelines_check_unsigned(struct repository *r, struct error *error)
             return true;
         if (!timeline_check_unsigned(r, &search.timeline, error))
             return false;
-        after = path_folder(&search.timeline, "");
+        after = path_dir(&search.timeline, "");
         *strrchr(after.text, '/') = '0'; /* '0' follows '/', so this skips the directory */
     }
 }

@@ -19,16 +19,16 @@ struct verify {
     const struct verify_options *options;
     const struct catalog *catalog;
     struct verify_result result;
-    uint64_t total;        /* bytes of all objects */
-    bool *is_whole;        /* for each base backup */
-    struct segment last;   /* the last intact log file; last.last.index 0: none yet */
-    bool last_has_sum;     /* more than its name was read */
-    uint64_t from_index;   /* the log has no gap after this entry */
-    uint64_t until_index;  /* reachable from the newest intact base backup; 0: there is none */
-    uint64_t state_index;  /* of that base backup */
-    size_t first;          /* catalog position of the first log file to read */
-    uint64_t looked_index; /* the entry after which the log was last relisted */
-    bool is_stale;         /* the log must be listed again */
+    uint64_t total;          /* bytes of all objects */
+    bool *is_intact;         /* for each base backup */
+    struct segment last;     /* the last intact log file; last.last.index 0: none yet */
+    bool last_has_sum;       /* more than its name was read */
+    uint64_t from_index;     /* the log has no gap after this entry */
+    uint64_t until_index;    /* reachable from the newest intact base backup; 0: there is none */
+    uint64_t base_index;     /* of that base backup */
+    size_t first;            /* catalog position of the first log file to read */
+    uint64_t relisted_index; /* the entry after which the log was last relisted */
+    bool is_stale;           /* the log must be listed again */
     struct error *error;
     /* For the base backup that is being read. */
     const struct base *base;
@@ -59,7 +59,7 @@ static void count(struct verify *v, uint64_t bytes)
 
 /* Reports a bad object. Returns false if the repository failed, which says nothing about the
  * object. */
-static bool judge(struct verify *v, enum stored_err err, const char *why)
+static bool err_report(struct verify *v, enum stored_err err, const char *why)
 {
     if (err == STORED_FAILED)
         return error_set(v->error, "%s", why);
@@ -131,7 +131,7 @@ static bool file_take(void *owner, size_t number, void *item)
     if (v->is_unreadable)
         return true; /* report only the first bad file */
     v->is_unreadable = true;
-    return judge(v, file->err, file->why.message);
+    return err_report(v, file->err, file->why.message);
 }
 
 /* The files in the listing, which must match the manifest. */
@@ -155,35 +155,35 @@ static bool on_file_name(void *owner, const struct repository_entry *entry)
     return true;
 }
 
-static bool base_look(struct verify *v, size_t number)
+static bool base_check_listing(struct verify *v, size_t number)
 {
     const struct base *base = &v->catalog->bases[number];
     struct listed listed = { .base = base,
                              .manifest = path_base_manifest(&base->timeline, base->pos.index) };
     struct repository *r = v->catalog->repository;
-    struct object_path folder = path_base_file(&base->timeline, base->pos.index, "");
-    if (repository_list(r, folder.text, "", on_file_name, &listed) != REPOSITORY_OK)
+    struct object_path dir = path_base_file(&base->timeline, base->pos.index, "");
+    if (repository_list(r, dir.text, "", on_file_name, &listed) != REPOSITORY_OK)
         return error_set(v->error, "%s", repository_error(r));
-    v->is_whole[number] = listed.count == base->file_count && listed.bytes == base->file_bytes;
+    v->is_intact[number] = listed.count == base->file_count && listed.bytes == base->file_bytes;
     if (!listed.has_manifest)
         return true; /* `backup prune` is removing it, manifest first */
     if (listed.count < base->file_count)
         problem(v, "%s: the file is missing", base_file_name(base, listed.count).text);
-    else if (!v->is_whole[number])
+    else if (!v->is_intact[number])
         problem(v, "%s: the file sizes do not match the manifest", listed.manifest.text);
     return true;
 }
 
-static bool base_read(struct verify *v, const struct base *base, bool *ret_is_whole)
+static bool base_read(struct verify *v, const struct base *base, bool *ret_is_intact)
 {
     v->base = base;
     v->chain = (struct chain){ .end = snapshot_chain_start(base->snapshot_id) };
     v->is_unreadable = false;
     if (!read_all(v, base->file_count, file_read, file_take))
         return false;
-    *ret_is_whole = !v->is_unreadable && !v->chain.is_broken && v->chain.has_last &&
-                    v->chain.rows == base->row_count;
-    if (!*ret_is_whole && !v->is_unreadable)
+    *ret_is_intact = !v->is_unreadable && !v->chain.is_broken && v->chain.has_last &&
+                     v->chain.rows == base->row_count;
+    if (!*ret_is_intact && !v->is_unreadable)
         problem(v, "%s: the files do not form a complete base backup",
                 path_base_manifest(&base->timeline, base->pos.index).text);
     return true;
@@ -192,8 +192,8 @@ static bool base_read(struct verify *v, const struct base *base, bool *ret_is_wh
 static bool base_verify(struct verify *v, size_t number)
 {
     const struct base *base = &v->catalog->bases[number];
-    return sample_has_state(&v->options->sample, base) ? base_read(v, base, &v->is_whole[number])
-                                                       : base_look(v, number);
+    return sample_has_base(&v->options->sample, base) ? base_read(v, base, &v->is_intact[number])
+                                                      : base_check_listing(v, number);
 }
 
 static void on_base_problem(void *error, const char *text)
@@ -208,20 +208,20 @@ bool verify_base(const struct worker_pool *worker_pool, const struct base *base,
                                             .problem = on_base_problem,
                                             .owner = error };
     struct verify v = { .options = &options, .error = error };
-    bool is_whole = false;
-    return base_read(&v, base, &is_whole) && is_whole;
+    bool is_intact = false;
+    return base_read(&v, base, &is_intact) && is_intact;
 }
 
 /* ---- the log ---- */
 
 /* An overlap cannot be compared if only names or headers were read. */
-static bool goes_on(const struct verify *v, const struct item *item)
+static bool is_contiguous(const struct verify *v, const struct item *item)
 {
     const struct segment *last = &v->last;
     const struct segment *segment = &item->segment;
     bool has_sums = v->last_has_sum && item->depth != SAMPLE_NAME;
     if (has_sums && item->depth == SAMPLE_WHOLE)
-        return segment_goes_on(segment, slice_of(item->content, item->size), last->last.index,
+        return segment_extends(segment, slice_of(item->content, item->size), last->last.index,
                                last->sum);
     if (!has_sums || segment->first_index <= last->last.index)
         return segment->first_index <= last->last.index + 1;
@@ -235,7 +235,7 @@ static void order_check(struct verify *v, const struct item *item)
     const struct segment *segment = &item->segment;
     bool is_in_window =
         segment->wall_max_ms + v->options->window_ms > catalog_end(v->catalog).wall_ms;
-    if (last->last.index > 0 ? goes_on(v, item) : segment->first_index == 1)
+    if (last->last.index > 0 ? is_contiguous(v, item) : segment->first_index == 1)
         return;
     v->from_index = segment->first_index - 1;
     if (last->last.index == 0 || !is_in_window)
@@ -252,7 +252,7 @@ static void order_check(struct verify *v, const struct item *item)
  * order_check. */
 static void until_move(struct verify *v, const struct segment *segment)
 {
-    if (v->until_index == 0 || v->from_index > v->state_index ||
+    if (v->until_index == 0 || v->from_index > v->base_index ||
         segment->last.index <= v->until_index)
         return;
     v->until_index = segment->last.index;
@@ -268,7 +268,7 @@ static struct segment segment_of_name(const struct catalog *c, size_t number)
     struct segment segment = { .timeline = c->timeline.id,
                                .first_index = file->first_index,
                                .last.index = file->last_index,
-                               .wall_max_ms = sample_state_of(c, number)->wall_ms };
+                               .wall_max_ms = sample_base_of(c, number)->wall_ms };
     if (file->last_index == 0)
         segment.last.index = number + 1 < c->segment_count
                                  ? c->segments[number + 1].file.first_index - 1
@@ -301,7 +301,7 @@ static bool segment_take(void *owner, size_t number, void *item)
 {
     struct verify *v = owner;
     const struct item *segment = item;
-    if (segment->err == STORED_ABSENT && v->looked_index != v->last.last.index)
+    if (segment->err == STORED_ABSENT && v->relisted_index != v->last.last.index)
         v->is_stale = true;
     if (v->is_stale) {
         if (segment->err == STORED_OK)
@@ -314,7 +314,7 @@ static bool segment_take(void *owner, size_t number, void *item)
     if (segment->err == STORED_DAMAGED && file.last_index > 0)
         v->is_stale = catalog_log_avoid(v->options->catalog, file);
     if (segment->err != STORED_OK)
-        return judge(v, segment->err, segment->why.message) && !v->is_stale;
+        return err_report(v, segment->err, segment->why.message) && !v->is_stale;
     order_check(v, segment);
     until_move(v, &segment->segment);
     free(segment->content);
@@ -331,7 +331,7 @@ static bool log_verify(struct verify *v)
     bool ok = read_all(v, c->segment_count, segment_read, segment_take);
     while (v->is_stale) {
         v->is_stale = false;
-        v->looked_index = v->last.last.index;
+        v->relisted_index = v->last.last.index;
         if (!catalog_log_list(c))
             return error_set(v->error, "%s", c->error->message);
         v->first = catalog_find(c, v->last.last.index + 1);
@@ -348,7 +348,7 @@ static uint64_t since_ms(const struct verify *v)
 {
     const struct catalog *c = v->catalog;
     for (size_t i = 0; i < c->base_count; i++)
-        if (v->is_whole[i] && c->bases[i].pos.index >= v->from_index)
+        if (v->is_intact[i] && c->bases[i].pos.index >= v->from_index)
             return c->bases[i].wall_ms;
     return 0;
 }
@@ -357,7 +357,7 @@ static uint64_t total_bytes(const struct sample *sample, const struct catalog *c
 {
     uint64_t total = 0;
     for (size_t i = 0; i < c->base_count; i++)
-        total += sample_has_state(sample, &c->bases[i]) ? c->bases[i].file_bytes : 0;
+        total += sample_has_base(sample, &c->bases[i]) ? c->bases[i].file_bytes : 0;
     for (size_t i = 0; i < c->segment_count; i++)
         total += sample_of_log(sample, c, i) == SAMPLE_WHOLE ? c->segments[i].bytes : 0;
     return total;
@@ -366,12 +366,13 @@ static uint64_t total_bytes(const struct sample *sample, const struct catalog *c
 bool verify_run(const struct verify_options *options, struct verify_result *ret_result,
                 struct error *error)
 {
-    struct verify v = {
-        .options = options, .catalog = options->catalog, .looked_index = UINT64_MAX, .error = error
-    };
+    struct verify v = { .options = options,
+                        .catalog = options->catalog,
+                        .relisted_index = UINT64_MAX,
+                        .error = error };
     const struct catalog *c = options->catalog;
-    v.is_whole = calloc(c->base_count, sizeof *v.is_whole);
-    bool ok = v.is_whole != NULL || error_set(error, "out of memory");
+    v.is_intact = calloc(c->base_count, sizeof *v.is_intact);
+    bool ok = v.is_intact != NULL || error_set(error, "out of memory");
     v.total = total_bytes(&options->sample, c);
     if (error_is_set(&c->damaged))
         problem(&v, "%s", c->damaged.message);
@@ -379,15 +380,15 @@ bool verify_run(const struct verify_options *options, struct verify_result *ret_
         problem(&v, "%s: the file is damaged", path_log(&c->timeline.id, c->damaged_log[i]).text);
     for (size_t i = 0; i < c->base_count && ok; i++) {
         ok = base_verify(&v, i);
-        if (v.is_whole[i]) {
-            v.until_index = v.state_index = c->bases[i].pos.index;
+        if (v.is_intact[i]) {
+            v.until_index = v.base_index = c->bases[i].pos.index;
             v.result.until_ms = c->bases[i].wall_ms;
         }
     }
     ok = ok && log_verify(&v);
     if (ok)
         v.result.since_ms = since_ms(&v);
-    free(v.is_whole);
+    free(v.is_intact);
     *ret_result = v.result;
     return ok;
 }

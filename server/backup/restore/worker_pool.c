@@ -23,7 +23,7 @@ void worker_pool_handles_close(struct repository *handles[WORKER_POOL_HANDLES_MA
         repository_close(handles[i]);
 }
 
-struct hand {
+struct worker {
     const struct worker_pool_task *task;
     struct repository *repository;
     size_t number;
@@ -32,31 +32,31 @@ struct hand {
     struct io_job job;
 };
 
-static void hand_run(struct io_job *job)
+static void worker_run(struct io_job *job)
 {
-    struct hand *hand = LIST_ENTRY(job, struct hand, job);
-    hand->task->run(hand->task->owner, hand->repository, hand->number, hand->item);
+    struct worker *worker = LIST_ENTRY(job, struct worker, job);
+    worker->task->run(worker->task->owner, worker->repository, worker->number, worker->item);
 }
 
-static void hand_done(struct io_job *job)
+static void worker_done(struct io_job *job)
 {
-    wait_end(&LIST_ENTRY(job, struct hand, job)->wait);
+    wait_end(&LIST_ENTRY(job, struct worker, job)->wait);
 }
 
-static void hand_begin(struct hand *hand, struct loop *loop, size_t number)
+static void worker_begin(struct worker *worker, struct loop *loop, size_t number)
 {
-    hand->number = number;
-    memset(hand->item, 0, hand->task->item_bytes);
-    hand->wait = (struct wait){ .loop = loop };
-    hand->job = (struct io_job){ .run = hand_run, .done = hand_done, .lane = IO_LANE_REMOTE };
-    list_init(&hand->job.link);
-    io_offload(loop_io(loop), &hand->job);
+    worker->number = number;
+    memset(worker->item, 0, worker->task->item_bytes);
+    worker->wait = (struct wait){ .loop = loop };
+    worker->job = (struct io_job){ .run = worker_run, .done = worker_done, .lane = IO_LANE_REMOTE };
+    list_init(&worker->job.link);
+    io_offload(loop_io(loop), &worker->job);
 }
 
 bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_pool_task *task,
                      struct error *error)
 {
-    struct hand hands[WORKER_POOL_HANDLES_MAX];
+    struct worker workers[WORKER_POOL_HANDLES_MAX];
     size_t begun = 0;
     bool ok = true;
     ASSERT(worker_pool->handle_count > 0 && worker_pool->handle_count <= WORKER_POOL_HANDLES_MAX);
@@ -64,18 +64,18 @@ bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_
     if (items == NULL)
         return error_set(error, "out of memory");
     for (; begun < worker_pool->handle_count && begun < task->count; begun++) {
-        hands[begun] = (struct hand){ .task = task,
-                                      .repository = worker_pool->handles[begun],
-                                      .item = items + begun * task->item_bytes };
-        hand_begin(&hands[begun], worker_pool->loop, begun);
+        workers[begun] = (struct worker){ .task = task,
+                                          .repository = worker_pool->handles[begun],
+                                          .item = items + begun * task->item_bytes };
+        worker_begin(&workers[begun], worker_pool->loop, begun);
     }
     for (size_t i = 0; i < begun; i++) {
-        struct hand *hand = &hands[i % worker_pool->handle_count];
-        if (!wait_for(&hand->wait)) /* other jobs may still use the items */
+        struct worker *worker = &workers[i % worker_pool->handle_count];
+        if (!wait_for(&worker->wait)) /* other jobs may still use the items */
             return error_set(error, "the event loop failed");
-        ok = task->take(task->owner, i, hand->item) && ok;
+        ok = task->take(task->owner, i, worker->item) && ok;
         if (ok && begun < task->count)
-            hand_begin(hand, worker_pool->loop, begun++);
+            worker_begin(worker, worker_pool->loop, begun++);
     }
     free(items);
     return ok;

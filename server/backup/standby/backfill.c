@@ -19,16 +19,17 @@ static bool is_lacking(const struct node *node, const struct segment *end)
            strcmp(slot->timeline, timeline_id_text(&end->timeline).text) == 0;
 }
 
-enum backfill_step backfill_prepare(struct backfill *h, struct node *node,
+enum backfill_step backfill_prepare(struct backfill *backfill, struct node *node,
                                     const struct segment *end)
 {
     bool is_wanted = is_lacking(node, end);
-    if (!is_wanted || h->end.last.index != end->last.index)
-        backfill_end(h);
-    h->end = *end;
-    if (is_wanted && !h->log)
-        h->log = log_reader_open(node, end->last.index + 1);
-    switch (h->log ? log_reader_lend(h->log, SEGMENT_BYTES_MAX, &h->batch) : LOG_READER_GONE) {
+    if (!is_wanted || backfill->end.last.index != end->last.index)
+        backfill_end(backfill);
+    backfill->end = *end;
+    if (is_wanted && !backfill->log)
+        backfill->log = log_reader_open(node, end->last.index + 1);
+    switch (backfill->log ? log_reader_lend(backfill->log, SEGMENT_BYTES_MAX, &backfill->batch)
+                          : LOG_READER_GONE) {
     case LOG_READER_BATCH:
         return BACKFILL_READY;
     case LOG_READER_LATER:
@@ -39,10 +40,10 @@ enum backfill_step backfill_prepare(struct backfill *h, struct node *node,
     return BACKFILL_NOTHING;
 }
 
-void backfill_end(struct backfill *h)
+void backfill_end(struct backfill *backfill)
 {
-    log_reader_close(h->log);
-    h->log = NULL;
+    log_reader_close(backfill->log);
+    backfill->log = NULL;
 }
 
 bool backfill_put(struct repository *r, const struct segment *end,

@@ -30,9 +30,9 @@ enum backfill_step {
 };
 
 /* `end` is the end of the archive, as in struct timeline_history. */
-enum backfill_step backfill_prepare(struct backfill *h, struct node *node,
+enum backfill_step backfill_prepare(struct backfill *backfill, struct node *node,
                                     const struct segment *end);
-void backfill_end(struct backfill *h);
+void backfill_end(struct backfill *backfill);
 
 /* Uploads the entries as the segment after `end`, unless another writer has stored one there.
  * Returns false if the repository fails. */

@@ -10,11 +10,11 @@
 #include "server/node/min_point.h"
 
 enum {
-    LOOK_MS = 1000,
-    AGAIN_MS = 2000,
+    POLL_MS = 1000,
+    RETRY_MS = 2000,
     LEADERLESS_TIMEOUTS = 3, /* longer than an election */
     EARLY_MS = 60000,        /* a region that recovers may have been superseded meanwhile */
-    EARLY_LOOK_MS = 5000,
+    EARLY_SCAN_MS = 5000,
     ENTRIES_MAX = 16384,
     BYTES_MAX = 4 << 20,
 };
@@ -29,7 +29,7 @@ static bool has_cause(struct demotion *d, uint64_t now_ms)
         d->leaderless_ms = now_ms;
     if (d->opened_ms == 0)
         d->opened_ms = now_ms;
-    if (now_ms < d->opened_ms + EARLY_MS && now_ms >= d->looked_ms + EARLY_LOOK_MS)
+    if (now_ms < d->opened_ms + EARLY_MS && now_ms >= d->scanned_ms + EARLY_SCAN_MS)
         return true;
     return machine_alarm_is_on(node_alarms(d->config->node), 0, MACHINE_ALARM_MOVED) ||
            (d->leaderless_ms > 0 &&
@@ -54,7 +54,7 @@ static bool entries_take(struct demotion *d, uint64_t index)
         bytes += entry->bytes.size;
         index++;
     }
-    d->has_rest = entry != NULL;
+    d->has_more = entry != NULL;
     return true;
 }
 
@@ -67,7 +67,7 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
 {
     const struct machine_log_slot *slot =
         machine_log_slot_find(node_log_slots(d->config->node), ARCHIVE_SLOT);
-    *ret_wake_ms = now_ms + LOOK_MS;
+    *ret_wake_ms = now_ms + POLL_MS;
     if (now_ms < d->job.not_before_ms)
         *ret_wake_ms = d->job.not_before_ms;
     d->last_term = node_log_term(d->config->node, node_status(d->config->node).last_index);
@@ -108,7 +108,7 @@ static bool end_find(struct demotion *d, struct repository *r, struct segment *r
 
 /* Stores nothing after a gap, which only the leader can fill. Nor does it if the terms differ,
  * since the archive then has the entries that replaced these (Raft §5.3). */
-static bool rest_save(struct demotion *d, struct repository *r, struct error *error)
+static bool tail_save(struct demotion *d, struct repository *r, struct error *error)
 {
     struct segment end;
     size_t skipped = 0;
@@ -147,7 +147,7 @@ static bool check_run(struct repository_job *job)
                          "timeline %s supersedes this member's, but does not belong to a later "
                          "history: to follow it, stop this member and delete its data directory",
                          successor.id.name);
-    d->is_superseded = rest_save(d, r, error);
+    d->is_superseded = tail_save(d, r, error);
     return d->is_superseded;
 }
 
@@ -167,14 +167,14 @@ static void check_done(struct repository_job *job, bool ok)
     if (d->is_superseded && d->entry_count > 0)
         d->next_index = d->entries[d->entry_count - 1].pos.index + 1;
     entries_drop(d);
-    d->looked_ms = io_now_ms(d->config->io);
+    d->scanned_ms = io_now_ms(d->config->io);
     if (!ok) {
-        if (repository_job_defer(job, AGAIN_MS, job->error.message))
+        if (repository_job_defer(job, RETRY_MS, job->error.message))
             LOG_WARNF("cannot check the archive for a promotion; retrying",
                       log_text("why", job->error.message));
     } else if (!d->is_superseded) {
-        job->not_before_ms = d->looked_ms + AGAIN_MS;
-    } else if (!d->has_rest) {
+        job->not_before_ms = d->scanned_ms + RETRY_MS;
+    } else if (!d->has_more) {
         demote(d);
     }
 }

@@ -28,14 +28,14 @@ struct demotion {
     struct lineage lineage;
     uint64_t leaderless_ms; /* when the leader was lost; 0: there is a leader */
     uint64_t opened_ms;
-    uint64_t looked_ms;
+    uint64_t scanned_ms;
     struct timeline_id timeline; /* from the slot; may be outdated after a restart */
     struct history_id history;   /* of node_history_floor */
     uint64_t last_term;          /* of the newest entry in the log */
     struct raft_entry *entries;  /* that the archive may lack; referenced */
     size_t entry_count;
     uint64_t term_before; /* of the entry before them; 0: unknown */
-    bool has_rest;        /* more entries follow them */
+    bool has_more;        /* more entries follow them */
     uint64_t next_index;  /* the archive has all entries before this one */
     /* Results of the job. */
     struct segment tail;          /* the last part that was stored; last.index 0: none */

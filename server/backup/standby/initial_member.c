@@ -5,42 +5,42 @@
 #include "server/cluster/force.h"
 #include "server/members/era.h"
 
-enum { CALL_INTERVAL_MS = 500 };
+enum { INVITE_INTERVAL_MS = 500 };
 
-static void call(struct initial_member *m, const struct membership_member *other)
+static void invite(struct initial_member *m, const struct membership_member *other)
 {
     struct peer_join_query query = {
         .kind = m->role.raises ? PEER_JOIN_PROMOTE_BUMP : PEER_JOIN_PROMOTE,
         .first_term = m->role.first_term,
         .point = m->role.point,
     };
-    struct peer_join_response answer;
-    if (promotion_ask(m->config, other->peer.urls[0], &query, &answer))
-        m->is_late |= answer.member_id != 0 && answer.member_id != m->member_id;
+    struct peer_join_response response;
+    if (promotion_request(m->config, other->peer.urls[0], &query, &response))
+        m->is_late |= response.member_id != 0 && response.member_id != m->member_id;
 }
 
-static void calls_run(struct io_job *job)
+static void invites_run(struct io_job *job)
 {
     struct initial_member *m = LIST_ENTRY(job, struct initial_member, job);
     const struct membership *group = m->config->group;
     const struct membership_member *self = membership_by_name(group, m->config->name);
     for (uint32_t i = 0; i < group->member_count; i++)
         if (&group->members[i] != self)
-            call(m, &group->members[i]);
+            invite(m, &group->members[i]);
 }
 
-static void calls_done(struct io_job *job)
+static void invites_done(struct io_job *job)
 {
     struct initial_member *m = LIST_ENTRY(job, struct initial_member, job);
-    m->is_calling = false;
-    m->not_before_ms = io_now_ms(m->config->io) + CALL_INTERVAL_MS;
+    m->is_inviting = false;
+    m->not_before_ms = io_now_ms(m->config->io) + INVITE_INTERVAL_MS;
 }
 
-static void calls_begin(struct initial_member *m)
+static void invites_begin(struct initial_member *m)
 {
     m->member_id = node_status(m->config->node).member_id;
-    m->is_calling = true;
-    m->job = (struct io_job){ .run = calls_run, .done = calls_done, .lane = IO_LANE_REMOTE };
+    m->is_inviting = true;
+    m->job = (struct io_job){ .run = invites_run, .done = invites_done, .lane = IO_LANE_REMOTE };
     list_init(&m->job.link);
     io_offload(m->config->io, &m->job);
 }
@@ -62,7 +62,7 @@ void initial_member_init(struct initial_member *m, const struct role_config *con
 
 bool initial_member_turn_end(struct initial_member *m, uint64_t now_ms)
 {
-    if (m->is_calling || role_change_is_pending(&m->change, now_ms))
+    if (m->is_inviting || role_change_is_pending(&m->change, now_ms))
         return false;
     if (!node_status(m->config->node).is_forced)
         return true;
@@ -71,7 +71,7 @@ bool initial_member_turn_end(struct initial_member *m, uint64_t now_ms)
         m->state = INITIAL_MEMBER_WITHDRAWING;
         role_change_begin(&m->change, &(struct role){ .kind = ROLE_STANDBY });
     } else if (now_ms >= m->not_before_ms) {
-        calls_begin(m);
+        invites_begin(m);
     } else {
         io_wake_at(m->config->io, m->not_before_ms);
     }
@@ -85,5 +85,5 @@ void initial_member_stop(struct initial_member *m)
 
 bool initial_member_is_idle(const struct initial_member *m)
 {
-    return !m->is_calling && !m->change.is_running;
+    return !m->is_inviting && !m->change.is_running;
 }

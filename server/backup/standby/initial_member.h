@@ -24,7 +24,7 @@ struct initial_member {
     struct role role; /* as loaded: the first term and the promotion point */
     struct role_change change;
     uint64_t not_before_ms; /* for the next round of invitations */
-    bool is_calling;
+    bool is_inviting;
     /* Owned by the job while is_inviting. */
     struct io_job job;
     uint64_t member_id;

@@ -24,16 +24,16 @@ enum standby_state {
 enum promotion_state {
     PROMOTION_NONE,
     PROMOTION_REQUESTED, /* by the operator */
-    PROMOTION_CALLED, /* by another standby of the group, whose promotion point is in next_role */
+    PROMOTION_INVITED, /* by another standby of the group, whose promotion point is in next_role */
 };
 
 struct pending_promotion {
     enum promotion_state state;
-    uint64_t applied_index;    /* when it was requested */
-    struct raft_pos fence;     /* of a switchover; zero: none */
-    uint64_t hash_at_point;    /* this standby's state hash at the promotion point; 0: unknown */
-    uint64_t patience_ms;      /* after this long, it proceeds without an unreachable archive */
-    struct node_caller caller; /* its name is in caller_name */
+    uint64_t applied_index;      /* when it was requested */
+    struct raft_pos fence;       /* of a switchover; zero: none */
+    uint64_t hash_at_point;      /* this standby's state hash at the promotion point; 0: unknown */
+    uint64_t archive_timeout_ms; /* after this long, it proceeds without an unreachable archive */
+    struct node_caller caller;   /* its name is in caller_name */
     uint8_t caller_name[ENTRY_USER_BYTES_MAX];
     char instead_of[CLAIM_NAME_BYTES];
     struct error refusal; /* why the last one was abandoned */
@@ -63,21 +63,21 @@ struct standby {
     uint64_t opened_ms;
     uint64_t at_end_ms; /* when the archive was last read to its end; 0: not yet */
     uint64_t wall_ms;
-    uint32_t polls_in_vain; /* consecutive polls that found no new segment */
-    uint32_t ends_seen;     /* empty polls since the promotion was requested */
-    uint64_t progress_ms; /* like responded_ms, but ignores responses that leave the end unknown */
-    uint64_t answered_ms; /* time of the last archive response or invitation */
-    uint64_t era_min;     /* members of an older era have been superseded */
-    uint64_t backfill_ms; /* earliest retry after a failed backfill */
-    bool has_followed;    /* since startup */
+    uint32_t empty_polls;           /* consecutive polls that found no new segment */
+    uint32_t promotion_empty_polls; /* empty polls since the promotion was requested */
+    uint64_t progress_ms;  /* like responded_ms, but ignores responses that leave the end unknown */
+    uint64_t responded_ms; /* time of the last archive response or invitation */
+    uint64_t era_min;      /* members of an older era have been superseded */
+    uint64_t backfill_ms;  /* earliest retry after a failed backfill */
+    bool has_followed;     /* since startup */
     /* Owned by the repository job while it runs. */
     uint64_t cluster_id;       /* copied from the node, which the job must not access */
     struct history_id history; /* of node_history_floor */
     struct raft_pos at;        /* the job reads the entry after this one */
     struct timeline_history timeline_history; /* where that entry is */
     struct lineage lineage;                   /* whether that continues this standby's data */
-    bool looks_around;                        /* the timeline must be looked up again */
-    uint64_t looked_ms;
+    bool needs_rescan;                        /* the timeline must be looked up again */
+    uint64_t scanned_ms;
     bool seeks_restored;  /* at the end of the archive, look for restored_id */
     uint64_t restored_id; /* a cluster that was restored from this one; 0: none */
     bool seeks_base;      /* the log has ended before the minimum recovery point for some time */
@@ -117,7 +117,7 @@ void standby_fail(struct standby *s, const char *why);
 void standby_read_begin(struct standby *s, uint64_t now_ms);
 void standby_read_feed(struct standby *s);
 /* Whether polling can pause, because the archive has nothing that members have not already sent. */
-bool standby_read_rests(const struct standby *s, uint64_t now_ms);
+bool standby_read_is_idle(const struct standby *s, uint64_t now_ms);
 
 /* Stops following, and refuses clients and promotions until the data directory is deleted. */
 void standby_state_differs(struct standby *s);

@@ -68,9 +68,9 @@ static bool is_at_fork(const struct lineage *l, const struct timeline_history *t
             era_of(l->last_term) != era_of(timeline_history->first_term));
 }
 
-static enum timeline_history_err judge(const struct lineage *l, const struct timelines *t,
-                                       const struct timeline_history *timeline_history,
-                                       struct error *error)
+static enum timeline_history_err timeline_check(const struct lineage *l, const struct timelines *t,
+                                                const struct timeline_history *timeline_history,
+                                                struct error *error)
 {
     struct timeline_text name = timeline_id_text(&timeline_history->timeline);
     bool was_never_archived = l->saved.text[0] == '\0' && l->slots.count == 0;
@@ -78,7 +78,7 @@ static enum timeline_history_err judge(const struct lineage *l, const struct tim
         (is_at_fork(l, timeline_history) && belongs_to(l, t, timeline_history->parent.text)))
         return TIMELINE_HISTORY_OK;
     const char *own = l->saved.text[0] != '\0' ? l->saved.text : l->slots.items[0].timeline;
-    return FAIL(error, TIMELINE_HISTORY_STRAYED,
+    return FAIL(error, TIMELINE_HISTORY_DIVERGED,
                 "timeline %s does not continue this standby's data, which is from timeline %s",
                 name.text, own);
 }
@@ -134,7 +134,7 @@ enum timeline_history_err lineage_check(struct lineage *l, struct repository *r,
         return TIMELINE_HISTORY_OK;
     enum timeline_history_err err =
         timelines_read(&t, r, timeline_history->timeline.cluster_id, error)
-            ? judge(l, &t, timeline_history, error)
+            ? timeline_check(l, &t, timeline_history, error)
             : TIMELINE_HISTORY_FAILED;
     /* After a restart, the standby may read an ancestor again. */
     if (err == TIMELINE_HISTORY_OK && !descends(&t, l->saved.text, name.text) &&

@@ -16,7 +16,7 @@ enum {
     NEXT_MS = 20,   /* before trying the next member */
     RETRY_MS = 1000,
     FENCED_MS = 500,              /* between checks whether a fence was lifted */
-    ROOM_MS = 10,                 /* while the log has no space for the rest of a segment */
+    LOG_FULL_MS = 10,             /* while the log has no space for the rest of a segment */
     CONTENT_BYTES_MAX = 32 << 20, /* a larger entry arrives through the archive */
     RECENT_MS = 1500,             /* longer than an election */
 };
@@ -55,24 +55,24 @@ static bool may_add(const struct log_receiver *t, const char *url)
 }
 
 /* Returns NULL past the last candidate. */
-static const char *url_at(const struct log_receiver *t, size_t place)
+static const char *url_at(const struct log_receiver *t, size_t candidate)
 {
     const struct membership *m = node_membership(t->options.node);
-    if (place < t->options.url_count)
-        return t->options.urls[place];
-    place -= t->options.url_count;
+    if (candidate < t->options.url_count)
+        return t->options.urls[candidate];
+    candidate -= t->options.url_count;
     for (uint32_t i = 0; i < m->member_count; i++) {
         const struct membership_urls *peer = &m->members[i].peer;
-        if (peer->count > 0 && may_add(t, peer->urls[0]) && place-- == 0)
+        if (peer->count > 0 && may_add(t, peer->urls[0]) && candidate-- == 0)
             return peer->urls[0];
     }
     return NULL;
 }
 
-static void path_take(struct log_receiver *t, uint32_t place)
+static void candidate_select(struct log_receiver *t, uint32_t candidate)
 {
-    t->place = url_at(t, place) ? place : 0;
-    snprintf(t->url, sizeof t->url, "%s", url_at(t, t->place));
+    t->candidate = url_at(t, candidate) ? candidate : 0;
+    snprintf(t->url, sizeof t->url, "%s", url_at(t, t->candidate));
 }
 
 /* One unreachable member is not an error. If all of them fail, reports the failure of the first,
@@ -80,18 +80,18 @@ static void path_take(struct log_receiver *t, uint32_t place)
 static void fail(struct log_receiver *t, const char *why)
 {
     bool is_round = url_at(t, ++t->failures) == NULL;
-    if (t->place == 0)
+    if (t->candidate == 0)
         error_set(&t->why_not_first, "%.200s: %.300s", t->url, why);
-    if (is_round && !error_is_set(&t->trouble))
+    if (is_round && !error_is_set(&t->last_error))
         LOG_WARNF("cannot stream the log from any member; following the archive and retrying",
                   log_text("why", t->why_not_first.message));
     if (is_round) {
-        t->trouble = t->why_not_first;
+        t->last_error = t->why_not_first;
         t->failures = 0;
-        t->answered_ms = 0;
+        t->responded_ms = 0;
     }
     t->not_before_ms = now_ms(t) + (is_round ? RETRY_MS : NEXT_MS);
-    path_take(t, t->place + 1);
+    candidate_select(t, t->candidate + 1);
 }
 
 /* Compares with the standby's present state, which the archive may have changed since the query. */
@@ -103,15 +103,15 @@ static bool shares_history(const struct log_receiver *t)
 
 static void succeed(struct log_receiver *t)
 {
-    if (t->answered_ms == 0)
+    if (t->responded_ms == 0)
         LOG_INFOF("streaming the log from a member", log_text("url", t->url));
-    error_clear(&t->trouble);
+    error_clear(&t->last_error);
     t->failures = 0;
-    t->answered_ms = now_ms(t);
-    t->not_before_ms = t->answered_ms + (t->is_caught_up ? GATHER_MS : 0);
+    t->responded_ms = now_ms(t);
+    t->not_before_ms = t->responded_ms + (t->is_caught_up ? GATHER_MS : 0);
     if (!t->is_caught_up || !shares_history(t))
         return;
-    t->level_ms = t->answered_ms;
+    t->caught_up_ms = t->responded_ms;
     node_follow_on_caught_up(t->options.node);
 }
 
@@ -121,11 +121,11 @@ static void succeed(struct log_receiver *t)
 static void stay_at_fence(struct log_receiver *t)
 {
     pending_segment_drop(&t->pending_segment);
-    error_clear(&t->trouble);
+    error_clear(&t->last_error);
     t->failures = 0;
-    t->answered_ms = 0;
+    t->responded_ms = 0;
     t->not_before_ms = now_ms(t) + FENCED_MS;
-    path_take(t, t->place + 1);
+    candidate_select(t, t->candidate + 1);
 }
 
 /* ---- segments ---- */
@@ -157,10 +157,10 @@ static bool continues_state(const struct log_receiver *t)
 }
 
 /* Returns why the segment must be rejected, or NULL. */
-static const char *why_unfit(const struct log_receiver *t)
+static const char *why_rejected(const struct log_receiver *t)
 {
     const struct segment *segment = &t->pending_segment.segment;
-    const struct peer_log_query *query = &t->ask.query;
+    const struct peer_log_query *query = &t->request.query;
     if (t->err != SEALED_OK)
         return sealed_strerror(t->err);
     if (segment->timeline.cluster_id != query->cluster_id ||
@@ -179,7 +179,7 @@ static const char *why_unfit(const struct log_receiver *t)
 static void open_done(struct io_job *job)
 {
     struct log_receiver *t = LIST_ENTRY(job, struct log_receiver, job);
-    const char *why = t->is_stopped ? NULL : why_unfit(t); /* the node may be gone */
+    const char *why = t->is_stopped ? NULL : why_rejected(t); /* the node may be gone */
     t->is_running = false;
     block_unref(t->block);
     t->block = NULL;
@@ -213,28 +213,28 @@ static void feed(struct log_receiver *t)
 
 /* ---- queries ---- */
 
-static void on_answer(struct peer_log_request *ask, const struct peer_log_response *answer)
+static void on_response(struct peer_log_request *request, const struct peer_log_response *response)
 {
-    struct log_receiver *t = LIST_ENTRY(ask, struct log_receiver, ask);
-    t->is_asking = false;
-    t->is_caught_up = answer->is_caught_up;
-    t->has_history = answer->history.size == HISTORY_ID_BYTES;
+    struct log_receiver *t = LIST_ENTRY(request, struct log_receiver, request);
+    t->is_querying = false;
+    t->is_caught_up = response->is_caught_up;
+    t->has_history = response->history.size == HISTORY_ID_BYTES;
     if (t->has_history)
-        t->history = history_id_decode(answer->history.data);
-    probe_note(t->options.probe, t->url, answer);
-    if (answer->refusal[0] != '\0') {
-        fail(t, answer->refusal);
-    } else if (answer->segment.size == 0 && !answer->is_caught_up) {
+        t->history = history_id_decode(response->history.data);
+    probe_note(t->options.probe, t->url, response);
+    if (response->refusal[0] != '\0') {
+        fail(t, response->refusal);
+    } else if (response->segment.size == 0 && !response->is_caught_up) {
         fail(t, "its response is empty");
-    } else if (answer->segment.size == 0 && !shares_history(t)) {
+    } else if (response->segment.size == 0 && !shares_history(t)) {
         fail(t, "its history differs from this standby's");
-    } else if (answer->segment.size == 0 && t->is_fenced) {
+    } else if (response->segment.size == 0 && t->is_fenced) {
         stay_at_fence(t);
-    } else if (answer->segment.size == 0) {
+    } else if (response->segment.size == 0) {
         succeed(t);
     } else {
-        t->block = block_ref(answer->block);
-        t->sealed = answer->segment;
+        t->block = block_ref(response->block);
+        t->sealed = response->segment;
         t->is_running = true;
         t->job = (struct io_job){
             .run = open_run, .done = open_done, .lane = IO_LANE_CHUNK, .is_first = true
@@ -244,31 +244,31 @@ static void on_answer(struct peer_log_request *ask, const struct peer_log_respon
     }
 }
 
-static void ask(struct log_receiver *t)
+static void query_send(struct log_receiver *t)
 {
     struct node *node = t->options.node;
     if (log_receiver_follows(t)) /* so that readiness depends on the source */
         IGNORE(!node_follow(node, NULL, 0), "an empty batch cannot be rejected");
     t->state_hash = machine_state_hash(node_machine_state(node));
-    t->ask = (struct peer_log_request){
+    t->request = (struct peer_log_request){
         .url = t->url,
         .query = { .cluster_id = node_status(node).cluster_id,
                    .after = node_machine_state(node)->applied,
                    .needs_read_index = node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN },
-        .done = on_answer,
+        .done = on_response,
     };
-    enum peer_err err = node_log_request(node, &t->ask);
-    t->is_asking = err == PEER_OK;
+    enum peer_err err = node_log_request(node, &t->request);
+    t->is_querying = err == PEER_OK;
     if (err != PEER_OK)
         fail(t, err == PEER_E_ADDRESS ? "invalid peer URL, or --peer-cert-file is missing"
                                       : peer_strerror(err));
 }
 
-static void hang_up(struct log_receiver *t)
+static void disconnect(struct log_receiver *t)
 {
-    node_log_hang_up(t->options.node, t->ask.channel);
-    t->is_asking = false;
-    t->answered_ms = 0;
+    node_log_hang_up(t->options.node, t->request.channel);
+    t->is_querying = false;
+    t->responded_ms = 0;
     if (!t->is_running)
         pending_segment_drop(&t->pending_segment);
 }
@@ -279,19 +279,19 @@ void log_receiver_turn_end(struct log_receiver *t, bool may_follow, bool is_fenc
     if (t->options.url_count == 0 || t->is_stopped)
         return;
     if (!may_follow || t->differs) {
-        hang_up(t);
+        disconnect(t);
         return;
     }
-    if (t->is_running || t->is_asking)
+    if (t->is_running || t->is_querying)
         return;
     if (t->pending_segment.block)
         feed(t);
     uint64_t now = now_ms(t);
     if (!t->pending_segment.block && now >= t->not_before_ms &&
         node_follow_is_applied(t->options.node))
-        ask(t);
-    uint64_t wake_ms = t->not_before_ms > now ? t->not_before_ms : now + ROOM_MS;
-    if (!t->is_asking)
+        query_send(t);
+    uint64_t wake_ms = t->not_before_ms > now ? t->not_before_ms : now + LOG_FULL_MS;
+    if (!t->is_querying)
         io_wake_at(t->options.io, wake_ms);
 }
 
@@ -301,21 +301,22 @@ void log_receiver_init(struct log_receiver *t, const struct log_receiver_options
 {
     *t = (struct log_receiver){ .options = *options };
     if (options->url_count > 0) /* spread standbys across the members */
-        path_take(t, (uint32_t)(options->io->ops->random(options->io) % options->url_count));
+        candidate_select(t, (uint32_t)(options->io->ops->random(options->io) % options->url_count));
 }
 
 void log_receiver_stop(struct log_receiver *t)
 {
     t->is_stopped = true;
-    hang_up(t);
+    disconnect(t);
 }
 
 bool log_receiver_follows(const struct log_receiver *t)
 {
-    return t->answered_ms != 0 && now_ms(t) < t->answered_ms + RECENT_MS;
+    return t->responded_ms != 0 && now_ms(t) < t->responded_ms + RECENT_MS;
 }
 
-bool log_receiver_is_level(const struct log_receiver *t)
+bool log_receiver_is_caught_up(const struct log_receiver *t)
 {
-    return log_receiver_follows(t) && t->level_ms != 0 && now_ms(t) < t->level_ms + RECENT_MS;
+    return log_receiver_follows(t) && t->caught_up_ms != 0 &&
+           now_ms(t) < t->caught_up_ms + RECENT_MS;
 }

@@ -34,8 +34,8 @@ struct log_receiver {
     struct log_receiver_options options;
     /* The owner may read these. */
     char url[PEER_URL_BYTES_MAX + 1]; /* of the member being queried */
-    struct error trouble;             /* unset: none */
-    uint64_t level_ms;                /* when the standby last caught up with a member; 0: never */
+    struct error last_error;          /* unset: none */
+    uint64_t caught_up_ms;            /* when the standby last caught up with a member; 0: never */
     uint64_t wall_ms;                 /* when the newest received entry was proposed; 0: none */
     uint32_t failures;                /* consecutive */
     uint64_t state_hash;              /* at the position in the last query */
@@ -43,16 +43,16 @@ struct log_receiver {
     bool is_running;                  /* a job is running */
     /* Internal. */
     uint64_t not_before_ms;
-    uint64_t answered_ms; /* time of the last response; 0: no member responds */
-    uint32_t place;       /* position of `url` among the candidates */
+    uint64_t responded_ms; /* time of the last response; 0: no member responds */
+    uint32_t candidate;    /* position of `url` among the candidates */
     struct error why_not_first;
     bool is_fenced; /* by a MOVED alarm: apply only segments that may lift or renew it */
-    bool is_asking;
+    bool is_querying;
     bool is_caught_up; /* according to the response being processed */
     bool has_history;
     struct history_id history; /* the member's, according to that response */
     bool is_stopped;
-    struct peer_log_request ask;
+    struct peer_log_request request;
     /* Owned by the job while it runs. */
     struct io_job job;
     struct block *block;
@@ -70,6 +70,6 @@ void log_receiver_stop(struct log_receiver *t);
 
 /* Whether a member has responded recently, and whether the standby had then caught up with it. */
 bool log_receiver_follows(const struct log_receiver *t);
-bool log_receiver_is_level(const struct log_receiver *t);
+bool log_receiver_is_caught_up(const struct log_receiver *t);
 
 #endif

@@ -66,9 +66,10 @@ static const char *why_unconfirmed(const struct query *q)
 
 /* Every response, even a refusal, tells the standby whether its users and roles are superseded
  * (probe.h). What a member has applied is committed, so that needs no leader. */
-static void answer_send(struct node *node, uint64_t reader, const struct peer_log_response *answer)
+static void response_send(struct node *node, uint64_t reader,
+                          const struct peer_log_response *response)
 {
-    struct peer_log_response sent = *answer;
+    struct peer_log_response sent = *response;
     uint8_t history[HISTORY_ID_BYTES];
     if (node_auth_refusal(node) != ETCD_E_CORRUPT) {
         history_id_encode(&node_log_slots(node)->history, history);
@@ -79,9 +80,9 @@ static void answer_send(struct node *node, uint64_t reader, const struct peer_lo
     node_log_respond(node, reader, &sent);
 }
 
-static void query_end(struct query *q, const struct peer_log_response *answer)
+static void query_end(struct query *q, const struct peer_log_response *response)
 {
-    answer_send(q->log_sender->options.node, q->reader, answer);
+    response_send(q->log_sender->options.node, q->reader, response);
     query_drop(q);
 }
 
@@ -138,14 +139,14 @@ static void pack_begin(struct query *q)
 
 /* ---- queries ---- */
 
-static const char text_of_gone[] = "its log no longer has what this standby needs";
+static const char log_gone_text[] = "its log no longer has what this standby needs";
 
 /* Returns NULL if the terms match. The standby checks the history itself (log_receiver.c). */
-static const char *why_not_behind(const struct node *node, struct raft_pos pos)
+static const char *why_mismatched(const struct node *node, struct raft_pos pos)
 {
     uint64_t term = node_log_term(node, pos.index);
     if (term == 0)
-        return text_of_gone;
+        return log_gone_text;
     return term == pos.term ? NULL : "its history differs from this standby's";
 }
 
@@ -180,7 +181,7 @@ static void query_turn(struct query *q, uint64_t now_ms)
         return;
     read_index_cancel(q);
     uint64_t applied = node_machine_state(node)->applied.index;
-    const char *why = q->after.index <= applied ? why_not_behind(node, q->after) : NULL;
+    const char *why = q->after.index <= applied ? why_mismatched(node, q->after) : NULL;
     if (!why && !q->log && q->after.index < applied)
         why = log_open(q);
     if (why) {
@@ -195,7 +196,7 @@ static void query_turn(struct query *q, uint64_t now_ms)
         pack_begin(q);
         break;
     case LOG_READER_GONE:
-        query_refuse(q, text_of_gone);
+        query_refuse(q, log_gone_text);
         break;
     case LOG_READER_LATER:
         if (!q->log && now_ms >= q->deadline_ms)
@@ -218,7 +219,7 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
         return;
     }
     if (query->is_probe) {
-        answer_send(r->options.node, reader, &(struct peer_log_response){ .refusal = "" });
+        response_send(r->options.node, reader, &(struct peer_log_response){ .refusal = "" });
         return;
     }
     struct query *q = r->queries;
@@ -226,8 +227,8 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
         q++;
     if (q == r->queries + LOG_SENDER_QUERIES_MAX) {
         r->counters.refused++;
-        answer_send(r->options.node, reader,
-                    &(struct peer_log_response){ .refusal = "it is serving too many standbys" });
+        response_send(r->options.node, reader,
+                      &(struct peer_log_response){ .refusal = "it is serving too many standbys" });
         return;
     }
     *q = (struct query){ .log_sender = r,

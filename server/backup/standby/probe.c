@@ -41,19 +41,19 @@ static void point_raise(struct probe *p, const struct probe_report *report)
     node_min_point_raise_to(p->node, &report->applied);
 }
 
-static void standby_shut(struct probe *p, const struct probe_report *report)
+static void clients_refuse(struct probe *p, const struct probe_report *report)
 {
     point_raise(p, report);
     node_auth_state_on_superseded(p->node);
 }
 
-void probe_note(struct probe *p, const char *url, const struct peer_log_response *answer)
+void probe_note(struct probe *p, const char *url, const struct peer_log_response *response)
 {
-    if (answer->history.size != HISTORY_ID_BYTES)
+    if (response->history.size != HISTORY_ID_BYTES)
         return;
     const struct probe_report report = {
-        .applied = { history_id_decode(answer->history.data), answer->applied },
-        .auth_epoch = answer->auth_epoch,
+        .applied = { history_id_decode(response->history.data), response->applied },
+        .auth_epoch = response->auth_epoch,
         .at_ms = io_now_ms(p->io),
     };
     const struct history_pos floor = node_history_floor(p->node);
@@ -70,7 +70,7 @@ void probe_note(struct probe *p, const char *url, const struct peer_log_response
         LOG_WARNF(
             "a member has a later history: this standby serves no clients until it has caught up",
             log_text("url", url));
-        standby_shut(p, &report);
+        clients_refuse(p, &report);
     } else if (node_auth_refusal(p->node) == ETCD_E_AUTH_UNKNOWN) {
         point_raise(p, &report); /* not serving yet, so there is no grace period */
     } else if (!p->is_pending) {
@@ -89,7 +89,7 @@ static void reports_review(struct probe *p, uint64_t now_ms)
         "a member has newer users or roles: this standby serves no clients until it has caught up",
         log_number("index", p->pending.applied.pos.index));
     p->is_pending = false;
-    standby_shut(p, &p->pending);
+    clients_refuse(p, &p->pending);
 }
 
 /* ---- polling ---- */
@@ -105,27 +105,27 @@ static bool has_heard_all(const struct probe *p)
 static void member_end(struct probe_member *m)
 {
     struct probe *p = m->probe;
-    m->is_asking = false;
+    m->is_querying = false;
     m->is_heard = true;
     m->not_before_ms = io_now_ms(p->io) + PROBE_INTERVAL_MS;
     if (has_heard_all(p))
         node_auth_state_hold(p->node, false);
 }
 
-static void on_answer(struct peer_log_request *ask, const struct peer_log_response *answer)
+static void on_response(struct peer_log_request *request, const struct peer_log_response *response)
 {
-    struct probe_member *m = LIST_ENTRY(ask, struct probe_member, ask);
-    probe_note(m->probe, ask->url, answer);
+    struct probe_member *m = LIST_ENTRY(request, struct probe_member, request);
+    probe_note(m->probe, request->url, response);
     member_end(m);
 }
 
-static void member_ask(struct probe_member *m)
+static void member_query(struct probe_member *m)
 {
     struct node *node = m->probe->node;
-    m->ask.query =
+    m->request.query =
         (struct peer_log_query){ .cluster_id = node_status(node).cluster_id, .is_probe = true };
-    m->is_asking = true;
-    if (node_log_request(node, &m->ask) != PEER_OK)
+    m->is_querying = true;
+    if (node_log_request(node, &m->request) != PEER_OK)
         member_end(m);
 }
 
@@ -137,9 +137,9 @@ void probe_turn_end(struct probe *p)
         io_wake_at(p->io, p->pending.at_ms + PROBE_GRACE_MS);
     for (size_t i = 0; i < p->member_count; i++) {
         struct probe_member *m = &p->members[i];
-        if (!m->is_asking && now_ms >= m->not_before_ms)
-            member_ask(m);
-        if (!m->is_asking)
+        if (!m->is_querying && now_ms >= m->not_before_ms)
+            member_query(m);
+        if (!m->is_querying)
             io_wake_at(p->io, m->not_before_ms);
     }
 }
@@ -171,14 +171,14 @@ void probe_init(struct probe *p, struct io *io, struct node *node, const char *c
     ASSERT(url_count <= PROBE_MEMBERS_MAX);
     *p = (struct probe){ .io = io, .node = node, .member_count = url_count };
     for (uint32_t i = 0; i < url_count; i++)
-        p->members[i] =
-            (struct probe_member){ .probe = p,
-                                   .ask = { .url = urls[i], .channel = i + 1, .done = on_answer } };
+        p->members[i] = (struct probe_member){
+            .probe = p, .request = { .url = urls[i], .channel = i + 1, .done = on_response }
+        };
     node_auth_state_hold(node, url_count > 0);
 }
 
 void probe_stop(struct probe *p)
 {
     for (size_t i = 0; i < p->member_count; i++)
-        node_log_hang_up(p->node, p->members[i].ask.channel);
+        node_log_hang_up(p->node, p->members[i].request.channel);
 }

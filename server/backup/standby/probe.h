@@ -29,9 +29,9 @@ enum {
 
 struct probe_member {
     struct probe *probe;
-    struct peer_log_request ask;
+    struct peer_log_request request;
     uint64_t not_before_ms;
-    bool is_asking;
+    bool is_querying;
     bool is_heard; /* it has responded or failed since startup or probe_refresh */
 };
 
@@ -60,7 +60,7 @@ void probe_turn_end(struct probe *p); /* after node_turn_end */
 void probe_stop(struct probe *p);
 
 /* Applies the rules to any member's response, including those that the log receiver gets. */
-void probe_note(struct probe *p, const char *url, const struct peer_log_response *answer);
+void probe_note(struct probe *p, const char *url, const struct peer_log_response *response);
 
 /* Polls every member again now. */
 void probe_refresh(struct probe *p);

@@ -10,8 +10,8 @@ enum {
     TIMEOUT_MS = 1000,
 };
 
-bool promotion_ask(const struct role_config *config, const char *url, struct peer_join_query *query,
-                   struct peer_join_response *ret_answer)
+bool promotion_request(const struct role_config *config, const char *url,
+                       struct peer_join_query *query, struct peer_join_response *ret_response)
 {
     const struct membership_member *self = membership_by_name(config->group, config->name);
     struct error error;
@@ -19,7 +19,7 @@ bool promotion_ask(const struct role_config *config, const char *url, struct pee
     query->zone = "";
     for (; query->peer_url_count < self->peer.count; query->peer_url_count++)
         query->peer_urls[query->peer_url_count] = self->peer.urls[query->peer_url_count];
-    return config->ask(url, config->filter, query, TIMEOUT_MS, ret_answer, &error);
+    return config->ask(url, config->filter, query, TIMEOUT_MS, ret_response, &error);
 }
 
 /* A timeline and a position identify the data (lineage.h). */
@@ -89,9 +89,9 @@ uint64_t late_join_member_id(const struct role_config *config, const struct memb
 static bool confirms(const struct late_join *j, const char *url)
 {
     struct peer_join_query query = { .kind = PEER_JOIN_KNOWN };
-    struct peer_join_response answer;
-    return promotion_ask(j->config, url, &query, &answer) && answer.cluster_id == j->cluster_id &&
-           answer.member_id == j->member_id;
+    struct peer_join_response response;
+    return promotion_request(j->config, url, &query, &response) &&
+           response.cluster_id == j->cluster_id && response.member_id == j->member_id;
 }
 
 static void confirm_run(struct io_job *job)

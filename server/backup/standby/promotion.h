@@ -28,8 +28,9 @@
 #include "server/backup/standby/role.h"
 
 /* Sends `query` to a peer URL, after adding this standby's name and URLs. Blocks. */
-bool promotion_ask(const struct role_config *config, const char *url, struct peer_join_query *query,
-                   struct peer_join_response *ret_answer) MUST_USE;
+bool promotion_request(const struct role_config *config, const char *url,
+                       struct peer_join_query *query, struct peer_join_response *ret_response)
+    MUST_USE;
 
 /* Returns the first term of a promotion without a claim. Standbys that are promoted concurrently
  * get the same term only if they have the same data. Terms are public, so no state hash goes into

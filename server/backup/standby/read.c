@@ -16,11 +16,11 @@
 
 enum {
     BACKFILL_RETRY_MS = 30000,
-    LOOK_AROUND_POLLS = 25, /* empty polls before the timelines and the log are listed again */
-    MOVED_POLLS = 3,        /* the same while fenced, when a promotion is imminent */
-    LOOK_AROUND_MS = 10000, /* the longest interval, since a promotion may happen at any time */
-    TRAILING_MS = 10000,    /* how far the archive may normally lag a member */
-    FIRST_LOOK_MS = 5000,   /* after this, follow members even if the archive has not responded */
+    RESCAN_POLLS = 25,    /* empty polls before the timelines and the log are listed again */
+    MOVED_POLLS = 3,      /* the same while fenced, when a promotion is imminent */
+    RESCAN_MS = 10000,    /* the longest interval, since a promotion may happen at any time */
+    TRAILING_MS = 10000,  /* how far the archive may normally lag a member */
+    FIRST_SCAN_MS = 5000, /* after this, follow members even if the archive has not responded */
 };
 
 /* ---- in the job ---- */
@@ -44,7 +44,7 @@ static struct history_pos newest_base_find(const struct standby *s)
     struct error ignored;
     snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
     if (catalog_open_newest(&c, s->job.repository, cluster, &ignored))
-        pos = seed_newest_base(&c);
+        pos = bootstrap_newest_base(&c);
     catalog_done(&c);
     return pos;
 }
@@ -73,10 +73,10 @@ static bool segment_run(struct repository_job *job)
     struct standby *s = job->options.owner;
     uint8_t *bytes;
     size_t size;
-    s->timeline_history_err = s->is_contradicted ? TIMELINE_HISTORY_STRAYED : TIMELINE_HISTORY_OK;
-    if (s->looks_around && !s->is_contradicted)
+    s->timeline_history_err = s->is_contradicted ? TIMELINE_HISTORY_DIVERGED : TIMELINE_HISTORY_OK;
+    if (s->needs_rescan && !s->is_contradicted)
         s->timeline_history_err = timeline_find(s);
-    if (s->timeline_history_err == TIMELINE_HISTORY_STRAYED ||
+    if (s->timeline_history_err == TIMELINE_HISTORY_DIVERGED ||
         s->timeline_history_err == TIMELINE_HISTORY_GONE || s->seeks_base)
         s->newest_base = newest_base_find(s);
     if (s->timeline_history_err != TIMELINE_HISTORY_OK)
@@ -116,7 +116,7 @@ static void on_log_gone(struct standby *s)
 {
     standby_fail(s, s->job.error.message);
     if (s->config->member_count == 0 || !standby_may_follow_members(s) || standby_is_fenced(s) ||
-        error_is_set(&s->log_receiver.trouble))
+        error_is_set(&s->log_receiver.last_error))
         copy_request(s, "the archive no longer has the log that this standby needs; restarting "
                         "with a new copy");
 }
@@ -141,7 +141,7 @@ static void on_diverged(struct standby *s, uint64_t now_ms)
                            "to follow its successor");
         return;
     }
-    s->looked_ms = now_ms;
+    s->scanned_ms = now_ms;
     s->era_min = UINT64_MAX; /* no member can continue this log */
     standby_fail(s, "its log has diverged from the current timeline, and it needs a newer base "
                     "backup");
@@ -250,14 +250,14 @@ static void on_end(struct standby *s, uint64_t now_ms)
         standby_fail(s, error.message);
         return;
     }
-    uint32_t polls = standby_is_fenced(s) ? MOVED_POLLS : LOOK_AROUND_POLLS;
-    s->polls_in_vain++;
-    s->ends_seen++;
-    s->looks_around = standby_is_promoted(s) || s->polls_in_vain % polls == 0;
+    uint32_t polls = standby_is_fenced(s) ? MOVED_POLLS : RESCAN_POLLS;
+    s->empty_polls++;
+    s->promotion_empty_polls++;
+    s->needs_rescan = standby_is_promoted(s) || s->empty_polls % polls == 0;
     s->job.not_before_ms = now_ms + ROLE_POLL_MS;
     if (is_complete)
         s->at_end_ms = now_ms;
-    error_clear(&s->job.trouble);
+    error_clear(&s->job.last_error);
 }
 
 static void on_absent(struct standby *s, uint64_t now_ms)
@@ -267,9 +267,9 @@ static void on_absent(struct standby *s, uint64_t now_ms)
         on_end(s, now_ms);
         break;
     case TIMELINE_HISTORY_END_AHEAD:
-        if (s->looks_around) /* the file was only just listed */
+        if (s->needs_rescan) /* the file was only just listed */
             standby_fail(s, s->job.error.message);
-        s->looks_around = true;
+        s->needs_rescan = true;
         break;
     case TIMELINE_HISTORY_END_UNKNOWN:
         standby_fail(s, s->job.error.message);
@@ -300,22 +300,22 @@ static void segment_done(struct repository_job *job, bool ok)
     struct standby *s = job->options.owner;
     uint64_t now_ms = io_now_ms(s->config->io);
     s->is_contradicted = false;
-    if (s->looks_around && s->timeline_history_err == TIMELINE_HISTORY_OK) {
-        s->looked_ms = now_ms;
+    if (s->needs_rescan && s->timeline_history_err == TIMELINE_HISTORY_OK) {
+        s->scanned_ms = now_ms;
         s->era_min =
             precedes_later_history(s) ? UINT64_MAX : era_of(s->timeline_history.first_term);
     }
     if (s->err == STORED_OK || s->err == STORED_ABSENT)
-        s->answered_ms = now_ms;
+        s->responded_ms = now_ms;
     if (has_progressed(s))
         s->progress_ms = now_ms;
-    if (s->looks_around && s->timeline_history_err != TIMELINE_HISTORY_FAILED && known_take(s)) {
+    if (s->needs_rescan && s->timeline_history_err != TIMELINE_HISTORY_FAILED && known_take(s)) {
         pending_segment_drop(&s->pending_segment); /* the next read starts after the known entry */
     } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE && has_moved(s)) {
         s->job.not_before_ms = now_ms + ROLE_POLL_MS; /* a member may have bridged the gap */
     } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE) {
         on_log_gone(s);
-    } else if (s->timeline_history_err == TIMELINE_HISTORY_STRAYED) {
+    } else if (s->timeline_history_err == TIMELINE_HISTORY_DIVERGED) {
         on_diverged(s, now_ms);
     } else if (s->err == STORED_OK && !fork_check(s)) {
         pending_segment_drop(&s->pending_segment);
@@ -325,12 +325,12 @@ static void segment_done(struct repository_job *job, bool ok)
         pending_segment_drop(&s->pending_segment);
         standby_fail(s, s->job.error.message);
     } else {
-        s->looks_around = s->timeline_history.file.last_index > 0; /* another bundle may follow */
+        s->needs_rescan = s->timeline_history.file.last_index > 0; /* another bundle may follow */
         s->timeline_history.end = s->pending_segment.segment;      /* until a later one is found */
         s->timeline_history.file =
             (struct path_log){ .first_index = s->timeline_history.end.last.index + 1 };
-        s->polls_in_vain = 0;
-        error_clear(&s->job.trouble);
+        s->empty_polls = 0;
+        error_clear(&s->job.last_error);
     }
 }
 
@@ -343,11 +343,11 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     s->history = node_history_floor(s->config->node).id;
     s->at = at;
     lineage_capture(&s->lineage, s->config->node);
-    s->looks_around |= has_jumped || at.index >= s->timeline_history.last_index ||
-                       now_ms >= s->looked_ms + LOOK_AROUND_MS;
+    s->needs_rescan |= has_jumped || at.index >= s->timeline_history.last_index ||
+                       now_ms >= s->scanned_ms + RESCAN_MS;
     s->seeks_restored =
-        s->looks_around && !standby_is_promoted(s) && !log_receiver_follows(&s->log_receiver);
-    s->seeks_base = s->seeks_restored && s->polls_in_vain >= LOOK_AROUND_POLLS &&
+        s->needs_rescan && !standby_is_promoted(s) && !log_receiver_follows(&s->log_receiver);
+    s->seeks_base = s->seeks_restored && s->empty_polls >= RESCAN_POLLS &&
                     !node_min_point_is_reached(s->config->node);
     s->err = STORED_FAILED; /* unless the job gets far enough to say otherwise */
     s->timeline_history_err = TIMELINE_HISTORY_FAILED;
@@ -396,17 +396,17 @@ bool standby_may_follow_members(const struct standby *s)
     bool changes_role = standby_is_promoted(s) || s->next_role.kind != ROLE_MEMBER;
     if (s->state != STANDBY_FOLLOWING || (changes_role && !standby_awaits_fence(s)))
         return false;
-    if (s->looked_ms == 0)
-        return error_is_set(&s->job.trouble) ||
-               io_now_ms(s->config->io) >= s->opened_ms + FIRST_LOOK_MS;
+    if (s->scanned_ms == 0)
+        return error_is_set(&s->job.last_error) ||
+               io_now_ms(s->config->io) >= s->opened_ms + FIRST_SCAN_MS;
     return era_of(node_machine_state(node)->applied.term) >= s->era_min;
 }
 
-bool standby_read_rests(const struct standby *s, uint64_t now_ms)
+bool standby_read_is_idle(const struct standby *s, uint64_t now_ms)
 {
-    return log_receiver_is_level(&s->log_receiver) && !standby_is_fenced(s) &&
-           s->polls_in_vain > 0 && !error_is_set(&s->job.trouble) &&
-           now_ms < s->looked_ms + LOOK_AROUND_MS;
+    return log_receiver_is_caught_up(&s->log_receiver) && !standby_is_fenced(s) &&
+           s->empty_polls > 0 && !error_is_set(&s->job.last_error) &&
+           now_ms < s->scanned_ms + RESCAN_MS;
 }
 
 static bool backfill_run(struct repository_job *job)
@@ -421,7 +421,7 @@ static void backfill_done(struct repository_job *job, bool ok)
 {
     struct standby *s = job->options.owner;
     backfill_end(&s->backfill);
-    s->polls_in_vain = 0; /* the end of the archive must be confirmed again */
+    s->empty_polls = 0; /* the end of the archive must be confirmed again */
     if (!ok) {
         LOG_WARNF("cannot backfill the archive with changes that only this standby has",
                   log_text("why", s->job.error.message));
@@ -432,7 +432,7 @@ static void backfill_done(struct repository_job *job, bool ok)
 bool standby_backfill_turn(struct standby *s, uint64_t now_ms)
 {
     if (s->config->member_count == 0 || log_receiver_follows(&s->log_receiver) ||
-        s->polls_in_vain == 0 || error_is_set(&s->job.trouble) ||
+        s->empty_polls == 0 || error_is_set(&s->job.last_error) ||
         s->timeline_history.last_index != UINT64_MAX || now_ms < s->backfill_ms)
         return false;
     enum backfill_step step =

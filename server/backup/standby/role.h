@@ -16,9 +16,9 @@
 enum { ROLE_POLL_MS = 200, ROLE_RETRY_MS = 2000 };
 
 /* peer_join_request, or the simulator's. */
-typedef bool promotion_ask_fn(const char *url, struct wire_filter *filter,
-                              const struct peer_join_query *query, uint32_t timeout_ms,
-                              struct peer_join_response *ret_answer, struct error *error);
+typedef bool promotion_request_fn(const char *url, struct wire_filter *filter,
+                                  const struct peer_join_query *query, uint32_t timeout_ms,
+                                  struct peer_join_response *ret_response, struct error *error);
 
 /* Builds a new copy of the cluster next to the data directory, in the background. Call it
  * repeatedly. Returns true once a verified copy that is later than `own` is ready; a restart with
@@ -36,7 +36,7 @@ struct role_config {
     const char *name;
     const struct membership *group; /* the standbys that form a cluster together */
     struct wire_filter *filter;     /* for their URLs */
-    promotion_ask_fn *ask;
+    promotion_request_fn *ask;
     uint64_t election_timeout_ms;
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
     archive_open_fn *open;

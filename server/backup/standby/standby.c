@@ -10,15 +10,15 @@
 #include "server/node/min_point.h"
 
 enum {
-    ROOM_MS = 10, /* while the log has no space for the rest of a segment */
+    LOG_FULL_MS = 10, /* while the log has no space for the rest of a segment */
     /* An invited standby waits this long for a failing archive, which may save a snapshot
      * transfer. */
-    CALLED_PATIENCE_MS = 5000,
+    INVITED_TIMEOUT_MS = 5000,
 };
 
 void standby_fail(struct standby *s, const char *why)
 {
-    s->looks_around = true;
+    s->needs_rescan = true;
     if (repository_job_defer(&s->job, ROLE_RETRY_MS, why))
         LOG_WARNF("cannot follow the archive; retrying", log_text("why", why));
 }
@@ -38,24 +38,24 @@ static void on_role_change_failure(struct role_change *change, const char *why)
 }
 
 /* An invitation replaces this standby's own promotion, unless that already has its first term. */
-static void call_take(struct standby *s)
+static void invitation_take(struct standby *s)
 {
-    const struct node_invitation *call = node_invitation(s->config->node);
-    if (call->first_term == 0 || s->next_role.first_term != 0)
+    const struct node_invitation *invitation = node_invitation(s->config->node);
+    if (invitation->first_term == 0 || s->next_role.first_term != 0)
         return;
     LOG_INFOF("joining the cluster that another promoted standby is forming",
-              log_number("index", call->point.pos.index));
+              log_number("index", invitation->point.pos.index));
     if (!standby_is_promoted(s))
         standby_promote(s, &(struct standby_promotion){ .instead_of = "" });
-    s->promotion.state = PROMOTION_CALLED;
+    s->promotion.state = PROMOTION_INVITED;
     s->promotion.fence = (struct raft_pos){ 0 };
     s->next_role = (struct role){ .kind = ROLE_INITIAL_MEMBER,
-                                  .first_term = call->first_term,
-                                  .raises = call->raises,
-                                  .point = call->point };
-    s->progress_ms = s->answered_ms = io_now_ms(s->config->io);
-    if (s->promotion.patience_ms > CALLED_PATIENCE_MS)
-        s->promotion.patience_ms = CALLED_PATIENCE_MS;
+                                  .first_term = invitation->first_term,
+                                  .raises = invitation->raises,
+                                  .point = invitation->point };
+    s->progress_ms = s->responded_ms = io_now_ms(s->config->io);
+    if (s->promotion.archive_timeout_ms > INVITED_TIMEOUT_MS)
+        s->promotion.archive_timeout_ms = INVITED_TIMEOUT_MS;
 }
 
 /* The node remembers only recent hashes, and the archive may extend far beyond the promotion
@@ -63,7 +63,7 @@ static void call_take(struct standby *s)
 static void point_hash_keep(struct standby *s)
 {
     struct node_digest digest;
-    if (s->promotion.state == PROMOTION_CALLED &&
+    if (s->promotion.state == PROMOTION_INVITED &&
         node_digest_at(s->config->node, s->next_role.point.pos.index, &digest))
         s->promotion.hash_at_point = digest.state_hash;
 }
@@ -72,7 +72,7 @@ static void point_hash_keep(struct standby *s)
  * authorised until the new role is being saved. */
 static bool is_revocable(const struct standby *s)
 {
-    return s->next_role.kind == ROLE_INITIAL_MEMBER && s->promotion.state != PROMOTION_CALLED &&
+    return s->next_role.kind == ROLE_INITIAL_MEMBER && s->promotion.state != PROMOTION_INVITED &&
            s->change.role.kind != ROLE_INITIAL_MEMBER;
 }
 
@@ -87,8 +87,9 @@ static bool awaits_probe(const struct standby *s)
 static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 {
     return standby_is_promoted(s) && !standby_awaits_fence(s) && !awaits_probe(s) &&
-           ((s->ends_seen > 1 && s->polls_in_vain > 0) ||
-            (error_is_set(&s->job.trouble) && now_ms - s->progress_ms >= s->promotion.patience_ms));
+           ((s->promotion_empty_polls > 1 && s->empty_polls > 0) ||
+            (error_is_set(&s->job.last_error) &&
+             now_ms - s->progress_ms >= s->promotion.archive_timeout_ms));
 }
 
 /* Detects that the group formed a cluster while this standby was down: the log then lists it as a
@@ -98,7 +99,7 @@ static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 static uint64_t late_join_find(const struct standby *s)
 {
     const struct membership *m = node_membership(s->config->node);
-    if (s->polls_in_vain == 0 || s->next_role.first_term != 0 ||
+    if (s->empty_polls == 0 || s->next_role.first_term != 0 ||
         s->timeline_history.fork_index == 0 || m->config_index <= s->timeline_history.fork_index)
         return 0;
     return late_join_member_id(s->config, m);
@@ -137,7 +138,7 @@ static bool claim_run(struct repository_job *job)
                                        s->replaced, &s->claim, &s->job.error);
 }
 
-static void promotion_give_up(struct standby *s)
+static void promotion_abandon(struct standby *s)
 {
     s->promotion.state = PROMOTION_NONE;
     s->promotion.fence = (struct raft_pos){ 0 };
@@ -150,7 +151,7 @@ static void refuse(struct standby *s)
     claim_explain(&s->claim, s->finds_claim, &s->promotion.refusal);
     LOG_WARNF("promotion refused: another standby was promoted first",
               log_text("other", s->claim.name), log_text("peer-url", s->claim.peer_url));
-    promotion_give_up(s);
+    promotion_abandon(s);
 }
 
 /* The rest of the archive may have enabled authentication, or revoked the caller's root role. */
@@ -162,7 +163,7 @@ static bool promotion_is_authorised(struct standby *s)
     error_set(&s->promotion.refusal, "the caller may not promote this standby: %s",
               etcd_error_text(denial));
     LOG_WARNF("promotion refused", log_text("why", s->promotion.refusal.message));
-    promotion_give_up(s);
+    promotion_abandon(s);
     return false;
 }
 
@@ -175,7 +176,7 @@ static bool fence_holds(struct standby *s)
     error_set(&s->promotion.refusal, "the fence of this switchover no longer holds: the old "
                                      "cluster accepts writes again, or has been superseded");
     LOG_WARNF("promotion refused", log_text("why", s->promotion.refusal.message));
-    promotion_give_up(s);
+    promotion_abandon(s);
     return false;
 }
 
@@ -198,7 +199,8 @@ static void claim_begin(struct standby *s)
     s->ours = (struct claim){ .standby_id = node_status(s->config->node).member_id,
                               .first_term = claim_first_term(term, s->promotion.instead_of),
                               .claimed_ms = io->ops->wall_ms(io) };
-    claim_sign(&s->ours, s->config->name, self && self->peer.count > 0 ? self->peer.urls[0] : "");
+    claim_set_holder(&s->ours, s->config->name,
+                     self && self->peer.count > 0 ? self->peer.urls[0] : "");
     memcpy(s->replaced, s->promotion.instead_of, sizeof s->replaced);
     s->finds_claim = is_overtaken(s);
     repository_job_begin(&s->job, claim_run, claim_done);
@@ -248,13 +250,13 @@ static void initial_member_role_begin(struct standby *s)
     if (!node_follow_commit_all(s->config->node) || !role_await_min_point(s->config))
         return;
     promotion_point_make(s->config->node, s->lineage.saved.text, &own);
-    const char *why = s->promotion.state == PROMOTION_CALLED
+    const char *why = s->promotion.state == PROMOTION_INVITED
                           ? promotion_compare(&next->point, &own, s->promotion.hash_at_point)
                           : NULL;
     next->discards = why != NULL;
     if (why)
         LOG_WARNF("this standby sets its data aside to join the new cluster", log_text("why", why));
-    if (s->promotion.state != PROMOTION_CALLED)
+    if (s->promotion.state != PROMOTION_INVITED)
         next->point = own;
     if (next->first_term == 0)
         next->first_term = promotion_term_without_claim(s->config->group, &own);
@@ -264,8 +266,8 @@ static void initial_member_role_begin(struct standby *s)
 static void role_take(struct standby *s, uint64_t now_ms)
 {
     struct role *next = &s->next_role;
-    bool is_silent =
-        error_is_set(&s->job.trouble) && now_ms - s->answered_ms >= s->promotion.patience_ms;
+    bool is_silent = error_is_set(&s->job.last_error) &&
+                     now_ms - s->responded_ms >= s->promotion.archive_timeout_ms;
     if (is_revocable(s) &&
         (!promotion_is_authorised(s) || (next->first_term == 0 && !fence_holds(s))))
         return;
@@ -281,12 +283,12 @@ static void role_take(struct standby *s, uint64_t now_ms)
 
 static void follow_step(struct standby *s, uint64_t now_ms)
 {
-    if (!error_is_set(&s->job.trouble)) /* so that readiness depends on the source */
+    if (!error_is_set(&s->job.last_error)) /* so that readiness depends on the source */
         IGNORE(!node_follow(s->config->node, NULL, 0), "an empty batch cannot be rejected");
     if (is_revocable(s) && node_auth_refusal(s->config->node) == ETCD_E_AUTH_UNKNOWN &&
         !promotion_is_authorised(s))
         return; /* the end of the archive may never come, but members can be followed again */
-    if (standby_read_rests(s, now_ms))
+    if (standby_read_is_idle(s, now_ms))
         s->job.not_before_ms = now_ms + ROLE_POLL_MS;
     else if (standby_backfill_turn(s, now_ms) || late_join_turn(s, now_ms))
         return;
@@ -298,7 +300,7 @@ static void follow_step(struct standby *s, uint64_t now_ms)
 
 static void follow_turn(struct standby *s, uint64_t now_ms)
 {
-    call_take(s);
+    invitation_take(s);
     point_hash_keep(s);
     if (s->pending_segment.block)
         standby_read_feed(s);
@@ -309,7 +311,7 @@ static void follow_turn(struct standby *s, uint64_t now_ms)
     if (is_busy(s))
         return; /* a job owns pending_segment now */
     bool is_due = s->pending_segment.block || s->job.not_before_ms < now_ms;
-    io_wake_at(s->config->io, is_due ? now_ms + ROOM_MS : s->job.not_before_ms);
+    io_wake_at(s->config->io, is_due ? now_ms + LOG_FULL_MS : s->job.not_before_ms);
 }
 
 void standby_turn_end(struct standby *s, uint64_t now_ms)
@@ -342,8 +344,8 @@ void standby_init(struct standby *s, const struct role_config *config)
     s->late_join.config = config;
     s->change = (struct role_change){ .config = config, .on_failure = on_role_change_failure };
     s->lineage = (struct lineage){ .io = config->io, .data_dir = config->data_dir };
-    s->looks_around = true;
-    s->opened_ms = s->progress_ms = s->answered_ms = io_now_ms(config->io);
+    s->needs_rescan = true;
+    s->opened_ms = s->progress_ms = s->responded_ms = io_now_ms(config->io);
     role_job_init(&s->job, config, s);
     lineage_load(&s->lineage);
     probe_init(&s->probe, config->io, config->node, config->members, config->member_count);
@@ -398,12 +400,14 @@ static void caller_keep(struct standby *s, const struct node_caller *caller)
 
 void standby_promote(struct standby *s, const struct standby_promotion *request)
 {
-    if (s->promotion.state == PROMOTION_CALLED) { /* the other standby's promotion wins */
-        s->promotion.patience_ms = request->without_archive ? 0 : s->promotion.patience_ms;
+    if (s->promotion.state == PROMOTION_INVITED) { /* the other standby's promotion wins */
+        s->promotion.archive_timeout_ms =
+            request->without_archive ? 0 : s->promotion.archive_timeout_ms;
         return;
     }
     if (!standby_is_promoted(s)) {
-        s->polls_in_vain = s->ends_seen = 0; /* the end of the archive must be confirmed again */
+        s->empty_polls = s->promotion_empty_polls =
+            0; /* the end of the archive must be confirmed again */
         s->backfill_ms = 0;
         s->promotion.applied_index = node_machine_state(s->config->node)->applied.index;
     }
@@ -412,7 +416,7 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     probe_refresh(&s->probe);
     error_clear(&s->promotion.refusal);
     snprintf(s->promotion.instead_of, sizeof s->promotion.instead_of, "%s", request->instead_of);
-    s->promotion.patience_ms = request->without_archive ? 0 : UINT64_MAX;
+    s->promotion.archive_timeout_ms = request->without_archive ? 0 : UINT64_MAX;
     s->next_role.kind = ROLE_INITIAL_MEMBER;
     s->next_role.raises = !request->keeps_revisions;
     /* Only an operator who accepts data loss waives the fence of a pending switchover. */
@@ -430,6 +434,6 @@ bool standby_cancel_promotion(struct standby *s)
         s->next_role.first_term != 0 || is_overtaken(s))
         return false;
     LOG_WARNF("promotion cancelled; this standby keeps following");
-    promotion_give_up(s);
+    promotion_abandon(s);
     return true;
 }

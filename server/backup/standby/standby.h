@@ -18,17 +18,17 @@
 struct standby;
 
 struct standby_status {
-    uint64_t index;     /* of the newest applied entry */
-    uint64_t wall_ms;   /* when that was proposed; 0: nothing was read since startup */
-    uint64_t quiet_ms;  /* since it last caught up with a source; UINT64_MAX: never */
-    uint64_t behind_ms; /* the same, or since startup if it has never caught up */
-    bool is_promoted;   /* it is reading the rest of the archive before it forms a cluster */
-    const char *member; /* the peer URL of the member that it follows; "": none */
-    const char *members_trouble; /* why it follows no member; "": it does, or is not trying */
-    const char *trouble;         /* why it cannot follow the archive; "": it can */
-    const char *refusal;         /* why its last promotion was abandoned; "": it was not */
-    bool is_checking;            /* standby_check_claim has no result yet */
-    const char *obstacle;        /* the last result of that check; "": no obstacle */
+    uint64_t index;            /* of the newest applied entry */
+    uint64_t wall_ms;          /* when that was proposed; 0: nothing was read since startup */
+    uint64_t quiet_ms;         /* since it last caught up with a source; UINT64_MAX: never */
+    uint64_t behind_ms;        /* the same, or since startup if it has never caught up */
+    bool is_promoted;          /* it is reading the rest of the archive before it forms a cluster */
+    const char *member;        /* the peer URL of the member that it follows; "": none */
+    const char *members_error; /* why it follows no member; "": it does, or is not trying */
+    const char *last_error;    /* why it cannot follow the archive; "": it can */
+    const char *refusal;       /* why its last promotion was abandoned; "": it was not */
+    bool is_checking;          /* standby_check_claim has no result yet */
+    const char *obstacle;      /* the last result of that check; "": no obstacle */
 };
 struct standby_status standby_status(const struct standby *s);
 

@@ -5,22 +5,22 @@
 struct standby_status standby_status(const struct standby *s)
 {
     uint64_t now_ms = io_now_ms(s->config->io);
-    uint64_t level_ms =
-        s->at_end_ms > s->log_receiver.level_ms ? s->at_end_ms : s->log_receiver.level_ms;
+    uint64_t caught_up_ms =
+        s->at_end_ms > s->log_receiver.caught_up_ms ? s->at_end_ms : s->log_receiver.caught_up_ms;
     /* The end of the archive proves nothing while a member is known to have more. */
-    if (level_ms > probe_behind_since_ms(&s->probe))
-        level_ms = probe_behind_since_ms(&s->probe);
+    if (caught_up_ms > probe_behind_since_ms(&s->probe))
+        caught_up_ms = probe_behind_since_ms(&s->probe);
     return (struct standby_status){
         .index = node_machine_state(s->config->node)->applied.index,
         .wall_ms = s->wall_ms > s->log_receiver.wall_ms ? s->wall_ms : s->log_receiver.wall_ms,
-        .quiet_ms = level_ms == 0 ? UINT64_MAX : now_ms - level_ms,
-        .behind_ms = now_ms - (level_ms == 0 ? s->opened_ms : level_ms),
+        .quiet_ms = caught_up_ms == 0 ? UINT64_MAX : now_ms - caught_up_ms,
+        .behind_ms = now_ms - (caught_up_ms == 0 ? s->opened_ms : caught_up_ms),
         .member = log_receiver_follows(&s->log_receiver) && s->log_receiver.failures == 0
                       ? s->log_receiver.url
                       : "",
-        .members_trouble = s->log_receiver.trouble.message,
+        .members_error = s->log_receiver.last_error.message,
         .is_promoted = standby_is_promoted(s) && s->state != STANDBY_INCONSISTENT,
-        .trouble = s->job.trouble.message,
+        .last_error = s->job.last_error.message,
         .refusal = standby_is_promoted(s) && s->state == STANDBY_INCONSISTENT
                        ? STANDBY_DIFFERS_TEXT
                        : s->promotion.refusal.message,

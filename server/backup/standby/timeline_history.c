@@ -19,7 +19,7 @@ static const struct timeline_record *timeline_at(const struct timelines *timelin
                                                  const struct timeline_record *timeline,
                                                  struct raft_pos at,
                                                  struct timeline_history *timeline_history,
-                                                 bool *ret_strayed)
+                                                 bool *ret_diverged)
 {
     timeline_history->last_index = UINT64_MAX;
     timeline_history->known_count = 0;
@@ -32,7 +32,7 @@ static const struct timeline_record *timeline_at(const struct timelines *timelin
     }
     if (!timeline)
         return NULL;
-    *ret_strayed = at.index > timeline->parent_index && at.term < timeline->first_term;
+    *ret_diverged = at.index > timeline->parent_index && at.term < timeline->first_term;
     timeline_history->timeline = timeline->id;
     timeline_history->fork_index = timeline->parent_index;
     timeline_history->first_term = timeline->first_term;
@@ -70,7 +70,7 @@ static enum timeline_history_err gap_check(struct repository *r, const struct ti
  * depend on which of them could be read. */
 static struct path_log unreadable_find(const struct catalog *c)
 {
-    for (size_t i = 0; i < c->segment_count + c->spare_count; i++) {
+    for (size_t i = 0; i < c->segment_count + c->redundant_count; i++) {
         struct path_log file = c->segments[i].file;
         if (file.first_index > c->last.last.index || file.last_index > c->last.last.index)
             return file;
@@ -131,24 +131,24 @@ static bool history_check(const struct timeline_record *current, const struct hi
 
 enum timeline_history_err timeline_history_find(struct repository *r, uint64_t cluster_id,
                                                 struct history_id own, struct raft_pos at,
-                                                struct timeline_history *ret_timeline_history,
+                                                struct timeline_history *ret_history,
                                                 struct error *error)
 {
     struct timelines timelines;
     enum timeline_history_err err = TIMELINE_HISTORY_FAILED;
-    bool has_strayed = false;
+    bool has_diverged = false;
     const struct timeline_record *current =
         timelines_read(&timelines, r, cluster_id, error)
             ? timelines_current(&timelines, r, cluster_id, error)
             : NULL;
     if (current && history_check(current, &own, error)) {
-        ret_timeline_history->history = current->history;
+        ret_history->history = current->history;
         const struct timeline_record *timeline =
-            timeline_at(&timelines, current, at, ret_timeline_history, &has_strayed);
-        err = !timeline     ? gone(at, error)
-              : has_strayed ? TIMELINE_HISTORY_STRAYED
-                            : file_find(r, timeline, at, ret_timeline_history, error);
-        if (err == TIMELINE_HISTORY_OK && ret_timeline_history->listed_index <= at.index)
+            timeline_at(&timelines, current, at, ret_history, &has_diverged);
+        err = !timeline      ? gone(at, error)
+              : has_diverged ? TIMELINE_HISTORY_DIVERGED
+                             : file_find(r, timeline, at, ret_history, error);
+        if (err == TIMELINE_HISTORY_OK && ret_history->listed_index <= at.index)
             err = gap_check(r, &timelines, current, timeline, at, error);
     }
     timelines_done(&timelines);

@@ -18,9 +18,9 @@ enum { TIMELINE_HISTORY_KNOWN_MAX = 8 };
 
 enum timeline_history_err {
     TIMELINE_HISTORY_OK,
-    TIMELINE_HISTORY_STRAYED, /* the standby has entries that are not in this history */
-    TIMELINE_HISTORY_GONE,    /* the archive lacks the log from this point on */
-    TIMELINE_HISTORY_FAILED,  /* the repository failed, or has no timeline that may be followed */
+    TIMELINE_HISTORY_DIVERGED, /* the standby has entries that are not in this history */
+    TIMELINE_HISTORY_GONE,     /* the archive lacks the log from this point on */
+    TIMELINE_HISTORY_FAILED,   /* the repository failed, or has no timeline that may be followed */
 };
 
 struct timeline_history {
@@ -47,7 +47,7 @@ struct timeline_history {
  * TIMELINE_HISTORY_FAILED and leaves *ret_history unchanged. */
 enum timeline_history_err timeline_history_find(struct repository *r, uint64_t cluster_id,
                                                 struct history_id own, struct raft_pos at,
-                                                struct timeline_history *ret_timeline_history,
+                                                struct timeline_history *ret_history,
                                                 struct error *error) MUST_USE;
 
 enum timeline_history_end {

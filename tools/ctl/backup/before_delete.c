@@ -37,15 +37,15 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
             continue; /* taken after the fork */
         const struct plan plan = { .recovery_target = until, .base = &c->bases[i - 1] };
         struct replay *replay;
-        s->played.is_broken = false;
+        s->replayed.is_broken = false;
         if (source_replay(s, &plan, on_change, search, &replay, ret_error))
             replay_close(replay);
-        else if (s->played.is_broken)
+        else if (s->replayed.is_broken)
             fprintf(s->ctl->errors, "Warning: a later deletion may be missing: %s\n",
                     s->error.message);
         else
             return false;
-        if (!s->played.is_broken && s->played_index < until.index)
+        if (!s->replayed.is_broken && s->replayed_index < until.index)
             fprintf(s->ctl->errors, "Warning: a later deletion may be missing: the log ends before "
                                     "the next base backup\n");
         until = (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY,

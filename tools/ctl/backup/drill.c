@@ -52,7 +52,7 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
                        .initial_advertise_peer_urls = TRIAL_PEER },
         .catalog = &s->catalog,
         .handles = s->handles,
-        .handle_count = PLAY_HANDLES_MAX,
+        .handle_count = REDO_HANDLES_MAX,
         .plan = &plan,
         .bump_revisions = RESTORE_BUMP_REVISIONS,
         .progress = on_progress,

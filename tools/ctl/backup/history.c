@@ -33,7 +33,7 @@ struct history {
     bool is_prefix;
     uint64_t first_index; /* skip the current timeline's entries up to this index */
     uint64_t last_index;  /* and those after this index */
-    uint64_t auth_index;  /* as in struct play_result */
+    uint64_t auth_index;  /* as in struct redo_result */
     uint64_t lease_index;
     struct change *changes;
     size_t count;
@@ -108,7 +108,7 @@ static const struct base *next_base(const struct source *s)
 {
     const struct catalog *c = &s->catalog;
     for (size_t i = 0; i < c->base_count; i++)
-        if (c->bases[i].pos.index > s->played_index)
+        if (c->bases[i].pos.index > s->replayed_index)
             return &c->bases[i];
     return NULL;
 }
@@ -128,15 +128,15 @@ static bool timeline_gather(struct history *h, struct source *s,
     plan.recovery_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
     while (plan.base != NULL && !h->is_full) {
         struct replay *replay;
-        s->played = (struct play_result){ 0 };
+        s->replayed = (struct redo_result){ 0 };
         bool ok = source_replay(s, &plan, on_change, h, &replay, ret_error);
-        h->auth_index = s->played.auth_index > 0 ? s->played.auth_index : h->auth_index;
-        h->lease_index = s->played.lease_index > 0 ? s->played.lease_index : h->lease_index;
+        h->auth_index = s->replayed.auth_index > 0 ? s->replayed.auth_index : h->auth_index;
+        h->lease_index = s->replayed.lease_index > 0 ? s->replayed.lease_index : h->lease_index;
         if (ok) {
             replay_close(replay);
             break;
         }
-        if (!s->played.is_broken)
+        if (!s->replayed.is_broken)
             return false;
         missing_warn(h, s->error.message);
         plan.base = next_base(s);
@@ -181,7 +181,7 @@ static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
         return false;
     while (found && timeline.continues && !timeline.is_failover)
         if (stored_timeline(c->repository, &c->timeline.id, &timeline, c->error) != STORED_OK ||
-            !catalog_go_back_any(c, ret_fork_index, &found))
+            !catalog_open_parent_any(c, ret_fork_index, &found))
             return false;
     if (!found || !timeline.is_failover)
         return error_set(c->error, "the cluster in this repository was not created by a failover");

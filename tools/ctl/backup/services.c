@@ -116,7 +116,7 @@ bool services_run(const struct services *s, FILE *out, const char *action,
 {
     static const atomic_bool is_cancelled;
     for (size_t i = 0; i < s->count; i++) {
-        char error_text[COMMAND_COMPLAINT_BYTES] = "";
+        char error_text[COMMAND_STDERR_BYTES] = "";
         const char *const arguments[] = { action, restore_point, NULL };
         const struct command command = { .text = s->items[i].command,
                                          .arguments = arguments,
@@ -127,7 +127,7 @@ bool services_run(const struct services *s, FILE *out, const char *action,
         fprintf(out, "Service   %s: %s\n", s->items[i].name, action);
         fflush(out);
         int status = command_run(&command, error_text);
-        if (status == COMMAND_SILENT)
+        if (status == COMMAND_TIMED_OUT)
             snprintf(error_text, sizeof error_text, "killed after %d minutes without output",
                      COMMAND_MS_MAX / 60000);
         if (status != 0)

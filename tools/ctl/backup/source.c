@@ -34,7 +34,7 @@ static bool fail(const struct source *s, struct ctl_error *ret_error)
 
 static bool loop_create(struct source *s, struct ctl_error *ret_error)
 {
-    const struct loop_options options = loop_options_offline(PLAY_HANDLES_MAX);
+    const struct loop_options options = loop_options_offline(REDO_HANDLES_MAX);
     return loop_open(&s->loop, &options, &s->error) == LOOP_OK ||
            ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot create an event loop: %s", s->error.message);
 }
@@ -108,7 +108,7 @@ bool source_open_parent(struct source *s, uint64_t *ret_index, bool *ret_found,
     const struct base first = s->catalog.bases[0];
     fallback_warn(s);
     error_clear(&s->gap);
-    if (!catalog_go_back(&s->catalog, ret_index, ret_found))
+    if (!catalog_open_parent(&s->catalog, ret_index, ret_found))
         return fail(s, ret_error);
     if (!*ret_found || first.pos.index <= *ret_index)
         return true;
@@ -142,10 +142,10 @@ struct worker_pool source_worker_pool(const struct source *s)
 {
     return (struct worker_pool){ .loop = s->loop,
                                  .handles = s->handles,
-                                 .handle_count = PLAY_HANDLES_MAX };
+                                 .handle_count = REDO_HANDLES_MAX };
 }
 
-_Static_assert((int)PLAY_HANDLES_MAX == (int)WORKER_POOL_HANDLES_MAX, "");
+_Static_assert((int)REDO_HANDLES_MAX == (int)WORKER_POOL_HANDLES_MAX, "");
 
 /* ---- recovery targets ---- */
 
@@ -208,7 +208,7 @@ static void on_base_progress(void *owner, uint64_t bytes, uint64_t total)
 
 struct listener {
     struct source *source;
-    play_change_fn *on_change;
+    redo_change_fn *on_change;
     void *owner;
 };
 
@@ -225,28 +225,28 @@ static bool on_change(void *owner, const struct kv_record *change, const struct 
 }
 
 bool source_replay_continue(struct source *s, struct replay *replay,
-                            const struct recovery_target *recovery_target, play_change_fn *listen,
+                            const struct recovery_target *recovery_target, redo_change_fn *listen,
                             void *owner, struct ctl_error *ret_error)
 {
     struct listener listener = { s, listen, owner };
-    const struct play_options options = {
+    const struct redo_options options = {
         .includes_tails = s->includes_tails,
         .catalog = &s->catalog,
         .handles = s->handles,
-        .handle_count = PLAY_HANDLES_MAX,
+        .handle_count = REDO_HANDLES_MAX,
         .loop = s->loop,
         .recovery_target = *recovery_target,
         .progress = on_log_progress,
         .on_change = listen != NULL ? on_change : NULL,
         .owner = &listener,
     };
-    bool ok = play_log(replay, &options, &s->played, &s->error);
-    s->played_index = replay_state(replay)->applied.index;
+    bool ok = redo_run(replay, &options, &s->replayed, &s->error);
+    s->replayed_index = replay_state(replay)->applied.index;
     ctl_progress_end(&s->progress);
     return ok || fail(s, ret_error);
 }
 
-bool source_replay(struct source *s, const struct plan *plan, play_change_fn *listen, void *owner,
+bool source_replay(struct source *s, const struct plan *plan, redo_change_fn *listen, void *owner,
                    struct replay **ret_replay, struct ctl_error *ret_error)
 {
     if (!source_scratch_make(s, ret_error))
@@ -260,14 +260,14 @@ bool source_replay(struct source *s, const struct plan *plan, play_change_fn *li
         .progress = on_base_progress,
         .owner = s,
     };
-    const struct play_options play = { .catalog = &s->catalog,
+    const struct redo_options redo = { .catalog = &s->catalog,
                                        .handles = s->handles,
-                                       .handle_count = PLAY_HANDLES_MAX,
+                                       .handle_count = REDO_HANDLES_MAX,
                                        .loop = s->loop,
                                        .recovery_target = plan->recovery_target };
     struct replay *replay;
     s->log_bytes = plan->log_bytes;
-    if (!fallback_open(&replay, &options, &play, &s->error)) {
+    if (!fallback_open(&replay, &options, &redo, &s->error)) {
         ctl_progress_end(&s->progress);
         return fail(s, ret_error);
     }

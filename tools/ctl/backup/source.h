@@ -8,7 +8,7 @@
 
 #include "base/error.h"
 #include "server/backup/restore/directory.h"
-#include "server/backup/restore/play.h"
+#include "server/backup/restore/redo.h"
 #include "server/backup/restore/worker_pool.h"
 #include "tools/ctl/cli/progress.h"
 #include "tools/ctl/cli/run.h"
@@ -26,15 +26,15 @@ enum { SOURCE_PATH_BYTES = 4096 };
 struct source {
     struct ctl *ctl;
     struct loop *loop;
-    struct repository *handles[PLAY_HANDLES_MAX];
+    struct repository *handles[REDO_HANDLES_MAX];
     struct repository *repository; /* handles[0] */
     struct backup_keys keys;
     struct catalog catalog;
     struct ctl_progress progress;
-    bool includes_tails;             /* see struct play_options */
+    bool includes_tails;             /* see struct redo_options */
     uint64_t log_bytes;              /* total for the progress display */
-    struct play_result played;       /* result of the last replay */
-    uint64_t played_index;           /* last entry that it applied */
+    struct redo_result replayed;     /* result of the last replay */
+    uint64_t replayed_index;         /* last entry that it applied */
     char scratch[SOURCE_PATH_BYTES]; /* temporary directory for replays; "": not created */
     struct error gap;                /* changes that source_open_parent skipped; unset: none */
     struct error error;
@@ -78,13 +78,13 @@ bool source_scratch_make(struct source *s, struct ctl_error *ret_error) MUST_USE
 
 /* Replays the archive up to the plan's recovery target in the scratch directory. Only one replay
  * may be open at a time. on_change may be NULL. */
-bool source_replay(struct source *s, const struct plan *plan, play_change_fn *on_change,
+bool source_replay(struct source *s, const struct plan *plan, redo_change_fn *on_change,
                    void *owner, struct replay **ret_replay, struct ctl_error *ret_error) MUST_USE;
 
 /* Continues a replay to a later recovery target. */
 bool source_replay_continue(struct source *s, struct replay *replay,
                             const struct recovery_target *recovery_target,
-                            play_change_fn *on_change, void *owner, struct ctl_error *ret_error)
+                            redo_change_fn *on_change, void *owner, struct ctl_error *ret_error)
     MUST_USE;
 
 #endif

@@ -89,7 +89,7 @@ static void others_print(FILE *out, const struct profile_findings *others)
 static bool finding_check(const struct profile_finding *finding, struct ctl_error *ret_error)
 {
     char what[RESTORE_POINT_REASON_BYTES];
-    if (finding->verdict == PROFILE_ORDINARY)
+    if (finding->verdict == PROFILE_NORMAL)
         return true;
     anomaly_describe(finding, what);
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -102,17 +102,17 @@ static bool synthetic(struct source *s, struct ctl_error *ret_error)
 {
     struct synthetic_result result;
     struct io *io = loop_io(s->loop);
-    const struct play_options play = {
+    const struct redo_options redo = {
         .catalog = &s->catalog,
         .handles = s->handles,
-        .handle_count = PLAY_HANDLES_MAX,
+        .handle_count = REDO_HANDLES_MAX,
         .loop = s->loop,
         .recovery_target = { .kind = RECOVERY_TARGET_LATEST },
     };
     if (!keys_check(&s->keys, ret_error) || !source_scratch_make(s, ret_error))
         return false;
     bool compares = ctl_flag_is_given(&s->ctl->args, &ctl_endpoints_flag);
-    const struct synthetic_options options = { .play = &play,
+    const struct synthetic_options options = { .redo = &redo,
                                                .dir = s->scratch,
                                                .id = io->ops->random(io),
                                                .progress = on_progress,

@@ -68,12 +68,12 @@ static bool bases_replay(struct source *s, const struct sample *sample, struct c
         struct replay *replay;
         const struct plan plan = { .recovery_target = replay_target(s, i),
                                    .base = &s->catalog.bases[i] };
-        if (!sample_has_state(sample, plan.base))
+        if (!sample_has_base(sample, plan.base))
             continue;
         if (!source_replay(s, &plan, NULL, NULL, &replay, ret_error))
             return false;
         replay_close(replay);
-        equal += s->played.states;
+        equal += s->replayed.bases_verified;
         count++;
     }
     fprintf(s->ctl->out, "Replayed  %zu base backups; %zu matched the replay of the previous one\n",

@@ -87,10 +87,10 @@ Test(anomaly, restore_points_the_state_before_a_mass_deletion)
     struct error cause = { 0 };
     state_put(0);
     state_put(3);
-    cr_assert_eq(anomaly.finding.verdict, PROFILE_ORDINARY);
+    cr_assert_eq(anomaly.finding.verdict, PROFILE_NORMAL);
     state_put(KEYS - 1);
     cr_assert_eq(anomaly.finding.verdict, PROFILE_DELETED);
-    cr_assert_eq(anomaly.marked_revision, 20);
+    cr_assert_eq(anomaly.restore_point_revision, 20);
     cr_assert_eq(
         restore_points_read(rig.repository, &rig.timeline, &restore_points, &count, &cause),
         STORED_OK, "%s", cause.message);
@@ -131,7 +131,7 @@ Test(anomaly, compares_with_what_members_have_encrypted)
     state_put(0);
     state_put(KEYS);
     cr_assert_eq(anomaly.finding.verdict, PROFILE_DELETED);
-    cr_assert_eq(anomaly.marked_revision, 30);
+    cr_assert_eq(anomaly.restore_point_revision, 30);
 }
 
 Test(anomaly, only_a_recipient_can_read_the_reason_of_an_alarm)

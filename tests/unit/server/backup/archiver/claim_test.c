@@ -30,7 +30,7 @@ static struct claim take(uint64_t standby_id, const char *instead_of)
     char name[8];
     struct claim claim, ours = { .standby_id = standby_id, .first_term = 2 * ERA_TERMS };
     snprintf(name, sizeof name, "s%d", (int)standby_id);
-    claim_sign(&ours, name, "http://s:2380");
+    claim_set_holder(&ours, name, "http://s:2380");
     cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, &error), "%s",
               error.message);
     return claim;
@@ -126,7 +126,7 @@ Test(claim, who_gives_way_has_a_successor)
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000, .is_failover = true });
     struct timeline_id new = rig.timeline;
     rig.timeline = old;
-    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 3000000, .gives_way = true });
+    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 3000000, .is_preempted = true });
     cr_assert(
         timelines_find_successor(rig.repository, &rig.timeline, &successor, &has_one, &error));
     cr_assert(has_one);
@@ -144,7 +144,7 @@ Test(claim, who_gives_way_is_not_restored)
     archive_rig_base(&rig, 1);
     struct timeline_id new = rig.timeline;
     rig.timeline = old;
-    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 3000000, .gives_way = true });
+    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 3000000, .is_preempted = true });
     archive_rig_log(&rig, 3, 1);
     archive_rig_base(&rig, 1);
     archive_rig_catalog(&rig, &catalog);

@@ -7,16 +7,16 @@ Test(fence_check, is_overdue_until_one_succeeds)
 {
     struct fence_check f = { 0 };
     fence_check_turn(&f, 1000000);
-    cr_assert_str_empty(f.trouble.message, "a follower checks nothing");
+    cr_assert_str_empty(f.last_error.message, "a follower checks nothing");
     fence_check_succeed(&f, 60000);
     fence_check_expect(&f, 1000);
     fence_check_expect(&f, 2000);
     fence_check_turn(&f, 1000 + FENCE_CHECK_GRACE_MS);
-    cr_assert_str_empty(f.trouble.message);
+    cr_assert_str_empty(f.last_error.message);
     fence_check_turn(&f, 1001 + FENCE_CHECK_GRACE_MS);
-    cr_assert_not_null(strstr(f.trouble.message, "overdue"));
+    cr_assert_not_null(strstr(f.last_error.message, "overdue"));
     fence_check_succeed(&f, 90000);
-    cr_assert_str_empty(f.trouble.message);
+    cr_assert_str_empty(f.last_error.message);
     fence_check_turn(&f, 90001 + FENCE_CHECK_GRACE_MS);
-    cr_assert_str_not_empty(f.trouble.message, "the next one has not even begun");
+    cr_assert_str_not_empty(f.last_error.message, "the next one has not even begun");
 }

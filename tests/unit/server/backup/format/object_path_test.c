@@ -13,7 +13,7 @@ Test(place, names_stay_as_they_are)
     cr_assert_str_eq(path_base_manifest(&timeline, 99).text,
                      TIMELINE "/base/00000000000000000099/manifest");
     cr_assert_str_eq(path_claim(&timeline, 2).text, TIMELINE "/claim/0002");
-    cr_assert_str_eq(path_folder(&timeline, "log").text, TIMELINE "/log/");
+    cr_assert_str_eq(path_dir(&timeline, "log").text, TIMELINE "/log/");
     cr_assert_str_eq(timeline_id_text(&timeline).text, TIMELINE);
 }
 

@@ -65,13 +65,13 @@ static const struct {
     enum profile_verdict verdict;
     const char *prefix;
 } rows[] = {
-    { QUIET, PROFILE_ORDINARY, "" },
-    { BUSY, PROFILE_ORDINARY, "" },
+    { QUIET, PROFILE_NORMAL, "" },
+    { BUSY, PROFILE_NORMAL, "" },
     { PREFIX_DELETED, PROFILE_DELETED, "/registry/pods/" },
     { ALL_DELETED, PROFILE_DELETED, "" },
-    { ENCRYPTED, PROFILE_SCRAMBLED, "" },
-    { ENCRYPTED_AS_TEXT, PROFILE_SCRAMBLED, "" },
-    { SOME_ENCRYPTED, PROFILE_ORDINARY, "" },
+    { ENCRYPTED, PROFILE_ENCRYPTED, "" },
+    { ENCRYPTED_AS_TEXT, PROFILE_ENCRYPTED, "" },
+    { SOME_ENCRYPTED, PROFILE_NORMAL, "" },
 };
 
 Test(profile, slow_tells_a_disaster_from_a_busy_day)
@@ -177,17 +177,17 @@ static const struct {
 } stories[] = {
     { "/registry/secrets/", { 12, 12, 0 }, 0, 0, PROFILE_DELETED },
     { "/registry/secrets/", { 0, 12, 0 }, 0, 0, PROFILE_DELETED },
-    { "/registry/secrets/", { 12, 12, 6 }, 0, 0, PROFILE_ORDINARY },
+    { "/registry/secrets/", { 12, 12, 6 }, 0, 0, PROFILE_NORMAL },
     { "/registry/secrets/", { 500, 500, 500 }, 0, NEW_VALUES, PROFILE_REWRITTEN },
-    { "/registry/leases/", { 500, 500, 500 }, NEW_VALUES, 0, PROFILE_ORDINARY },
-    { "/registry/leases/", { 0, 500, 500 }, NEW_VALUES, 0, PROFILE_ORDINARY },
-    { "/registry/events/", { 0, 5000, 3 }, NEW_KEYS | LEASED, 0, PROFILE_ORDINARY },
+    { "/registry/leases/", { 500, 500, 500 }, NEW_VALUES, 0, PROFILE_NORMAL },
+    { "/registry/leases/", { 0, 500, 500 }, NEW_VALUES, 0, PROFILE_NORMAL },
+    { "/registry/events/", { 0, 5000, 3 }, NEW_KEYS | LEASED, 0, PROFILE_NORMAL },
     { "/registry/events/", { 500, 500, 50000 }, NEW_KEYS | LEASED, 0, PROFILE_RUNAWAY },
     { "/registry/blobs/", { 0, 0, 2000 }, LARGE, 0, PROFILE_RUNAWAY },
-    { "/registry/config/", { 0, 30000, 60000 }, 0, 0, PROFILE_ORDINARY },
+    { "/registry/config/", { 0, 30000, 60000 }, 0, 0, PROFILE_NORMAL },
     { "/registry/config/", { 0, 0, 400000 }, 0, 0, PROFILE_RUNAWAY },
-    { "queue/", { 50, 70, 0 }, NEW_KEYS, 0, PROFILE_ORDINARY },
-    { "jobs/", { 30000, 30000, 30000 }, DAY_PREFIX, 0, PROFILE_ORDINARY },
+    { "queue/", { 50, 70, 0 }, NEW_KEYS, 0, PROFILE_NORMAL },
+    { "jobs/", { 30000, 30000, 30000 }, DAY_PREFIX, 0, PROFILE_NORMAL },
     { "hosts/", { 900, 900, 0 }, OWN_PREFIX, 0, PROFILE_DELETED },
 };
 
@@ -203,12 +203,12 @@ Test(profile, slow_judges_each_prefix_by_its_habits)
                      stories[i].how | (day == 2 ? stories[i].last_how : 0));
             profile_end(&days[day]);
         }
-        cr_expect_eq(profile_compare(&days[0], &days[1]).verdict, PROFILE_ORDINARY, "%zu", i);
+        cr_expect_eq(profile_compare(&days[0], &days[1]).verdict, PROFILE_NORMAL, "%zu", i);
         profile_learn(&days[0], &days[1]);
         cr_assert(profile_decode(slice_of(bytes, profile_encode(&days[1], bytes)), &days[0]));
         struct profile_finding finding = profile_compare(&days[0], &days[2]);
         cr_expect_eq(finding.verdict, stories[i].verdict, "%zu: %d", i, finding.verdict);
-        if (finding.verdict != PROFILE_ORDINARY)
+        if (finding.verdict != PROFILE_NORMAL)
             cr_expect_str_eq(finding.prefix, stories[i].prefix, "%zu: %s", i, finding.prefix);
     }
 }
@@ -218,7 +218,7 @@ Test(profile, the_first_keys_of_a_cluster_are_no_runaway)
     profile_init(&days[0]);
     profile_init(&days[1]);
     keys_put(1, "app/", 50000, 0);
-    cr_assert_eq(profile_compare(&days[0], &days[1]).verdict, PROFILE_ORDINARY);
+    cr_assert_eq(profile_compare(&days[0], &days[1]).verdict, PROFILE_NORMAL);
 }
 
 Test(profile, a_larger_decoy_hides_no_finding)

@@ -42,8 +42,8 @@ Test(backup_retention, keeps_what_the_rules_say)
         char kept[DAYS * 4] = "";
         const struct retention_restore_point restore_point = { rows[i].restore_point };
         uint64_t end_ms = bases[DAYS - 1].wall_ms + 60000;
-        retention_judge(&rows[i].rules, end_ms, bases, count, &restore_point,
-                        rows[i].restore_point > 0);
+        retention_evaluate(&rows[i].rules, end_ms, bases, count, &restore_point,
+                           rows[i].restore_point > 0);
         for (size_t k = 0; k < count; k++) {
             size_t size = strlen(kept);
             if (bases[k].is_kept)
@@ -71,7 +71,7 @@ Test(backup_retention, keeps_the_log_of_the_window_and_up_to_each_restore_point)
     size_t count = bases_make(bases);
     const struct retention_rules rules = { .window_ms = 2 * DAY_MS, .months = 9 };
     const struct retention_restore_point restore_point = { 40500 };
-    retention_judge(&rules, bases[DAYS - 1].wall_ms + 60000, bases, count, &restore_point, 1);
+    retention_evaluate(&rules, bases[DAYS - 1].wall_ms + 60000, bases, count, &restore_point, 1);
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         cr_assert_eq(retention_keeps_log(bases, count, parts[i].first, parts[i].last),
                      parts[i].is_kept, "%zu", i);
@@ -83,7 +83,7 @@ Test(backup_retention, a_wrong_clock_deletes_nothing_of_the_window)
                                       { .index = 20, .wall_ms = 9000 * DAY_MS }, /* wrong */
                                       { .index = 30, .wall_ms = 502 * DAY_MS } };
     const struct retention_rules rules = { .window_ms = 2 * DAY_MS };
-    retention_judge(&rules, 502 * DAY_MS, bases, 3, NULL, 0);
+    retention_evaluate(&rules, 502 * DAY_MS, bases, 3, NULL, 0);
     cr_assert(bases[0].is_kept && bases[1].is_kept && bases[2].is_kept);
 }
 
@@ -97,7 +97,7 @@ Test(backup_retention, a_clock_in_the_past_deletes_nothing_of_the_window)
         bases[3].wall_ms += 9000 * DAY_MS; /* this one must not keep everything for ever */
         bases[wrong].wall_ms -= 365 * DAY_MS;
         bases[wrong + 1].wall_ms -= 365 * DAY_MS;
-        retention_judge(&rules, end_ms, bases, count, NULL, 0);
+        retention_evaluate(&rules, end_ms, bases, count, NULL, 0);
         for (size_t i = 0; i < count; i++)
             cr_assert_eq(bases[i].log_kept_until, i >= 85 ? UINT64_MAX : 0, "%zu, %zu", wrong, i);
     }

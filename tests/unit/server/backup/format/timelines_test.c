@@ -41,7 +41,7 @@ static struct timeline_id record_add(struct timeline_id parent, enum reason reas
                                                      .parent_index = index,
                                                      .continues = reason == CONTINUED,
                                                      .is_failover = reason == PROMOTED,
-                                                     .gives_way = reason == GAVE_WAY });
+                                                     .is_preempted = reason == GAVE_WAY });
     return rig.timeline;
 }
 
@@ -241,8 +241,9 @@ static void expect_restore_refused(struct timeline_id copied)
 static bool leader_warns(struct timeline_id place)
 {
     struct repository_job repository_job = { .repository = rig.repository };
-    struct found found;
-    cr_assert(find_timeline(&repository_job, &place, &(struct sought){ .later = 0 }, &found));
+    struct scan_result found;
+    cr_assert(
+        scan_timeline(&repository_job, &place, &(struct scan_target){ .new_segments = 0 }, &found));
     return error_is_set(&found.why_not_current);
 }
 
@@ -331,7 +332,7 @@ Test(timelines, planted_folders_cost_no_listings)
     rig.repository->kind = &counted;
     cr_expect(is_superseded(first));
     cr_expect_eq(listings, 0);
-    counted.list_folders = NULL; /* as with exec: */
+    counted.list_dirs = NULL; /* as with exec: */
     cr_expect(is_superseded(first));
     cr_expect_eq(listings, 1);
     counted.list_page_objects = 2; /* as with S3, which skips the rest of both timelines */

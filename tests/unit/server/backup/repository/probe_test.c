@@ -47,7 +47,7 @@ Test(probe, slow_finds_out_what_does_not)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct error error = { 0 };
-        cr_assert_eq(probe(rows[i].changes, &error), REPOSITORY_E_UNSUITED, "%s", error.message);
+        cr_assert_eq(probe(rows[i].changes, &error), REPOSITORY_E_UNSUPPORTED, "%s", error.message);
         cr_assert_not_null(strstr(error.message, rows[i].says), "%s", error.message);
     }
 }

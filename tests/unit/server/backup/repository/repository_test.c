@@ -528,9 +528,8 @@ Test(repository, a_listing_of_folders_can_be_resumed)
         cr_assert_eq(put("p/a0/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
         for (size_t i = 0; i < 4; i++) {
             char name[REPOSITORY_NAME_BYTES_MAX] = "";
-            cr_assert_eq(
-                repository_list_folders(repository, "p/", folders[i], on_first_folder, name),
-                REPOSITORY_OK);
+            cr_assert_eq(repository_list_dirs(repository, "p/", folders[i], on_first_folder, name),
+                         REPOSITORY_OK);
             cr_assert_str_eq(name, folders[i + 1]);
         }
     }

@@ -102,7 +102,8 @@ Test(repository_s3, slow_says_what_to_do)
         { "400 Bad Request\r\nx-amz-bucket-region: far", ERROR("AuthorizationHeaderMalformed"),
           REPOSITORY_E_IO, "region=far" },
         { "507 Full", NULL, REPOSITORY_E_FULL, "status 507" },
-        { "501 Not Implemented", ERROR("NotImplemented"), REPOSITORY_E_UNSUITED, "NotImplemented" },
+        { "501 Not Implemented", ERROR("NotImplemented"), REPOSITORY_E_UNSUPPORTED,
+          "NotImplemented" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct http_step steps[] = {
@@ -157,7 +158,7 @@ Test(repository_s3, refuses_a_server_that_sends_all_instead_of_a_part)
     struct repository_got got;
     begin(steps);
     cr_assert_eq(repository_get(repository, "x", 5, bytes, sizeof bytes, &got),
-                 REPOSITORY_E_UNSUITED);
+                 REPOSITORY_E_UNSUPPORTED);
     end();
 }
 

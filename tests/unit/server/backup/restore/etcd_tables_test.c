@@ -61,7 +61,7 @@ Test(etcd_parts, users_and_roles_are_taken_over)
         struct etcd_file file;
         struct memtable *rows;
         cr_assert_eq(etcd_file_open(&file, io, fd), BOLT_OK);
-        cr_assert_eq(backup_etcd_parts_read(&file, &rows), BOLT_OK, "%s", file.bolt.error.message);
+        cr_assert_eq(etcd_tables_read(&file, &rows), BOLT_OK, "%s", file.bolt.error.message);
         expect_users(rows);
         memtable_unref(rows);
         io->ops->file_close(io, fd);

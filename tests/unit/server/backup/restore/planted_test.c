@@ -11,8 +11,8 @@
 #include "server/backup/format/timelines.h"
 #include "server/backup/format/verification.h"
 #include "server/backup/repository/kind.h"
-#include "server/backup/restore/play.h"
 #include "server/backup/restore/recovery_target.h"
+#include "server/backup/restore/redo.h"
 #include "tests/support/archive_rig.h"
 
 static struct archive_rig rig;
@@ -161,8 +161,8 @@ Test(planted, a_copied_restore_point_does_not_outrank_the_original)
     archive_rig_catalog(&rig, &catalog);
     restore_point.revision = 41;
     cr_assert_eq(restore_point_put(rig.repository, &other, &restore_point, &error), STORED_OK);
-    snprintf(from, sizeof from, "%s/%s", rig.root, path_folder(&other, "restore-points").text);
-    snprintf(to, sizeof to, "%s/%s", rig.root, path_folder(&rig.timeline, "restore-points").text);
+    snprintf(from, sizeof from, "%s/%s", rig.root, path_dir(&other, "restore-points").text);
+    snprintf(to, sizeof to, "%s/%s", rig.root, path_dir(&rig.timeline, "restore-points").text);
     cr_assert_eq(rename(from, to), 0);
     cr_assert(recovery_target_restore_point_find("m", &catalog, &recovery_target));
     cr_assert_eq(recovery_target.revision, 20);
@@ -286,7 +286,7 @@ Test(planted, a_time_in_the_first_of_two_timelines_without_a_base_backup_is_unav
 
 Test(planted, a_bundle_name_that_overflows_hides_nothing)
 {
-    struct object_path name = path_folder(&rig.timeline, "bundles");
+    struct object_path name = path_dir(&rig.timeline, "bundles");
     size_t size = strlen(name.text);
     snprintf(name.text + size, sizeof name.text - size,
              "00000000000000000011-99999999999999999999.tar");
@@ -353,7 +353,7 @@ Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_point
     cr_assert_not(recovery_target_restore_point_find("between", &catalog, &recovery_target));
     catalog_done(&catalog);
     archive_rig_catalog(&rig, &catalog);
-    cr_assert_not(catalog_go_back(&catalog, &index, &found));
+    cr_assert_not(catalog_open_parent(&catalog, &index, &found));
     cr_assert_not_null(strstr(catalog.error->message, "--timeline"), "%s", catalog.error->message);
 }
 

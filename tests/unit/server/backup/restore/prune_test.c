@@ -137,10 +137,10 @@ Test(prune, keeps_the_last_verification)
     prune(99 * DAY_MS, 99 * DAY_MS, false);
     for (uint64_t i = 1; i <= 3; i++)
         cr_assert_eq(verification_put(rig.repository, &rig.timeline, i * DAY_MS, 0), REPOSITORY_OK);
-    uint64_t proved_ms;
+    uint64_t verified_ms;
     cr_assert_eq(prune(99 * DAY_MS, 99 * DAY_MS, false).objects_removed, 2);
-    cr_assert_eq(verification_find(rig.repository, &rig.timeline, &proved_ms), REPOSITORY_OK);
-    cr_assert_eq(proved_ms, 3 * DAY_MS);
+    cr_assert_eq(verification_find(rig.repository, &rig.timeline, &verified_ms), REPOSITORY_OK);
+    cr_assert_eq(verified_ms, 3 * DAY_MS);
     expect("verifications", "259200000 ");
 }
 

@@ -25,7 +25,7 @@ Test(when, reads_times_and_how_long_ago)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         uint64_t wall_ms = 0;
-        cr_assert(when_parse(rows[i].text, NOW_MS, &wall_ms), "%s", rows[i].text);
+        cr_assert(time_spec_parse(rows[i].text, NOW_MS, &wall_ms), "%s", rows[i].text);
         cr_assert_eq(wall_ms, rows[i].wall_ms, "%s: %llu", rows[i].text,
                      (unsigned long long)wall_ms);
     }
@@ -35,7 +35,7 @@ Test(when, a_time_without_a_zone_is_local)
 {
     uint64_t wall_ms = 0;
     setenv("TZ", "UTC-2", 1);
-    cr_assert(when_parse("2026-12-23 06:00:00.000", NOW_MS, &wall_ms));
+    cr_assert(time_spec_parse("2026-12-23 06:00:00.000", NOW_MS, &wall_ms));
     cr_assert_eq(wall_ms, NOW_MS);
 }
 
@@ -56,6 +56,6 @@ Test(when, refuses_what_is_no_time)
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         uint64_t wall_ms = 0;
-        cr_assert_not(when_parse(texts[i], NOW_MS, &wall_ms), "%s", texts[i]);
+        cr_assert_not(time_spec_parse(texts[i], NOW_MS, &wall_ms), "%s", texts[i]);
     }
 }

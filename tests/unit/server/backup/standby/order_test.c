@@ -53,7 +53,7 @@ static void timeline_add(int i)
                                         .parent_term = fork.term,
                                         .first_term = rig.term,
                                         .is_failover = step->kind == PROMOTION,
-                                        .gives_way = step->kind == GIVES_WAY,
+                                        .is_preempted = step->kind == GIVES_WAY,
                                         .continues = step->kind == FORCE || step->kind == GAP,
                                         .history = history_of(step) };
     if (step->parent != NONE)
@@ -120,7 +120,7 @@ static void decisions_check(unsigned hidden)
     struct history_pos base = { 0 };
     struct error error;
     if (catalog_open_newest(&c, rig.repository, "", &error))
-        base = seed_newest_base(&c);
+        base = bootstrap_newest_base(&c);
     catalog_done(&c);
     for (int own = 0; own < count; own++) {
         if (steps[own].kind == GIVES_WAY) /* no standby ever has its data */

@@ -63,7 +63,7 @@ Test(timeline_history, leads_over_the_fork)
         { "and behind it the new one", { 1, FORK }, TIMELINE_HISTORY_OK, &new, 21, UINT64_MAX },
         { "what the old cluster has written since",
           { 1, 25 },
-          TIMELINE_HISTORY_STRAYED,
+          TIMELINE_HISTORY_DIVERGED,
           NULL,
           0,
           0 },

@@ -1,5 +1,5 @@
 /* What a plan says about the window of the archive. */
-#include "server/backup/restore/play.h"
+#include "server/backup/restore/redo.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

@@ -7,48 +7,48 @@
 
 /* The last segment that starts at or before an entry. */
 struct last_segment {
-    const struct sought *sought;
+    const struct scan_target *expected;
     uint64_t first_index; /* 0: none */
     bool has_since;
-    uint64_t later; /* number of segments after `since` */
+    uint64_t new_segments; /* number of segments after `since` */
 };
 
 static bool on_segment_name(void *owner, const struct repository_entry *entry)
 {
     struct last_segment *last = owner;
-    const struct segment *since = &last->sought->since;
+    const struct segment *since = &last->expected->since;
     uint64_t first_index;
     if (!path_parse_segment(entry->name, &first_index))
         return true;
-    if (first_index > last->sought->slot.index)
+    if (first_index > last->expected->slot.index)
         return false;
     last->first_index = first_index;
     last->has_since |= first_index == since->first_index;
-    last->later += first_index > since->last.index;
+    last->new_segments += first_index > since->last.index;
     return true;
 }
 
 /* Lists recent names first: the segment is among them unless many were lost. */
 static bool segment_find(struct repository_job *job, const struct timeline_id *timeline,
-                         const struct sought *sought, struct last_segment *ret_last)
+                         const struct scan_target *expected, struct last_segment *ret_last)
 {
     enum { BACK = 4 * LOG_READER_ENTRIES_MAX };
-    uint64_t from = sought->slot.index > BACK ? sought->slot.index - BACK : 0;
-    if (sought->since.first_index > 0 && sought->since.first_index <= from)
-        from = sought->since.first_index - 1;
-    struct object_path folder = path_folder(timeline, "log");
+    uint64_t from = expected->slot.index > BACK ? expected->slot.index - BACK : 0;
+    if (expected->since.first_index > 0 && expected->since.first_index <= from)
+        from = expected->since.first_index - 1;
+    struct object_path dir = path_dir(timeline, "log");
     struct object_path after = path_segment(timeline, from);
-    *ret_last = (struct last_segment){ .sought = sought };
+    *ret_last = (struct last_segment){ .expected = expected };
     enum repository_err err =
-        repository_list(job->repository, folder.text, after.text, on_segment_name, ret_last);
+        repository_list(job->repository, dir.text, after.text, on_segment_name, ret_last);
     if (err == REPOSITORY_OK && ret_last->first_index == 0)
-        err = repository_list(job->repository, folder.text, "", on_segment_name, ret_last);
+        err = repository_list(job->repository, dir.text, "", on_segment_name, ret_last);
     return err == REPOSITORY_OK || repository_job_fail(job);
 }
 
 /* Checks whether the newest valid base backup is at least as recent as `index`. */
 static bool base_find(struct repository_job *job, const struct timeline_id *timeline,
-                      uint64_t index, struct found *found)
+                      uint64_t index, struct scan_result *found)
 {
     enum stored_err err =
         stored_base_newest(job->repository, timeline, UINT64_MAX, &found->base, &job->error);
@@ -80,13 +80,13 @@ static bool on_inherited_name(void *owner, const struct repository_entry *entry)
  * repaired the gap. Each leader therefore checks the end of the log that it inherited. This waits
  * for the second scan, because the reads would delay archiving after an election. */
 static bool inherited_gap_find(struct repository_job *job, const struct timeline_id *timeline,
-                               const struct sought *sought, struct found *found)
+                               const struct scan_target *expected, struct scan_result *found)
 {
-    if (sought->looks != 1 || !found->has_base || !found->has_all)
+    if (expected->scan_count != 1 || !found->has_base || !found->has_all)
         return true;
-    struct inherited i = { .until_index = sought->since.first_index };
+    struct inherited i = { .until_index = expected->since.first_index };
     uint64_t base_index = found->base.pos.index;
-    if (repository_list(job->repository, path_folder(timeline, "log").text,
+    if (repository_list(job->repository, path_dir(timeline, "log").text,
                         path_segment(timeline, base_index).text, on_inherited_name,
                         &i) != REPOSITORY_OK)
         return repository_job_fail(job);
@@ -128,7 +128,7 @@ static void current_check(struct repository_job *job, const struct timelines *t,
 
 /* An unreadable record is an error only if the others do not prove a promotion. */
 static bool fence_find(struct repository_job *job, const struct timeline_id *id,
-                       struct found *found)
+                       struct scan_result *found)
 {
     struct timelines t;
     bool is_complete = timelines_read(&t, job->repository, id->cluster_id, &job->error);
@@ -140,26 +140,26 @@ static bool fence_find(struct repository_job *job, const struct timeline_id *id,
     return found->is_checked;
 }
 
-bool find_timeline(struct repository_job *job, const struct timeline_id *id,
-                   const struct sought *sought, struct found *ret_found)
+bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
+                   const struct scan_target *expected, struct scan_result *ret_found)
 {
     struct timeline_record timeline;
     struct last_segment last;
-    *ret_found = (struct found){ .has_timeline = false };
+    *ret_found = (struct scan_result){ .has_timeline = false };
     /* The fence comes first, so that nothing else that is wrong with the timeline can hide it. */
     if (!fence_find(job, id, ret_found))
         return false;
     enum stored_err err = stored_timeline(job->repository, id, &timeline, &ret_found->why);
     if (err == STORED_OK) {
-        if (!verification_age_find(job, &timeline, &ret_found->proved_ms) ||
-            !segment_find(job, id, sought, &last) ||
-            !base_find(job, id, sought->slot.base_index, ret_found))
+        if (!verification_age_find(job, &timeline, &ret_found->verified_ms) ||
+            !segment_find(job, id, expected, &last) ||
+            !base_find(job, id, expected->slot.base_index, ret_found))
             return false;
         struct error error; /* an unreadable restore point must not stop archiving */
         ret_found->knows_alarm = anomaly_alarm_find(job->repository, id, &ret_found->alarm, &error);
-        ret_found->has_all =
-            (sought->since.first_index == 0 || last.has_since) && last.later >= sought->later;
-        if (!inherited_gap_find(job, id, sought, ret_found))
+        ret_found->has_all = (expected->since.first_index == 0 || last.has_since) &&
+                             last.new_segments >= expected->new_segments;
+        if (!inherited_gap_find(job, id, expected, ret_found))
             return false;
         ret_found->history = timeline.history;
         ret_found->last.last.index = timeline.begin_index;
@@ -173,25 +173,27 @@ bool find_timeline(struct repository_job *job, const struct timeline_id *id,
     return err != STORED_FAILED;
 }
 
-void sight_take(struct sight *sight, const struct sought *sought, const struct found *found)
+void observed_update(struct observed_state *observed, const struct scan_target *expected,
+                     const struct scan_result *found)
 {
     bool has_base = found->has_timeline && found->has_base;
     uint64_t base_index = has_base ? found->base.pos.index : 0;
     uint64_t index = found->last.last.index;
-    if (base_index > sight->base_index)
-        sight->has_loss = false;
-    sight->has_loss |= sought->slot.base_index > 0 && !(has_base && found->has_all);
-    sight->base_index = base_index;
-    sight->due_index =
-        index < sought->slot.index && base_index < sought->slot.index ? sought->slot.index : 0;
-    sight->until_ms = has_base ? found->base.wall_ms : 0;
-    if (has_base && !sight->has_loss && index > base_index)
-        sight->until_ms = found->last.wall_max_ms;
+    if (base_index > observed->base_index)
+        observed->has_loss = false;
+    observed->has_loss |= expected->slot.base_index > 0 && !(has_base && found->has_all);
+    observed->base_index = base_index;
+    observed->due_index = index < expected->slot.index && base_index < expected->slot.index
+                              ? expected->slot.index
+                              : 0;
+    observed->until_ms = has_base ? found->base.wall_ms : 0;
+    if (has_base && !observed->has_loss && index > base_index)
+        observed->until_ms = found->last.wall_max_ms;
     if (found->knows_alarm)
-        sight->has_alarm = found->alarm.revision > 0;
+        observed->has_alarm = found->alarm.revision > 0;
 }
 
-bool sight_lacks(const struct sight *sight, uint64_t put_index)
+bool observed_is_incomplete(const struct observed_state *observed, uint64_t put_index)
 {
-    return sight->has_loss || put_index < sight->due_index;
+    return observed->has_loss || put_index < observed->due_index;
 }

@@ -1,4 +1,4 @@
-#include "server/backup/restore/play.h"
+#include "server/backup/restore/redo.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -149,7 +149,7 @@ void plan_warn(const struct catalog *c, const struct plan *plan,
 
 /* Reads one log file at a time, using its own handle. */
 struct reader {
-    const struct play_options *options;
+    const struct redo_options *options;
     struct repository *repository;
     struct path_log file;
     bool is_used;
@@ -199,11 +199,11 @@ static void reader_end(struct reader *r)
         free(r->entries);
 }
 
-static size_t readers_init(struct reader readers[PLAY_HANDLES_MAX],
-                           const struct play_options *options)
+static size_t readers_init(struct reader readers[REDO_HANDLES_MAX],
+                           const struct redo_options *options)
 {
     size_t count = options->handle_count > 0 ? options->handle_count : 1;
-    ASSERT(count <= PLAY_HANDLES_MAX);
+    ASSERT(count <= REDO_HANDLES_MAX);
     for (size_t i = 0; i < count; i++)
         readers[i] = (struct reader){ .options = options,
                                       .repository = options->handle_count > 0
@@ -215,31 +215,31 @@ static size_t readers_init(struct reader readers[PLAY_HANDLES_MAX],
 /* ---- applying ---- */
 
 /* An entry that created a revision. */
-struct maker {
+struct revision_source {
     int64_t revision;
     struct entry_header header;
 };
 
-struct play {
-    const struct play_options *options;
+struct redo {
+    const struct redo_options *options;
     struct replay *replay;
     struct error *error;
-    struct play_result result;
+    struct redo_result result;
     uint64_t sum; /* of the log so far; 0: unknown */
     bool has_sum;
     bool is_over;
     uint64_t done_bytes;
-    size_t state;          /* the next base backup in the catalog */
-    uint64_t looked_index; /* the applied index at which the log was last relisted */
-    bool is_stale;         /* the log must be listed again */
+    size_t state;            /* the next base backup in the catalog */
+    uint64_t relisted_index; /* the applied index at which the log was last relisted */
+    bool is_stale;           /* the log must be listed again */
     /* For on_change: the entries of the current segment. */
-    struct maker *makers;
-    size_t maker_count;
+    struct revision_source *sources;
+    size_t source_count;
     struct arena arena;
 };
 
 /* Fails because the log is broken, and tells the operator what can still be restored. */
-static bool fail_with_rest(struct play *p, const char *what)
+static bool fail_broken_log(struct redo *p, const char *what)
 {
     char time[TIME_SPEC_TEXT_BYTES];
     const struct machine_state *state = replay_state(p->replay);
@@ -251,7 +251,7 @@ static bool fail_with_rest(struct play *p, const char *what)
                      wall_ms > 0 ? time_spec_format(wall_ms, time) : "");
 }
 
-static bool is_behind_recovery_target(const struct play *p, const struct entry_header *header)
+static bool is_past_recovery_target(const struct redo *p, const struct entry_header *header)
 {
     const struct recovery_target *target = &p->options->recovery_target;
     switch (target->kind) {
@@ -269,7 +269,7 @@ static bool is_behind_recovery_target(const struct play *p, const struct entry_h
 }
 
 /* Compares the state with the base backup that was taken at this entry, if any. */
-static bool state_check(struct play *p)
+static bool state_check(struct redo *p)
 {
     const struct catalog *c = p->options->catalog;
     uint64_t index = replay_state(p->replay)->applied.index;
@@ -278,7 +278,7 @@ static bool state_check(struct play *p)
     if (p->state == c->base_count || c->bases[p->state].pos.index > index ||
         c->bases[p->state].state_hash == 0)
         return true;
-    p->result.states++;
+    p->result.bases_verified++;
     return replay_check(p->replay, c->bases[p->state].state_hash);
 }
 
@@ -292,7 +292,7 @@ static bool is_expiry(struct slice payload)
 }
 
 /* Call for a command that has changed the state. */
-static void change_note(struct play *p, uint64_t index, struct slice payload)
+static void change_note(struct redo *p, uint64_t index, struct slice payload)
 {
     uint64_t kind = machine_command_case(payload);
     if (kind == HOLDFASTPB__COMMAND__COMMAND_AUTH)
@@ -302,16 +302,16 @@ static void change_note(struct play *p, uint64_t index, struct slice payload)
         p->result.lease_index = index;
 }
 
-static bool entry_play(struct play *p, const struct entry_header *header, struct slice payload)
+static bool entry_redo(struct redo *p, const struct entry_header *header, struct slice payload)
 {
     if (header->pos.index <= replay_state(p->replay)->applied.index)
         return true; /* already in the base backup */
     uint64_t fork_index = p->options->recovery_target.fork_index;
     p->is_over =
-        is_behind_recovery_target(p, header) || (fork_index > 0 && header->pos.index > fork_index);
+        is_past_recovery_target(p, header) || (fork_index > 0 && header->pos.index > fork_index);
     if (p->is_over)
         return true;
-    if (p->makers != NULL && p->maker_count == 0)
+    if (p->sources != NULL && p->source_count == 0)
         replay_keep_history(p->replay); /* until changes_report has read it */
     int64_t before = replay_state(p->replay)->revision;
     uint64_t hash_before = replay_state(p->replay)->state_hash;
@@ -321,13 +321,13 @@ static bool entry_play(struct play *p, const struct entry_header *header, struct
         change_note(p, header->pos.index, payload);
     p->result.entries++;
     p->result.wall_ms = header->wall_ms;
-    if (p->makers != NULL && replay_state(p->replay)->revision > before)
-        p->makers[p->maker_count++] = (struct maker){ before + 1, *header };
+    if (p->sources != NULL && replay_state(p->replay)->revision > before)
+        p->sources[p->source_count++] = (struct revision_source){ before + 1, *header };
     return true;
 }
 
 /* Applies entries in small batches, whose keys are prefetched together. */
-static bool entries_play(struct play *p, struct slice entries)
+static bool entries_redo(struct redo *p, struct slice entries)
 {
     while (entries.size > 0 && !p->is_over) {
         struct entry_header headers[KV_PREFETCH_MAX];
@@ -341,7 +341,7 @@ static bool entries_play(struct play *p, struct slice entries)
         }
         replay_prefetch(p->replay, payloads, count);
         for (size_t i = 0; i < count && !p->is_over; i++)
-            if (!entry_play(p, &headers[i], payloads[i]))
+            if (!entry_redo(p, &headers[i], payloads[i]))
                 return false;
     }
     return true;
@@ -349,53 +349,54 @@ static bool entries_play(struct play *p, struct slice entries)
 
 /* ---- changes ---- */
 
-static bool changes_walk(struct play *p, struct kv_view *view)
+static bool changes_walk(struct redo *p, struct kv_view *view)
 {
     struct kv_changes changes;
     size_t at = 0;
     bool found = true;
-    kv_changes_begin(&changes, view, p->makers[0].revision, p->makers[p->maker_count - 1].revision);
+    kv_changes_begin(&changes, view, p->sources[0].revision,
+                     p->sources[p->source_count - 1].revision);
     while (found && !p->is_over) {
         struct kv_record record;
         arena_reset(&p->arena);
         if (kv_changes_next(&changes, &p->arena, &record, &found) != KV_OK)
             return error_set(p->error, "the replayed state cannot be read");
-        while (found && p->makers[at].revision < record.mod.main)
+        while (found && p->sources[at].revision < record.mod.main)
             at++;
-        if (found && !p->options->on_change(p->options->owner, &record, &p->makers[at].header))
+        if (found && !p->options->on_change(p->options->owner, &record, &p->sources[at].header))
             p->is_over = true;
     }
     return true;
 }
 
-static bool changes_tell(struct play *p)
+static bool changes_report(struct redo *p)
 {
-    if (p->maker_count == 0)
+    if (p->source_count == 0)
         return true;
     struct kv_view *view = replay_view(p->replay);
     bool ok = view != NULL && changes_walk(p, view);
     kv_view_close(view);
-    p->maker_count = 0;
+    p->source_count = 0;
     return ok;
 }
 
 /* ---- segments ---- */
 
 /* Only a replaced or lost segment breaks the chain of checksums. */
-static bool chain_check(struct play *p, const struct segment *segment, struct slice entries)
+static bool chain_check(struct redo *p, const struct segment *segment, struct slice entries)
 {
     char what[REPOSITORY_NAME_BYTES_MAX + 64];
     uint64_t index = replay_state(p->replay)->applied.index;
-    bool holds = !p->has_sum || segment_goes_on(segment, entries, index, p->sum);
+    bool holds = !p->has_sum || segment_extends(segment, entries, index, p->sum);
     p->sum = segment->sum;
     p->has_sum = true;
     snprintf(what, sizeof what, "%s: the file does not continue the preceding log",
              path_segment(&segment->timeline, segment->first_index).text);
-    return holds || fail_with_rest(p, what);
+    return holds || fail_broken_log(p, what);
 }
 
 /* Once the target is reached, the rest of the log may be damaged or missing. */
-static bool recovery_target_is_reached(const struct play *p)
+static bool recovery_target_is_reached(const struct redo *p)
 {
     const struct recovery_target *target = &p->options->recovery_target;
     const struct machine_state *state = replay_state(p->replay);
@@ -405,7 +406,7 @@ static bool recovery_target_is_reached(const struct play *p)
             state->applied.index >= target->index);
 }
 
-static bool segment_play(struct play *p, const struct segment *segment, struct slice entries)
+static bool segment_redo(struct redo *p, const struct segment *segment, struct slice entries)
 {
     char what[REPOSITORY_NAME_BYTES_MAX + 64];
     uint64_t next = replay_state(p->replay)->applied.index + 1;
@@ -414,62 +415,62 @@ static bool segment_play(struct play *p, const struct segment *segment, struct s
     if (segment->first_index > next) {
         snprintf(what, sizeof what, "%s: the file is missing",
                  path_segment(&segment->timeline, next).text);
-        return fail_with_rest(p, what);
+        return fail_broken_log(p, what);
     }
     if (!chain_check(p, segment, entries))
         return false;
     if (p->options->on_change != NULL) {
-        p->makers =
-            calloc((size_t)(segment->last.index - segment->first_index) + 1, sizeof *p->makers);
-        if (p->makers == NULL)
+        p->sources =
+            calloc((size_t)(segment->last.index - segment->first_index) + 1, sizeof *p->sources);
+        if (p->sources == NULL)
             return error_set(p->error, "out of memory");
     }
-    bool ok = entries_play(p, entries) && changes_tell(p);
-    free(p->makers);
-    p->makers = NULL;
+    bool ok = entries_redo(p, entries) && changes_report(p);
+    free(p->sources);
+    p->sources = NULL;
     if (!ok || p->is_over || segment->state_hash == 0)
         return ok;
     return replay_check(p->replay, segment->state_hash);
 }
 
 /* Applies the intact start of a damaged bundle. The log has a gap after that. */
-static bool damaged_play(struct play *p, const struct reader *got)
+static bool damaged_redo(struct redo *p, const struct reader *got)
 {
     const struct timeline_id *timeline = &p->options->catalog->timeline.id;
     struct segment segment;
     uint8_t *entries;
     size_t size;
     if (stored_log_salvage(got->repository, timeline, got->file, &segment, &entries, &size)) {
-        bool ok = segment_play(p, &segment, slice_of(entries, size));
+        bool ok = segment_redo(p, &segment, slice_of(entries, size));
         free(entries);
         if (!ok || p->is_over || recovery_target_is_reached(p))
             return ok;
     }
-    return fail_with_rest(p, got->error.message);
+    return fail_broken_log(p, got->error.message);
 }
 
 /* A missing segment may have been merged into a bundle (merge.h), so the log is listed again once
  * before it is reported. */
-static bool got_play(struct play *p, const struct reader *got)
+static bool file_redo(struct redo *p, const struct reader *got)
 {
     uint64_t index = replay_state(p->replay)->applied.index;
     switch (got->err) {
     case STORED_OK:
-        return segment_play(p, &got->segment, slice_of(got->entries, got->size));
+        return segment_redo(p, &got->segment, slice_of(got->entries, got->size));
     case STORED_FAILED:
         return error_set(p->error, "%s", got->error.message);
     case STORED_ABSENT:
-        p->is_stale = p->looked_index != index;
-        p->looked_index = index;
-        return p->is_stale || fail_with_rest(p, got->error.message);
+        p->is_stale = p->relisted_index != index;
+        p->relisted_index = index;
+        return p->is_stale || fail_broken_log(p, got->error.message);
     case STORED_DAMAGED:
         p->is_stale = catalog_log_avoid(p->options->catalog, got->file);
-        return p->is_stale || damaged_play(p, got);
+        return p->is_stale || damaged_redo(p, got);
     }
     return false;
 }
 
-static bool files_play(struct play *p, struct reader *readers, size_t reader_count)
+static bool files_redo(struct redo *p, struct reader *readers, size_t reader_count)
 {
     const struct catalog *c = p->options->catalog;
     size_t first = catalog_find(c, replay_state(p->replay)->applied.index + 1);
@@ -486,7 +487,7 @@ static bool files_play(struct play *p, struct reader *readers, size_t reader_cou
         struct reader got = *reader;
         if (got.err == STORED_OK) /* after a failure, the handle may be needed for salvaging */
             reader_begin(reader, at + reader_count);
-        ok = got_play(p, &got);
+        ok = file_redo(p, &got);
         if (got.err == STORED_OK)
             free(got.entries);
         p->done_bytes += c->segments[at].bytes;
@@ -498,20 +499,20 @@ static bool files_play(struct play *p, struct reader *readers, size_t reader_cou
     return ok;
 }
 
-static bool log_play(struct play *p, struct reader *readers, size_t reader_count)
+static bool log_redo(struct redo *p, struct reader *readers, size_t reader_count)
 {
     struct catalog *c = p->options->catalog;
-    bool ok = files_play(p, readers, reader_count);
+    bool ok = files_redo(p, readers, reader_count);
     while (ok && p->is_stale) {
         p->is_stale = false;
-        ok = catalog_log_list(c) ? files_play(p, readers, reader_count)
+        ok = catalog_log_list(c) ? files_redo(p, readers, reader_count)
                                  : error_set(p->error, "%s", c->error->message);
     }
     return ok;
 }
 
 /* Applies the tail if it continues `*end`, and then advances `*end` to its last entry. */
-static bool tail_play(struct play *p, const struct tail *tail, struct segment *end)
+static bool tail_redo(struct redo *p, const struct tail *tail, struct segment *end)
 {
     const struct catalog *c = p->options->catalog;
     struct segment segment;
@@ -522,17 +523,17 @@ static bool tail_play(struct play *p, const struct tail *tail, struct segment *e
         return false;
     struct slice entries = slice_of(bytes, size);
     bool ok = true;
-    if (segment_goes_on(&segment, entries, end->last.index, end->sum)) {
+    if (segment_extends(&segment, entries, end->last.index, end->sum)) {
         *end = segment;
         p->has_sum = false; /* already compared above */
-        ok = segment_play(p, &segment, entries);
+        ok = segment_redo(p, &segment, entries);
     }
     free(bytes);
     return ok;
 }
 
 /* Of two tails that conflict, only the more up to date one can hold committed entries. */
-static bool tails_play(struct play *p)
+static bool tails_redo(struct redo *p)
 {
     const struct catalog *c = p->options->catalog;
     struct segment end = c->last;
@@ -544,7 +545,7 @@ static bool tails_play(struct play *p)
         uint64_t index = end.last.index;
         if (tail->first_index > index + 1 || tail->last.index <= index)
             continue;
-        if (!tail_play(p, tail, &end))
+        if (!tail_redo(p, tail, &end))
             return false;
         i = end.last.index > index ? 0 : i;
     }
@@ -557,7 +558,7 @@ static bool tails_play(struct play *p)
 }
 
 /* A replay that has run out of files has not necessarily reached its target. */
-static bool end_check(struct play *p)
+static bool end_check(struct redo *p)
 {
     char what[128];
     const struct recovery_target *target = &p->options->recovery_target;
@@ -567,7 +568,7 @@ static bool end_check(struct play *p)
         return error_set(p->error, "the archive ends at revision %" PRId64, state->revision);
     if (target->kind == RECOVERY_TARGET_RESTORE_POINT && !recovery_target_is_reached(p) &&
         !p->is_over)
-        return fail_with_rest(p, "the log ends before the restore point");
+        return fail_broken_log(p, "the log ends before the restore point");
     if (target->kind == RECOVERY_TARGET_RESTORE_POINT && recovery_target_is_reached(p) &&
         state->revision != target->revision)
         return error_set(
@@ -581,11 +582,11 @@ static bool end_check(struct play *p)
              "the entries from %" PRIu64 " to %" PRIu64
              " were archived, but are missing or damaged",
              state->applied.index + 1, known_index);
-    return fail_with_rest(p, what);
+    return fail_broken_log(p, what);
 }
 
 /* Only a later entry before the fork proves that a time precedes every change of the child. */
-static bool fork_check(struct play *p)
+static bool fork_check(struct redo *p)
 {
     const struct recovery_target *target = &p->options->recovery_target;
     const struct machine_state *state = replay_state(p->replay);
@@ -600,17 +601,17 @@ static bool fork_check(struct play *p)
                      state->revision, name, state->revision, name);
 }
 
-bool play_log(struct replay *replay, const struct play_options *options,
-              struct play_result *ret_result, struct error *error)
+bool redo_run(struct replay *replay, const struct redo_options *options,
+              struct redo_result *ret_result, struct error *error)
 {
-    struct play p = {
-        .options = options, .replay = replay, .error = error, .looked_index = UINT64_MAX
+    struct redo p = {
+        .options = options, .replay = replay, .error = error, .relisted_index = UINT64_MAX
     };
-    struct reader readers[PLAY_HANDLES_MAX];
+    struct reader readers[REDO_HANDLES_MAX];
     size_t reader_count = readers_init(readers, options);
     arena_init(&p.arena, CHANGES_ARENA_BYTES_MAX);
-    bool ok = log_play(&p, readers, reader_count) && fork_check(&p) && end_check(&p) &&
-              (!options->includes_tails || tails_play(&p));
+    bool ok = log_redo(&p, readers, reader_count) && fork_check(&p) && end_check(&p) &&
+              (!options->includes_tails || tails_redo(&p));
     arena_done(&p.arena);
     *ret_result = p.result;
     return ok;

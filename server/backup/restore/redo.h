@@ -11,8 +11,8 @@
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   memory: one segment per handle, plus one.
  * Errors:   false; `error` names the missing or damaged object, and what can still be restored. */
-#ifndef SERVER_BACKUP_RESTORE_PLAY_H
-#define SERVER_BACKUP_RESTORE_PLAY_H
+#ifndef SERVER_BACKUP_RESTORE_REDO_H
+#define SERVER_BACKUP_RESTORE_REDO_H
 
 #include "base/error.h"
 #include "server/backup/restore/recovery_target.h"
@@ -41,12 +41,12 @@ void plan_warn(const struct catalog *catalog, const struct plan *plan,
 
 /* Receives one change of a key, and the entry that caused it. The slices are valid during the
  * call. */
-typedef bool play_change_fn(void *owner, const struct kv_record *change,
+typedef bool redo_change_fn(void *owner, const struct kv_record *change,
                             const struct entry_header *entry);
 
-enum { PLAY_HANDLES_MAX = 16 };
+enum { REDO_HANDLES_MAX = 16 };
 
-struct play_options {
+struct redo_options {
     bool includes_tails; /* also apply the log tails of demoted members, which may be uncommitted */
     struct catalog *catalog; /* listed again if `backup prune` merges segments meanwhile */
     /* Handles of the catalog's repository, for reading segments in parallel to hide latency. If
@@ -56,12 +56,12 @@ struct play_options {
     struct loop *loop; /* needs one IO_LANE_REMOTE thread per handle */
     struct recovery_target recovery_target;
     void (*progress)(void *owner, uint64_t bytes); /* of plan.log_bytes; may be NULL */
-    play_change_fn *on_change;                     /* may be NULL; false stops the replay */
+    redo_change_fn *on_change;                     /* may be NULL; false stops the replay */
     void *owner;
 };
 
-struct play_result {
-    size_t states;  /* base backups whose state hash was compared */
+struct redo_result {
+    size_t bases_verified; /* base backups whose state hash was compared */
     bool is_broken; /* the log has a gap or a damaged segment; everything before it was applied */
     uint64_t entries;
     /* The last entries of two kinds that may not change the revision; 0: none. */
@@ -70,7 +70,7 @@ struct play_result {
     uint64_t wall_ms;     /* of the last applied entry; 0: none */
 };
 
-bool play_log(struct replay *replay, const struct play_options *options,
-              struct play_result *ret_result, struct error *error) MUST_USE;
+bool redo_run(struct replay *replay, const struct redo_options *options,
+              struct redo_result *ret_result, struct error *error) MUST_USE;
 
 #endif
