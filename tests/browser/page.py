@@ -17,7 +17,7 @@ class Page:
         for argument in "--headless=new", "--disable-gpu", "--disable-dev-shm-usage":
             options.add_argument(argument)
         if os.getuid() == 0:
-            options.add_argument("--no-sandbox")  # Chromium does not start as root with it
+            options.add_argument("--no-sandbox")  # Chromium refuses to run as root with its sandbox
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
         self.browser = webdriver.Chrome(options=options, service=Service("/usr/bin/chromedriver"))
         self.resize(width, height)
@@ -27,7 +27,7 @@ class Page:
             "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 500})
 
     def theme(self, name):
-        """light or dark, as if the system were set to it"""
+        """Emulates the system's color scheme: "light" or "dark"."""
         self.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {
             "features": [{"name": "prefers-color-scheme", "value": name}]})
 
@@ -35,26 +35,26 @@ class Page:
         self.browser.get(url)
 
     def run(self, script, *arguments):
-        """The value of an expression in the page."""
+        """Evaluates an expression in the page."""
         return self.browser.execute_script(f"return {script}", *arguments)
 
     def wait_for(self, condition, *arguments):
-        """Until the expression is true."""
+        """Waits until the expression is true."""
         def holds(_):
             return self.run(condition, *arguments)
         waiting = WebDriverWait(self.browser, WAIT_S, 0.05, [WebDriverException])
         return waiting.until(holds, f"{condition}\n{self.text('body')}")
 
     def text(self, selector):
-        """What is to be read in the first such element; "" if there is none."""
+        """Returns the visible text of the first matching element, or "" if there is none."""
         return self.run("document.querySelector(arguments[0])?.innerText ?? ''", selector)
 
     def shows(self, selector, text):
-        """Waits until that element says this and nothing else."""
+        """Waits until the element's text is exactly `text`."""
         self.wait_for("document.querySelector(arguments[0])?.innerText === arguments[1]", selector, text)
 
     def click(self, selector, text=""):
-        """The first such element that begins with this text."""
+        """Clicks the first matching element whose text starts with `text`."""
         self.wait_for("""[...document.querySelectorAll(arguments[0])]
             .some((e) => e.innerText.startsWith(arguments[1]))""", selector, text)
         elements = self.browser.find_elements(By.CSS_SELECTOR, selector)
@@ -64,7 +64,7 @@ class Page:
         self.browser.switch_to.active_element.send_keys(*keys)
 
     def errors(self):
-        """Exceptions, and what the page's policy forbade, since the last call."""
+        """Returns the exceptions and Content Security Policy violations since the last call."""
         return [entry["message"] for entry in self.browser.get_log("browser") if entry["level"] == "SEVERE"]
 
     def close(self):

@@ -1,4 +1,4 @@
-"""The page /console in a browser: what an operator sees and does there, with the keyboard, too."""
+"""The /console page in a browser: what an operator sees and can do, including by keyboard."""
 
 import base64
 import json
@@ -35,7 +35,7 @@ def browser():
 
 @pytest.fixture
 def page(browser):
-    """No script may fail, and none may want what the page's policy forbids."""
+    """Fails the test on a script error or a Content Security Policy violation."""
     browser.open("about:blank")
     browser.errors()
     yield browser
@@ -51,7 +51,7 @@ def put(node, key, value):
     urllib.request.urlopen(f"{node.client_url}/v3/kv/put", json.dumps(request).encode()).close()
 
 
-def test_what_may_fail(page):
+def test_heading_shows_fault_tolerance(page):
     with Cluster(3, FAST) as cluster:
         node, *others = cluster.start().nodes
         page.open(console(node))
@@ -64,11 +64,11 @@ def test_what_may_fail(page):
         page.shows("h1", "Unavailable: quorum is lost")
         page.click(".findings a")
         page.wait_for("document.querySelector('.finding[open]').innerText.includes('start the members')")
-        page.errors()  # calls that found no quorum
+        page.errors()  # discard the errors of requests without a quorum
 
 
-def test_keys_are_text_whatever_they_hold(node, page):
-    """A value, and a key, that would run a script if they were taken for HTML."""
+def test_keys_and_values_are_not_interpreted_as_html(node, page):
+    """The key and the value would run a script if they were interpreted as HTML."""
     evil = b"<img src=x onerror=document.title='evil'>"
     put(node, b"app/" + evil, evil)
     put(node, b"app/config/a", b'{"n":9007199254740993}')
@@ -87,7 +87,7 @@ def test_deeply_nested_json_is_shown_in_linear_space(node, page):
     assert page.run("document.querySelector('pre').textContent.length") < 100 * depth
 
 
-def test_the_tree_by_keyboard(node, page):
+def test_the_key_tree_can_be_navigated_by_keyboard(node, page):
     put(node, b"tree/a/b", b"deep")
     put(node, b"tree/c", b"flat")
     page.open(console(node, "keys/"))
@@ -106,7 +106,7 @@ def write(page, text):
     page.run("document.querySelector('textarea').value = arguments[0]", text)
 
 
-def test_a_change_never_hides_another(node, page):
+def test_an_edit_does_not_silently_overwrite_a_concurrent_write(node, page):
     put(node, b"edit", b"one")
     page.open(console(node, "keys/edit"))
     page.shows("pre", "one")
@@ -120,7 +120,7 @@ def test_a_change_never_hides_another(node, page):
     page.wait_for("document.querySelectorAll('.value tbody tr').length === 3")
 
 
-def test_the_difference_between_two_revisions(node, page):
+def test_diff_between_two_revisions(node, page):
     for n in 1, 2, 3:
         put(node, b"versions", b'{"a": %d, "b": 0}' % n)
     page.open(console(node, "keys/versions"))
@@ -139,7 +139,7 @@ def test_a_prefix_is_watched(node, page):
 
 def test_leases_and_locks(cluster, node, page):
     lease = holdfastctl(node.endpoint, "lease", "grant", "600").stdout.split()[1].decode()
-    lease = lease.lstrip("0")  # as in the keys of locks
+    lease = lease.lstrip("0")  # as in a lock's key
     holdfastctl(node.endpoint, "put", f"--lease={lease}", f"locks/deploy/{lease}", "me")
     page.open(console(node, "leases"))
     page.shows("tbody th.key a", "locks/deploy")
@@ -174,10 +174,10 @@ def test_users_log_in(page):
         page.wait_for("document.querySelector('dialog').open")
         page.press("root", Keys.TAB, "secret", Keys.ENTER)
         page.shows("pre", "value")
-        page.errors()  # calls that were refused
+        page.errors()  # discard the errors of denied requests
 
 
-def test_until_when_the_backup_reaches(tmp_path, page):
+def test_backups_view_shows_the_latest_restore_point(tmp_path, page):
     with Cluster(1, [*FAST, f"--backup-repository=file://{tmp_path}"]) as cluster:
         node = cluster.start().nodes[0]
         put(node, b"key", b"value")
@@ -187,7 +187,7 @@ def test_until_when_the_backup_reaches(tmp_path, page):
 
 @pytest.mark.parametrize("width", [1280, 390])
 def test_nothing_is_wider_than_the_window(node, page, width):
-    """On a phone, too, only the text of a value may scroll sideways."""
+    """Even on a phone, only the text of a value may scroll horizontally."""
     put(node, b"wide/" + 60 * b"key" + b"/name", 60 * b"value" + bytes(range(256)))
     page.resize(width, 800)
     for view in "", "keys/", "keys/wide/" + 60 * "key" + "/name", "watch/wide/", "leases", "backups", "alarms":
@@ -199,8 +199,8 @@ def test_nothing_is_wider_than_the_window(node, page, width):
     page.resize(1280, 900)
 
 
-def test_everything_has_a_name(node, page):
-    """For a screen reader: what can be operated says what it is."""
+def test_every_control_has_an_accessible_name(node, page):
+    """Screen readers need a label for every interactive element."""
     for view in "", "keys/edit", "watch/", "leases", "backups", "alarms":
         page.open(console(node, view))
         page.wait_for("document.querySelector('h1')")

@@ -1,7 +1,6 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
-"""kill -9 of all nodes at once under load, restart, check everything ever acknowledged: again and
-again. `make crash-loop ROUNDS=100 NODES=3`, or from the test suite with few rounds.
-"""
+"""Repeatedly kills all nodes under load with SIGKILL, restarts them, and verifies every acknowledged write.
+Run it with `make crash-loop ROUNDS=100 NODES=3`; the test suite runs a few rounds."""
 
 import random
 import signal
@@ -19,8 +18,8 @@ def kill_all(cluster):
         node.wait_exit()
 
 
-def loop(size, rounds, seed=1, says=lambda *_: None):
-    """Kills at a seeded number of acknowledged writes, so at any point of a batch or a flush."""
+def loop(size, rounds, seed=1, report=lambda *_: None):
+    """Kills after a seeded random number of acknowledged writes, to hit any point of a batch or flush."""
     points = random.Random(seed)
     with Cluster(size, FAST) as cluster:
         cluster.start()
@@ -33,8 +32,8 @@ def loop(size, rounds, seed=1, says=lambda *_: None):
                 cluster.start()
                 ready_s = time.monotonic() - before
                 found = verify_all(cluster, writers)
-                says(f"round {number}: {counts['acknowledged']} acknowledged, none lost; "
-                     f"{found[0]['unacknowledged']} of {counts['unknown']} others are there; "
+                report(f"round {number}: {counts['acknowledged']} acknowledged, none lost; "
+                     f"{found[0]['unacknowledged']} of {counts['unknown']} unacknowledged writes are present; "
                      f"serving again after {ready_s:.2f} s")
             return counts
 
@@ -42,7 +41,7 @@ def loop(size, rounds, seed=1, says=lambda *_: None):
 def main():
     rounds, size = int(sys.argv[1]), int(sys.argv[2])
     counts = loop(size, rounds, seed=int(sys.argv[3]) if len(sys.argv) > 3 else 1,
-                  says=lambda line: print(line, flush=True))
+                  report=lambda line: print(line, flush=True))
     print(f"{rounds} rounds of kill -9 of all {size}: {counts['acknowledged']} acknowledged writes, "
           "none lost")
 

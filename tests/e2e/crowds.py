@@ -1,5 +1,5 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
-"""Prints what many watches, leases and log-ins cost, and what they do to other clients.
+"""Prints the cost of many watches, leases and logins, and their effect on other clients.
 
     make crowds                T='watches leases log-ins' by default
 """
@@ -17,31 +17,31 @@ from harness.faults import Rpc, status_bytes
 WATCHES = 1_000_000
 LEASES = 100_000
 LEASE_S = 60
-LOG_INS_PER_S = 500
-RATE = 1000  # of the other clients, in an open loop: a stall delays all that were due in it
+LOGINS_PER_S = 500
+RATE = 1000  # of the other clients; open loop, so a stall delays every request due during it
 SECONDS = 10
-WARM_UP_S = 30  # the watches are created meanwhile
+WARM_UP_S = 30  # the watches are created during the warm-up
 
 
 def others(endpoint, *flags):
-    """Clients who have nothing to do with the crowd."""
+    """Starts the unrelated clients whose latency is measured."""
     return Bench(endpoint, "put-random", "--rate", RATE, "--in-flight", 400, "--seconds", SECONDS,
                  *flags)
 
 
 def watches():
-    """Each of another key, on 100 connections."""
+    """Each watch is on a different key, spread over 100 connections."""
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
         before = status_bytes(node, "VmHWM")
         seen = Bench(node.endpoint, "echo", "--watches", WATCHES, "--watch-keys", "--keys", WATCHES,
                      "--connections", 100, "--in-flight", 1, "--rate", 10, "--warm-up", WARM_UP_S)
-        assert seen.result()["watches"] == WATCHES, "they take longer than the warm-up"
+        assert seen.result()["watches"] == WATCHES, "creating the watches took longer than the warm-up"
         print(f"{WATCHES} watches: {(status_bytes(node, 'VmHWM') - before) / 1e6:.0f} MB")
 
 
 def attach_keys(node):
-    """A key for each lease."""
+    """Attaches one key to each lease."""
     with Rpc(node) as rpc:
         for first in range(1, LEASES + 1, 100):
             ops = [etcdrpc.RequestOp(request_put=etcdrpc.PutRequest(key=b"leased/%d" % i, lease=i))
@@ -50,13 +50,13 @@ def attach_keys(node):
 
 
 def seconds_left(node):
-    """Of the first lease."""
+    """Returns the remaining TTL of the first lease."""
     found = holdfastctl(node.endpoint, "lease", "timetolive", "1", "-w", "json")
     return json.loads(found.stdout)["ttl"]
 
 
 def leases():
-    """All end in the same moment: a new leader gives each its full time."""
+    """All leases expire together, because a new leader resets each to its full TTL."""
     with Cluster(3) as cluster:
         leader = leader_of(cluster.start())
         Bench(leader.endpoint, "lease", "--keys", LEASES, "--ttl", LEASE_S).result()
@@ -66,39 +66,39 @@ def leases():
         ids = {m.split(", ")[2]: m.split(", ")[0] for m in
                holdfastctl(cluster.endpoints, "member", "list").stdout.decode().splitlines()}
         holdfastctl(cluster.endpoints, "move-leader", ids[target.name])
-        wait_until(lambda: seconds_left(target) <= 1, "the leases do not run", 2 * LEASE_S)
+        wait_until(lambda: seconds_left(target) <= 1, "the TTL does not count down", 2 * LEASE_S)
         busy = others(target.endpoint)
         with Rpc(target) as rpc:
             def left():
                 return rpc.kv.Range(etcdrpc.RangeRequest(key=b"leased/", range_end=b"leased0",
                                                          count_only=True), timeout=60).count
-            wait_until(lambda: left() < LEASES, "no lease ends")
+            wait_until(lambda: left() < LEASES, "no lease expired")
             began = time.monotonic()
-            wait_until(lambda: left() == 0, "not all leases end")
-        print(f"{LEASES} leases with a key each end within {time.monotonic() - began:.1f} s; puts: "
-              f"{p99_ms(quiet)} before, {p99_ms(busy.result())} meanwhile")
+            wait_until(lambda: left() == 0, "not all leases expired")
+        print(f"{LEASES} leases with one key each expire within {time.monotonic() - began:.1f} s; puts: "
+              f"{p99_ms(quiet)} before, {p99_ms(busy.result())} during")
 
 
-def log_ins():
+def logins():
     with Cluster(3) as cluster:
         leader = leader_of(cluster.start())
         holdfastctl(leader.endpoint, "user", "add", "root:secret")
         holdfastctl(leader.endpoint, "auth", "enable")
         user = ["--user", "root:secret"]
         quiet = others(leader.endpoint, *user).result()
-        crowd = Bench(leader.endpoint, "log-in", *user, "--rate", LOG_INS_PER_S, "--in-flight", 400,
+        flood = Bench(leader.endpoint, "log-in", *user, "--rate", LOGINS_PER_S, "--in-flight", 400,
                       "--seconds", SECONDS + 2)
         busy = others(leader.endpoint, *user).result()
-        print(f"{crowd.result()['ops_per_s']:.0f} log-ins a second; puts: {p99_ms(quiet)} before, "
-              f"{p99_ms(busy)} meanwhile")
+        print(f"{flood.result()['ops_per_s']:.0f} logins/s; puts: {p99_ms(quiet)} before, "
+              f"{p99_ms(busy)} during")
 
 
-SCENES = {"watches": watches, "leases": leases, "log-ins": log_ins}
+SCENARIOS = {"watches": watches, "leases": leases, "log-ins": logins}
 
 
 def main():
-    for name in sys.argv[1:] or SCENES:
-        SCENES[name]()
+    for name in sys.argv[1:] or SCENARIOS:
+        SCENARIOS[name]()
 
 
 if __name__ == "__main__":

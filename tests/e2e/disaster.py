@@ -1,8 +1,7 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
-"""`make disaster`: what the archive is for, as a story. Three members under load lose all of their
-disks; then somebody deletes a prefix. Both come back. At last their region is lost, and the second one
-takes over, until the first is back.
-"""
+"""`make disaster`: a walkthrough of disaster recovery. Three members under load lose all their disks and are
+restored, and so is a prefix that was deleted by accident. Finally their region is lost: the cluster fails
+over to a second region, and switches back when the first one returns."""
 
 import shutil
 import signal
@@ -15,13 +14,13 @@ from harness.cluster import Cluster, ctl, holdfastctl, wait_until
 from harness.faults import Writers
 from harness.metrics import metric
 
-WRITES = 10000  # before the disaster; then some more, which the archive may not have yet
+WRITES = 10000  # before the disaster; a few more follow, which may not be archived yet
 BOARD_KEYS = 300
 
 began = time.monotonic()
 
 
-def say(text):
+def report(text):
     print(f"{time.monotonic() - began:8.3f}  {text}", flush=True)
 
 
@@ -34,7 +33,7 @@ def lose_everything(cluster):
 
 
 def all_disks_are_lost(cluster, repository):
-    """Returns false if anything is lost that the archive had."""
+    """Returns false if an archived write was lost."""
     with Writers(cluster.nodes, count=16) as writers:
         loaded = time.monotonic()
         archived = writers.run().wait(WRITES)["acknowledged"]
@@ -44,15 +43,15 @@ def all_disks_are_lost(cluster, repository):
         behind_s = max(metric(n, "holdfast_archive_behind_seconds") for n in cluster.nodes)
         lose_everything(cluster)
         written = writers.stop()["acknowledged"]
-        say(f"kill -9 of all members, and their data directories deleted: {written} writes were "
-            f"acknowledged, {per_s:.0f} a second; the archive was {behind_s:.1f} s behind")
+        report(f"kill -9 of all members, and their data directories deleted: {written} writes were "
+            f"acknowledged, at {per_s:.0f}/s; the archive was {behind_s:.1f} s behind")
         for node in cluster.nodes:
             said = restore_member(node, repository)
         restored = next(line for line in said.splitlines() if line.startswith("Restored"))
-        say(f"three new data directories are made: {restored.split(maxsplit=1)[1]}")
+        report(f"created three new data directories: {restored.split(maxsplit=1)[1]}")
         cluster.start()
         found = writers.ask(f"verify {cluster.nodes[0].endpoint}")
-        say(f"the cluster serves again: {written - found['missing']} writes are there, the last "
+        report(f"the cluster is serving again: {written - found['missing']} writes were recovered, the last "
             f"{found['missing']} are lost")
         return found["missing"] <= written - archived and found["strange"] == found["again"] == 0
 
@@ -64,13 +63,13 @@ def a_prefix_is_deleted(cluster, repository):
     with Writers(cluster.nodes, count=16) as writers:
         writers.run().wait(1000)
         holdfastctl(endpoints, "del", "board/", "--prefix")
-        say(f"somebody deletes board/ with its {BOARD_KEYS} keys, while clients write")
+        report(f"a client deletes board/ and its {BOARD_KEYS} keys while others keep writing")
         wait_archived(cluster)
         ctl("restore", "--repository", repository, "--before-delete-of", "board/000", "--prefix",
             "board/", "--into", endpoints)
         after = holdfastctl(endpoints, "get", "board/", "--prefix").stdout
         writers.stop()
-    say(f"holdfastctl restore --before-delete-of board/000: {after.count(b'board/')} keys are back")
+    report(f"holdfastctl restore --before-delete-of board/000: {after.count(b'board/')} keys restored")
     return after == before
 
 
@@ -79,9 +78,9 @@ def takes_writes(cluster):
 
 
 def the_region_is_lost(cluster, repository):
-    """Returns false if anything is lost that the archive had."""
+    """Returns false if an archived write was lost."""
     standby = ["--standby-of", cluster.peer_urls, "--backup-repository", repository]
-    holdfastctl(cluster.endpoints, "del", "", "--from-key")  # new writers count their own keys alone
+    holdfastctl(cluster.endpoints, "del", "", "--from-key")  # the new writers must find only their own keys
     with Cluster(3, token="second region", flags=standby) as second:
         second.start()
         with Writers(cluster.nodes, count=16) as writers:
@@ -91,31 +90,31 @@ def the_region_is_lost(cluster, repository):
                 node.kill()
             written = writers.stop()["acknowledged"]
             lost = time.monotonic()
-            say(f"the region of all members is lost, after {written} more writes")
+            report(f"the primary region is lost after {written} more writes")
             holdfastctl(second.nodes[0].endpoint, "standby", "promote", "--force")
-            wait_until(lambda: takes_writes(second), "the standbys take no writes")
+            wait_until(lambda: takes_writes(second), "the promoted standbys do not accept writes")
             took_s = time.monotonic() - lost
             found = writers.ask(f"verify {second.nodes[0].endpoint}")
-        say(f"the three standbys are a cluster, and take writes {took_s:.1f} s later: the last "
+        report(f"the three standbys are promoted and accept writes {took_s:.1f} s later: the last "
             f"{found['missing']} are lost")
         return (found["missing"] <= written - archived and found["strange"] == 0
                 and the_region_comes_back(cluster, second))
 
 
 def the_region_comes_back(cluster, second):
-    """Its members become standbys of the cluster that has taken over."""
+    """The old members become standbys of the promoted cluster."""
     for node in cluster.nodes:
         node.flags += ["--standby-of", second.peer_urls]
         node.start()
     for node in cluster.nodes:
         wait_until(lambda n=node: holdfastctl(
             n.endpoint, "get", "--consistency=s", "after", "--print-value-only", check=False
-        ).stdout == b"all\n", "the first region does not follow")
+        ).stdout == b"all\n", "the first region is not replicating")
     copied = sum("with a new copy" in node.log for node in cluster.nodes)
-    say(f"the first region is back, as a standby; {copied} of its members needed a new copy")
+    report(f"the first region is back, as a standby; {copied} of its members needed a new copy")
     said = holdfastctl(cluster.endpoints, "standby", "switch", "--from", second.endpoints)
-    stood = said.stdout.decode().split("were paused for ")[1].split(".")[0]
-    say(f"standby switch: it is the cluster again; writers stood still for {stood}")
+    paused = said.stdout.decode().split("were paused for ")[1].split(".")[0]
+    report(f"standby switch: the first region is the primary again; writes were paused for {paused}")
     return takes_writes(cluster)
 
 
@@ -125,13 +124,13 @@ def main():
     try:
         with Cluster(3, flags=["--backup-repository", repository]) as cluster:
             cluster.start()
-            say("three members serve, with an archive")
+            report("three members are serving and archiving their log")
             ok = (all_disks_are_lost(cluster, repository)
                   and a_prefix_is_deleted(cluster, repository)
                   and the_region_is_lost(cluster, repository))
     finally:
         shutil.rmtree(directory)
-    say("everything came back" if ok else "NOT everything came back")
+    report("everything was recovered" if ok else "NOT everything was recovered")
     return 0 if ok else 1
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
-"""Prints how long operations and recoveries take with much data or load, and what writers notice.
+"""Prints how long operations and recoveries take at full size or load, and the impact on writers.
 
-    make full-size             T= names some of them
+    make full-size             T='NAME...' selects scenarios
 """
 
 import contextlib
@@ -22,7 +22,7 @@ from harness.faults import Rpc, status_bytes
 from harness.metrics import metric
 
 GIGABYTE = ["--keys", 1_000_000, "--value-bytes", 1024]
-ROOM = ["--quota-backend-bytes", str(32 << 30)]
+LARGE_QUOTA = ["--quota-backend-bytes", str(32 << 30)]
 UNTIL_STOPPED = ["--seconds", 3600, "--warm-up", 0]
 SECONDS = 8
 PAIRS = 3
@@ -43,7 +43,7 @@ class Stopwatch:
 
 
 def at_rate(per_s):
-    """An open loop: a stall delays all that were due in it."""
+    """Open loop: a stall delays every request that was due during it."""
     return ["--rate", int(per_s), "--in-flight", 400]
 
 
@@ -59,15 +59,15 @@ def pause(found):
     return f"longest pause {found['longest_gap_ms']:.0f} ms"
 
 
-def highest_while(bench, figure):
+def highest_while(bench, sample):
     highest = 0
     while bench.is_running():
-        highest = max(highest, figure())
+        highest = max(highest, sample())
         time.sleep(SAMPLE_S)
     return highest
 
 
-def all_are_well(node):
+def all_are_healthy(node):
     return b"3 of 3 voters are healthy" in holdfastctl(node.endpoint, "survive", check=False).stdout
 
 
@@ -79,8 +79,8 @@ def new_repository():
 
 @contextlib.contextmanager
 def loaded(size, *flags, node_class=Node):
-    """A cluster with a million keys of 1 KiB, and its leader."""
-    with Cluster(size, flags=[*ROOM, *flags], node_class=node_class) as cluster:
+    """Yields a cluster with a million 1 KiB keys, and its leader."""
+    with Cluster(size, flags=[*LARGE_QUOTA, *flags], node_class=node_class) as cluster:
         leader = leader_of(cluster.start())
         Bench(leader.endpoint, "load", *GIGABYTE, "--in-flight", 32).result()
         yield cluster, leader
@@ -90,49 +90,49 @@ def loaded(size, *flags, node_class=Node):
 
 def lost_disk():
     with loaded(3) as (cluster, leader):
-        usual = puts(leader.endpoint).result()
+        baseline = puts(leader.endpoint).result()
         lost = next(n for n in cluster.nodes if n is not leader)
         lost.kill()
         shutil.rmtree(lost.data_dir)
         lost.flags += ["--join", leader.peer_url]
-        wait_until(lambda: not all_are_well(leader))
+        wait_until(lambda: not all_are_healthy(leader))
         with puts(leader.endpoint, *UNTIL_STOPPED) as busy, Stopwatch() as took:
             holdfastctl(leader.endpoint, "member", "replace", lost.name)
             lost.start().wait_ready()
-            wait_until(lambda: all_are_well(leader), "it gets no vote")
-            meanwhile = busy.stop()
-        print(f"a member that lost its disk votes again after {took}; {rate(usual)} before, "
-              f"{rate(meanwhile)} meanwhile")
+            wait_until(lambda: all_are_healthy(leader), "the member was not promoted to voter")
+            during = busy.stop()
+        print(f"a member that lost its disk votes again after {took}; {rate(baseline)} before, "
+              f"{rate(during)} during")
 
 
 def snapshot():
     with loaded(3) as (cluster, leader):
         half = at_rate(puts(leader.endpoint).result()["ops_per_s"] / 2)
-        usual = puts(leader.endpoint, *half).result()
+        baseline = puts(leader.endpoint, *half).result()
         path = os.path.join(cluster.directory, "snapshot")
         with puts(leader.endpoint, *half, *UNTIL_STOPPED) as busy, Stopwatch() as took:
             holdfastctl(leader.endpoint, "snapshot", "save", path)
-            meanwhile = busy.stop()
-        print(f"snapshot save of {os.path.getsize(path) / 1e9:.1f} GB takes {took}, beside "
-              f"{rate(usual)}: {p99_ms(usual)} before, {p99_ms(meanwhile)} meanwhile")
+            during = busy.stop()
+        print(f"snapshot save of {os.path.getsize(path) / 1e9:.1f} GB takes {took} at "
+              f"{rate(baseline)}: {p99_ms(baseline)} before, {p99_ms(during)} during")
 
 
 def rolling_restart():
-    """holdfast-bench tries no call again, so all refusals show."""
+    """holdfast-bench does not retry, so every rejected request is counted."""
     with Cluster(3) as cluster:
         with puts(cluster.start().endpoints, *at_rate(2000), *UNTIL_STOPPED) as busy:
             for node in 10 * cluster.nodes:
-                wait_until(lambda n=node: all_are_well(n))
+                wait_until(lambda n=node: all_are_healthy(n))
                 time.sleep(0.2)
                 node.stop()
                 node.start().wait_ready()
             found = busy.stop()
-        print(f"ten rolling restarts beside {rate(found)}: {pause(found)}, errors: {found['errors']}")
+        print(f"ten rolling restarts at {rate(found)}: {pause(found)}, errors: {found['errors']}")
 
 
 def huge_delete():
     keys = 10_000_000
-    with Cluster(1, flags=ROOM) as cluster:
+    with Cluster(1, flags=LARGE_QUOTA) as cluster:
         node = cluster.start().nodes[0]
         Bench(node.endpoint, "put", "--keys", keys, "--total", keys, "--warm-up", 0, "--key-prefix",
               "gone/", "--value-bytes", 8, "--in-flight", 100).result()
@@ -145,7 +145,7 @@ def huge_delete():
                 Rpc(node) as rpc:
             answer = rpc.kv.DeleteRange.future(
                 etcdrpc.DeleteRangeRequest(key=b"gone/", range_end=b"gone0"))
-            wait_until(is_deleted, "the keys stay")
+            wait_until(is_deleted, "the keys were not deleted")
             found = busy.stop()
             said = answer.details() or f"{answer.result().deleted} deleted"
         print(f"one delete of {keys} keys takes {took} ({said}) and at most {max(memory) / 1e6:.0f} MB; "
@@ -153,14 +153,14 @@ def huge_delete():
 
 
 def has_none_left(node):
-    """The read waits until all of the delete is done."""
-    asked = holdfastctl(node.endpoint, "get", "gone/00000001", "--command-timeout=200ms", check=False)
-    return asked.returncode == 0 and not asked.stdout
+    """The read blocks until the whole delete is done."""
+    result = holdfastctl(node.endpoint, "get", "gone/00000001", "--command-timeout=200ms", check=False)
+    return result.returncode == 0 and not result.stdout
 
 
 def migrate():
     etcd = NewEtcd if os.path.exists(NewEtcd.program) else Etcd
-    with loaded(1, node_class=etcd) as (_, old), Cluster(1, flags=ROOM) as cluster, \
+    with loaded(1, node_class=etcd) as (_, old), Cluster(1, flags=LARGE_QUOTA) as cluster, \
             puts(old.endpoint, *at_rate(2000), *UNTIL_STOPPED):
         new, path = cluster.nodes[0], os.path.join(cluster.directory, "snapshot")
         holdfastctl(old.endpoint, "snapshot", "save", path)
@@ -170,17 +170,17 @@ def migrate():
         with Stopwatch() as took:
             said = run([HOLDFASTCTL, "--endpoints", new.endpoint, "migrate", "--from", old.endpoint,
                         "--take-over"], timeout_s=3600).stdout.decode()
-        with Rpc(old) as there, Rpc(new) as here:
-            assert there.status().header.revision == here.status().header.revision
-        print(f"1 GB moves from etcd beside 2000 puts/s, and is compared, in {took}:",
+        with Rpc(old) as source, Rpc(new) as target:
+            assert source.status().header.revision == target.status().header.revision
+        print(f"1 GB is migrated from etcd at 2000 puts/s, and verified, in {took}:",
               next(line for line in said.splitlines() if "Cutover complete" in line))
 
 
 # ---- recovery ----
 
-def writers_notice(flags):
-    """The p99 at a fixed rate, how far the archive is behind then, and the best rate."""
-    with Cluster(3, flags=[*ROOM, *flags]) as cluster:
+def write_performance(flags):
+    """Returns the p99 latency and the archive lag at a fixed rate, and the maximum rate."""
+    with Cluster(3, flags=[*LARGE_QUOTA, *flags]) as cluster:
         leader = leader_of(cluster.start())
         busy = puts(leader.endpoint, *at_rate(BUSY_PER_S))
         behind_s = highest_while(busy, lambda: metric(leader, "holdfast_archive_behind_seconds"))
@@ -192,8 +192,8 @@ def archive():
     runs = {"without": [], "with": []}
     for _ in range(PAIRS):
         with new_repository() as repository:
-            runs["without"].append(writers_notice([]))
-            runs["with"].append(writers_notice(["--backup-repository", repository]))
+            runs["without"].append(write_performance([]))
+            runs["with"].append(write_performance(["--backup-repository", repository]))
     for name, seen in runs.items():
         p99, behind_s, best = zip(*seen)
         print(f"{name} an archive: at most {statistics.median(best):.0f} puts/s; at {BUSY_PER_S} p99 "
@@ -224,12 +224,12 @@ def restore():
         took = restore_once(node, repository)
         print(f"1 GB is restored from the log alone in {took}: {GIGABYTE[1] / took.seconds:.0f} changes/s")
         ctl("backup", "roll", "--repository", repository)
-        print(f"1 GB is restored from a complete state in {restore_once(node, repository)}; a fork "
-              f"answers after {fork_once(cluster.directory, repository)}")
+        print(f"1 GB is restored from a base backup in {restore_once(node, repository)}; a fork "
+              f"responds after {fork_once(cluster.directory, repository)}")
 
 
 class Lag:
-    """For how long the standby has lacked a revision that the leader has."""
+    """Measures how long the standby has been missing a revision that the leader has."""
 
     def __init__(self, leader, follower):
         self.leader, self.follower = leader, follower
@@ -244,28 +244,28 @@ class Lag:
 
 def standby():
     with new_repository() as repository:
-        flags = [*ROOM, "--backup-repository", repository]
+        flags = [*LARGE_QUOTA, "--backup-repository", repository]
         with Cluster(3, flags=flags) as first, \
                 Cluster(1, token="second", flags=[*flags, "--standby-of", first.peer_urls]) as second:
             leader = leader_of(first.start())
-            with Rpc(leader) as there, Rpc(second.start().nodes[0]) as here:
+            with Rpc(leader) as source, Rpc(second.start().nodes[0]) as target:
                 busy = puts(leader.endpoint, *at_rate(BUSY_PER_S), "--seconds", 2 * SECONDS)
-                lag_s = highest_while(busy, Lag(there, here))
+                lag_s = highest_while(busy, Lag(source, target))
             with puts(leader.endpoint, *at_rate(BUSY_PER_S), *UNTIL_STOPPED):
                 time.sleep(1)
                 said = ctl("--endpoints", second.endpoints, "standby", "switch", "--from", first.endpoints)
-        stood = said.split("were paused for ")[1].split(".")[0]
-        print(f"a standby is at most {lag_s:.2f} s behind {rate(busy.result())}; at a switch writers "
-              f"stand still for {stood}")
+        paused = said.split("were paused for ")[1].split(".")[0]
+        print(f"a standby lags by at most {lag_s:.2f} s at {rate(busy.result())}; a switchover pauses "
+              f"writes for {paused}")
 
 
-SCENES = {scene.__name__.replace("_", "-"): scene for scene in (
+SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
     lost_disk, snapshot, rolling_restart, huge_delete, migrate, archive, restore, standby)}
 
 
 def main():
-    for name in sys.argv[1:] or SCENES:
-        SCENES[name]()
+    for name in sys.argv[1:] or SCENARIOS:
+        SCENARIOS[name]()
         sys.stdout.flush()
 
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
-"""tests/e2e/keep_data.py NAME: a data directory as this version writes it, in data/NAME.tar.xz, and an
-encrypted one in data/NAME-encrypted.tar.xz.
+"""tests/e2e/keep_data.py NAME: saves a data directory written by this version as data/NAME.tar.xz, and an
+encrypted one as data/NAME-encrypted.tar.xz.
 
-test_old_data.py opens them with each later version. So run this before you change a format, and add the
-name there.
+test_old_data.py opens them with every later version. Run this before you change a format, and add the name
+there.
 """
 
 import os
@@ -18,13 +18,14 @@ from harness.faults import flush
 from harness.rpc import Client, Put, txn
 
 DATA = os.path.join(os.path.dirname(os.path.abspath(__file__)), "data")
-PEER_URL = "http://127.0.0.1:2380"  # nobody listens there, and the only member dials nobody
-KEY = "b5" * 32  # of the encrypted one
+PEER_URL = "http://127.0.0.1:2380"  # unused: a single member dials no peers
+KEY = "b5" * 32  # of the encrypted data directory
 LEASE, LEASE_TTL_S = 0x7e57, 3_000_000_000
 
 
 class KeptNode(Node):
-    """The only member of its cluster. Its data names the URL, so that stays on other machines."""
+    """A single-member cluster. The peer URL is stored in its data, so it must be the same on every
+    machine."""
 
     def __init__(self, name, directory, *flags):
         super().__init__(name, directory, *free_ports(2), ["--initial-cluster", f"{name}={PEER_URL}", *flags])
@@ -43,7 +44,7 @@ def key_flags(directory):
 
 
 def fill_store(node):
-    """All kinds of rows: keys with their history, runs of one key, long ones, a lease, users."""
+    """Writes every kind of row: key history, repeated writes of one key, a long key, a lease and users."""
     with Client(node.endpoint) as client:
         for i in range(200):
             client.put(b"key/%03d" % i, b"value %d" % i)
@@ -72,7 +73,7 @@ def fill_journal(node):
 
 def pack(node, path):
     def is_needed(entry):
-        """`reserve` has no content, and is made again."""
+        """Skips `reserve`, which has no content and is recreated."""
         return None if entry.name.endswith(("/reserve", ".sock")) else entry
     with tarfile.open(path, "w:xz", preset=9) as archive:
         archive.add(node.data_dir, node.name, filter=is_needed)

@@ -14,19 +14,19 @@ from harness.faults import Rpc, cpu_seconds, resident_bytes
 
 
 def idle(seconds):
-    """Three nodes with default timing, nobody asks anything."""
+    """Three nodes with default timeouts and no requests."""
     with Cluster(3) as cluster:
         cluster.start()
         before = [cpu_seconds(n) for n in cluster.nodes]
         time.sleep(seconds)
         for node, spent in zip(cluster.nodes, before):
-            share = 100 * (cpu_seconds(node) - spent) / seconds
-            print(f"idle {node.name}: {share:.2f} % of a core, "
+            percent = 100 * (cpu_seconds(node) - spent) / seconds
+            print(f"idle {node.name}: {percent:.2f} % of a core, "
                   f"{resident_bytes(node) / 1e6:.1f} MB resident")
 
 
 def fill(node, keys):
-    """In transactions of many puts, several under way."""
+    """Writes the keys in pipelined transactions of 100 puts."""
     with Rpc(node) as rpc:
         futures = []
         for first in range(0, keys, 100):

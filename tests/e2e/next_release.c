@@ -1,4 +1,4 @@
-/* Turns holdfastd and holdfastctl into those of the next release, in BUILD/next. */
+/* Makes holdfastd and holdfastctl in BUILD/next behave like the next release. */
 #include "tests/support/next_release.h"
 
 bool next_release_is_active(void)

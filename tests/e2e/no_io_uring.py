@@ -1,4 +1,4 @@
-"""Runs a program to which io_uring is forbidden, as container runtimes do it by default:
+"""Runs a program with io_uring blocked by seccomp, as container runtimes do by default:
 
     no_io_uring.py PROGRAM ARGUMENTS...
 """
@@ -15,7 +15,7 @@ SECCOMP_MODE_FILTER = 2
 SYS_IO_URING_SETUP = 425  # the same on all architectures
 
 FILTER = b"".join(struct.pack("HBBI", *line) for line in [
-    (0x20, 0, 0, 0),  # load the number of the system call
+    (0x20, 0, 0, 0),  # load the system call number
     (0x15, 0, 1, SYS_IO_URING_SETUP),
     (0x06, 0, 0, 0x00050000 | errno.EPERM),
     (0x06, 0, 0, 0x7FFF0000),  # allow

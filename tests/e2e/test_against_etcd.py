@@ -1,4 +1,4 @@
-"""The same requests to Holdfast and to Debian's etcd get the same replies."""
+"""Differential test: the same requests get the same responses from Holdfast and from Debian's etcd."""
 
 import grpc
 import pytest
@@ -19,14 +19,14 @@ def outcome(client, request):
 
 
 def is_local_read(request):
-    """What a follower may answer from its own, older state."""
+    """Returns true if a follower may serve the request from its own, possibly stale, state."""
     if isinstance(request, Txn):
         return all(each.request_range.serializable for each in [*request.success, *request.failure])
     return isinstance(request, Range) and request.serializable
 
 
 def differences(workload, ours, etcd, count):
-    """Sends the workload's requests to both, ours in turn; yields what is not the same."""
+    """Sends each request to etcd and, round-robin, to one of our members. Yields the mismatches."""
     for i in range(count):
         request = workload.next()
         if len(ours) > 1 and is_local_read(request):
@@ -40,7 +40,7 @@ def differences(workload, ours, etcd, count):
 
 
 def history_differences(workload, ours, etcd):
-    """Every revision that can still be read, all keys of it, on each of ours; and below."""
+    """Compares all keys on each member at every readable revision, and one beyond either end."""
     for revision in range(max(1, workload.compacted - 1), workload.revision + 2):
         request = Range(key=b"\0", range_end=b"\0", revision=revision)
         expected = settled(request, outcome(etcd, request))
@@ -66,7 +66,7 @@ def test_random_requests(size, seed):
             for node in cluster.nodes:
                 node.kill()
             cluster.start()
-            ours = [Client(n.endpoint) for n in cluster.nodes]  # without the old ones' back-off
+            ours = [Client(n.endpoint) for n in cluster.nodes]  # new clients have no reconnect backoff
             for difference in history_differences(workload, ours, etcd):
                 pytest.fail("after kill -9: " + difference)
             for difference in differences(workload, ours, etcd, REQUESTS // 4):

@@ -1,4 +1,4 @@
-"""Alarms by hand: what they stop, who tells of them, and that they can be ended."""
+"""Manually raised alarms: what they block, where they are reported, and disarming them."""
 
 import json
 import urllib.error
@@ -24,7 +24,7 @@ def health(node, query=""):
         return json.loads(e.read())
 
 
-def test_without_space_there_is_no_put(pair):
+def test_nospace_alarm_rejects_puts_until_it_is_disarmed(pair):
     node = pair.nodes[1]
     etcdctl(node.endpoint, "put", "k", "v")
     member = status(node)["header"]["member_id"]
@@ -39,7 +39,7 @@ def test_without_space_there_is_no_put(pair):
     listed = etcdctl(pair.nodes[0].endpoint, "alarm", "list").stdout.decode()
     assert listed == f"memberID:{member} alarm:NOSPACE \n"
     wait_until(lambda: status(pair.nodes[2]).get("errors") == [f"memberID:{member} alarm:NOSPACE "],
-               "the third member does not tell of it")
+               "the third member does not report the alarm")
     assert health(node) == {"health": "false", "reason": "ALARM NOSPACE"}
     assert health(node, "?exclude=NOSPACE")["health"] == "true"
     assert etcdctl(pair.endpoints, "alarm", "disarm").stdout.decode() == listed
@@ -47,7 +47,7 @@ def test_without_space_there_is_no_put(pair):
     assert etcdctl(pair.endpoints, "alarm", "list").stdout == b""
 
 
-def test_an_alarm_that_nobody_knows_is_none(pair):
+def test_requests_for_an_unknown_alarm_return_nothing(pair):
     node = pair.nodes[0]
     assert len(alarm(node, pb.AlarmRequest.ACTIVATE, pb.NONE)) == 0
     assert len(alarm(node, pb.AlarmRequest.DEACTIVATE, pb.NOSPACE, 5)) == 0

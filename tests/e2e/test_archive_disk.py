@@ -1,4 +1,4 @@
-"""Whoever obstructs or thins out the repository cannot fill a disk that way."""
+"""An attacker who obstructs the repository or deletes files from it cannot fill a member's disk."""
 
 import os
 import pathlib

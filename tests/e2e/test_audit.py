@@ -1,4 +1,4 @@
-"""The audit log: who called what, and whether somebody changed it since."""
+"""The audit log: recording who called what, and detecting tampering."""
 
 import http.client
 import json
@@ -24,7 +24,7 @@ def verify(*files):
     return run([HOLDFASTCTL, "audit", "verify", *files], check=False)
 
 
-def test_calls_have_lines(tmp_path):
+def test_calls_are_recorded_without_their_values(tmp_path):
     log = str(tmp_path / "audit.log")
     with Cluster(size=1, flags=["--audit-log", log]) as cluster:
         node = cluster.start().nodes[0]
@@ -41,14 +41,14 @@ def test_calls_have_lines(tmp_path):
     txn = events(log, "/Txn")[0]
     assert txn["from"] == f"uid {os.geteuid()}, control socket"
     assert "\"key\":\"t\"" in json.dumps(txn, separators=(",", ":"))
-    assert not events(log, "/Range"), "the level \"writes\" has no reads"
+    assert not events(log, "/Range"), "the level \"writes\" must not record reads"
     with open(log, encoding="utf-8") as text:
         assert "secret" not in text.read()
     assert verify(log).returncode == 0
 
 
-def test_lines_name_the_user(tmp_path):
-    """Also for a stream that has not ended, and for a call that is made of others."""
+def test_records_name_the_user(tmp_path):
+    """Includes a stream that is still open, and a call that is composed of other calls."""
     log = str(tmp_path / "audit.log")
     with Cluster(size=1, flags=["--audit-log", log, "--audit-level", "writes", *FLAGS]) as cluster:
         node = cluster.start().nodes[0]
@@ -87,7 +87,7 @@ def test_the_write_of_a_waiting_call_is_recorded(tmp_path, method):
 
 
 def test_a_write_is_recorded_while_its_response_waits(tmp_path):
-    """The responses are left to read jobs, which do not begin while the connection is congested."""
+    """The responses are deferred to read jobs, which do not start while the connection is congested."""
     log, count = str(tmp_path / "audit.log"), 40
     txn = pb.TxnRequest(success=[pb.RequestOp(request_put=Put(key=b"w"))] +
                         [pb.RequestOp(request_range=Range(key=b"v"))] * 8)
@@ -185,8 +185,8 @@ def test_denied_lock_calls_are_rate_limited(tmp_path):
     assert all(line["error"] == DENIED[1] for line in lines)
 
 
-@pytest.mark.parametrize("ending, method", [("UserDelete", "Proclaim"), ("UserChangePassword", "Resign")])
-def test_a_login_that_has_ended_is_rate_limited(tmp_path, ending, method):
+@pytest.mark.parametrize("revocation, method", [("UserDelete", "Proclaim"), ("UserChangePassword", "Resign")])
+def test_a_revoked_login_is_rate_limited(tmp_path, revocation, method):
     """Without a leader key these calls fail before any permission check, so they are never denied."""
     log = str(tmp_path / "audit.log")
     name = "\x01" * 250  # six bytes each in the log
@@ -196,7 +196,7 @@ def test_a_login_that_has_ended_is_rate_limited(tmp_path, ending, method):
         with User(node.endpoint, "root", "root's") as root:
             root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name=name, password="1"))
             with User(node.endpoint, name, "1") as stale:
-                if ending == "UserDelete":
+                if revocation == "UserDelete":
                     root.call(root.auth.UserDelete, pb.AuthUserDeleteRequest(name=name))
                 else:
                     root.call(root.auth.UserChangePassword, pb.AuthUserChangePasswordRequest(name=name, password="2"))
@@ -251,7 +251,7 @@ def test_a_certificate_that_names_no_user_is_rate_limited(tmp_path):
         wait_until(is_suppressing)
 
         def is_suppressing_proclaims():
-            """They fail before any permission check, and have a line each unless they are limited."""
+            """These fail before any permission check, and each is logged unless it is rate limited."""
             before = metric(node, "holdfast_audit_lines_suppressed_total")
             ghost.sock.sendall(b"POST /v3/election/proclaim HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}" * 200)
             received = b""
@@ -267,7 +267,7 @@ def test_a_certificate_that_names_no_user_is_rate_limited(tmp_path):
         assert {line["error"] for line in events(log, method)} == {"etcdserver: user name not found"}
 
 
-def test_changes_of_the_log_show(tmp_path):
+def test_tampering_is_detected(tmp_path):
     log = str(tmp_path / "audit.log")
     flags = ["--audit-log", log, "--audit-level", "all", "--audit-rotate-bytes", "4096"]
     with Cluster(size=1, flags=flags) as cluster:
@@ -280,7 +280,7 @@ def test_changes_of_the_log_show(tmp_path):
         node.stop()
     files = [str(path) for path in tmp_path.iterdir() if path.name.startswith("audit.log")]
     assert len(files) > 1
-    assert verify(*files).returncode == 0, "in any order, over a kill"
+    assert verify(*files).returncode == 0, "files in any order must verify, across a kill"
     with open(log + ".1", "rb") as text:
         lines = text.readlines()
     assert verify("/dev/null").returncode != 0
@@ -300,8 +300,8 @@ def test_changes_of_the_log_show(tmp_path):
         assert f"{log}.1:2: ".encode() in found.stderr
 
 
-def test_writes_can_depend_on_the_log():
-    """/dev/full is a disk that is always full."""
+def test_a_failing_audit_log_blocks_writes_only_if_configured():
+    """/dev/full acts as a disk that is always full."""
     flags = ["--audit-log", "/dev/full", "--audit-when-full"]
     with Cluster(size=1, flags=[*flags, "refuse-writes"]) as cluster:
         node = cluster.start().nodes[0]
@@ -320,7 +320,7 @@ def test_writes_can_depend_on_the_log():
         node.stop()
 
 
-def test_a_bad_path_is_named():
+def test_a_bad_path_is_reported():
     with Cluster(size=1, flags=["--audit-log", "/nowhere/audit.log"]) as cluster:
         node = cluster.nodes[0].start()
         assert node.wait_exit() == 2
@@ -331,9 +331,9 @@ RECEIVERS = {"syslog": "/dev/log", "journald": "/run/systemd/journal/socket"}
 
 
 @pytest.mark.skipif(os.geteuid() != 0 or any(map(os.path.exists, RECEIVERS.values())),
-                    reason="takes the place of the machine's own log")
+                    reason="must be able to bind the system log's socket")
 @pytest.mark.parametrize("output", RECEIVERS)
-def test_lines_go_to_the_machines_log(output):
+def test_lines_go_to_the_system_log(output):
     path = RECEIVERS[output]
     os.makedirs(os.path.dirname(path), exist_ok=True)
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:

@@ -1,4 +1,4 @@
-"""Users and roles: who may do what, over each service, on every member."""
+"""RBAC: who may do what, through each service and on every member."""
 
 import json
 import queue
@@ -24,7 +24,7 @@ def secured():
     with Cluster(3, FLAGS) as cluster:
         cluster.start()
         users_make(cluster.nodes[0].endpoint).channel.close()
-        for node in cluster.nodes:  # from such a read on each member has what was written before
+        for node in cluster.nodes:  # a linearizable read makes the member apply all earlier writes
             with User(node.endpoint) as nobody:
                 assert nobody.refused(Range(key=b"r")) == EMPTY
         yield cluster
@@ -43,7 +43,7 @@ def ann(secured):
 
 
 def paths_of(client):
-    """(path, client streams, server streams) of each method that the server says it has."""
+    """Yields (path, client streams, server streams) for each method that reflection lists."""
     (_, answer), = ask(client, "v1", bytes_field(7, b""))
     for service in sorted(next(read_fields(s))[1].decode() for _, s in read_fields(answer)):
         if service.startswith("grpc."):
@@ -56,9 +56,9 @@ def paths_of(client):
                     yield f"/{service}/{m.name}", m.client_streaming, m.server_streaming
 
 
-def test_every_method_asks_who_calls(secured):
+def test_every_method_requires_authentication(secured):
     with User(secured.nodes[2].endpoint) as nobody:
-        asked = 0
+        checked = 0
         for path, client_streams, server_streams in paths_of(nobody):
             if path in ("/etcdserverpb.Auth/AuthStatus", "/etcdserverpb.Auth/Authenticate",
                         "/etcdserverpb.Watch/Watch"):
@@ -72,45 +72,45 @@ def test_every_method_asks_who_calls(secured):
                     next(answers)
             why = refused.value.details()
             assert why in (EMPTY[1], '"leader" field must be provided'), path
-            asked += 1
-        assert asked > 40
+            checked += 1
+        assert checked > 40
         assert nobody.watch_reason(key=b"r") == (
             "rpc error: code = InvalidArgument desc = " + EMPTY[1])
 
 
-MAY = [
+PERMITTED = [
     Range(key=b"r"), Range(key=b"r", range_end=b"s"), Range(key=b"r1", range_end=b"r2"),
     Range(key=b"both"), Put(key=b"w"), Put(key=b"both", prev_kv=True),
     Delete(key=b"w1", range_end=b"w2"), txn([], [Range(key=b"r"), Put(key=b"w")], []),
     txn([], [txn([], [Put(key=b"w")], [])], []),
 ]
-MAY_NOT = [
+FORBIDDEN = [
     Range(key=b"q"), Range(key=b"r", range_end=b"s\0"), Range(key=b"r", range_end=b"\0"),
     Range(key=b"\0", range_end=b"\0"), Range(key=b"w"), Range(key=b"both\0"), Put(key=b"r"),
     Put(key=b"w", prev_kv=True), Delete(key=b"w", range_end=b"x\0"),
     Delete(key=b"w", range_end=b"\0"), Delete(key=b"w", prev_kv=True), Compaction(revision=1),
     txn([pb.Compare(key=b"w", target=pb.Compare.VERSION, version=0)], [], []),
     txn([], [], [Put(key=b"r")]), txn([], [Put(key=b"w")], [Range(key=b"w")]),
-    # CVE-2026-33343: a transaction within one.
+    # CVE-2026-33343: nested transactions.
     txn([], [txn([], [Put(key=b"r")], [])], []), txn([], [txn([], [], [Range(key=b"q")])], []),
     txn([], [txn([], [txn([], [Delete(key=b"r")], [])], [])], []),
 ]
 
 
-@pytest.mark.parametrize("request_", MAY, ids=lambda r: str(r)[:40])
-def test_what_a_role_allows(ann, request_):
+@pytest.mark.parametrize("request_", PERMITTED, ids=lambda r: str(r)[:40])
+def test_requests_within_a_role_are_allowed(ann, request_):
     ann.send(request_)
 
 
-@pytest.mark.parametrize("request_", MAY_NOT, ids=lambda r: str(r)[:40])
-def test_what_no_role_allows(ann, root, request_):
+@pytest.mark.parametrize("request_", FORBIDDEN, ids=lambda r: str(r)[:40])
+def test_requests_outside_a_role_are_denied(ann, root, request_):
     assert ann.refused(request_) == DENIED
     if not isinstance(request_, Compaction):
         root.send(request_)
 
 
-def test_watches(ann, root):
-    """GHSA-xg4h-6gfc-h4m8: an empty key, and an open end, are more than one key."""
+def test_a_watch_needs_read_permission_for_its_whole_range(ann, root):
+    """GHSA-xg4h-6gfc-h4m8: an empty key or an open-ended range covers more than one key."""
     denied = "rpc error: code = PermissionDenied desc = " + DENIED[1]
     assert ann.watch_reason(key=b"r", range_end=b"s") == ""
     for create in (dict(key=b"w"), dict(key=b"r", range_end=b"\0"), dict(range_end=b"\0"), dict(),
@@ -119,7 +119,7 @@ def test_watches(ann, root):
         assert root.watch_reason(**create) == ""
 
 
-def test_a_watch_ends_with_its_permission(root, secured):
+def test_a_watch_is_canceled_when_its_permission_is_revoked(root, secured):
     root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name="dan", password="1"))
     root.call(root.auth.RoleAdd, pb.AuthRoleAddRequest(name="dan"))
     root.call(root.auth.UserGrantRole, pb.AuthUserGrantRoleRequest(user="dan", role="dan"))
@@ -141,8 +141,8 @@ def test_a_watch_ends_with_its_permission(root, secured):
         requests.put(None)
 
 
-def test_a_watch_ends_with_its_log_in(root, secured):
-    """Who changes a password because somebody else has it locks that one out."""
+def test_a_watch_is_closed_when_the_password_changes(root, secured):
+    """Changing a leaked password must lock out the client that used it."""
     root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name="eve", password="1"))
     root.call(root.auth.UserGrantRole, pb.AuthUserGrantRoleRequest(user="eve", role="ann"))
     with User(secured.nodes[0].endpoint, "eve", "1") as eve:
@@ -154,14 +154,14 @@ def test_a_watch_ends_with_its_log_in(root, secured):
         assert next(stream).created and next(stream).created
         root.call(root.auth.UserChangePassword,
                   pb.AuthUserChangePasswordRequest(name="eve", password="2"))
-        with pytest.raises(grpc.RpcError) as ended:  # although it is idle
+        with pytest.raises(grpc.RpcError) as ended:  # although the watch is idle
             next(stream)
         assert (ended.value.code().name, ended.value.details()) == DENIED
         requests.put(None)
 
 
-def test_leases(ann, root):
-    """etcd 11689: the lives of keys depend on their lease."""
+def test_lease_operations_need_permission_for_the_attached_keys(ann, root):
+    """etcd issue 11689: control over a lease is control over the lifetime of its keys."""
     own = ann.call(ann.lease.LeaseGrant, pb.LeaseGrantRequest(TTL=600)).ID
     other = root.call(root.lease.LeaseGrant, pb.LeaseGrantRequest(TTL=600)).ID
     root.put(b"both", lease=own)
@@ -188,36 +188,36 @@ def test_leases(ann, root):
     assert root.get(b"both") is None
 
 
-def test_many_leases_with_many_keys_are_renewed_at_once(ann, root):
-    """A job looks at the keys of each, since others have attached them. More renewals than jobs wait
-    for their turn."""
-    long_end = b"j" * 500  # with so long a bound, the check cannot skip keys
+def test_many_leases_with_many_keys_are_renewed_concurrently(ann, root):
+    """Another user attached the keys, so a job must check each lease's keys. There are more renewals than
+    jobs, so some of them queue."""
+    long_end = b"j" * 500  # with a bound this long, the check cannot skip keys
     permit(root, "ann", WRITE, b"j", long_end)
     leases = range(1, 41)
     for lease in leases:
         ann.call(ann.lease.LeaseGrant, pb.LeaseGrantRequest(TTL=600, ID=lease))
         for part in range(5):
             root.send(txn([], [Put(key=b"j%d/%d/%d" % (lease, part, i), lease=lease) for i in range(120)]))
-    ann.send(Range(key=b"r"))  # linearizable: this member has all of them
+    ann.send(Range(key=b"r"))  # linearizable, so this member now has all the keys
     requests = (pb.LeaseKeepAliveRequest(ID=lease) for lease in leases)
     answers = ann.lease.LeaseKeepAlive(requests, timeout=DEADLINE_S, metadata=ann.metadata)
     assert [(answer.ID, answer.TTL) for answer in answers] == [(lease, 600) for lease in leases]
     root.call(root.auth.RoleRevokePermission, pb.AuthRoleRevokePermissionRequest(role="ann", key=b"j", range_end=long_end))
 
 
-def test_tokens_are_good_on_all_members_until_the_password_changes(secured, root):
+def test_tokens_are_valid_on_all_members_until_the_password_changes(secured, root):
     root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name="bob", password="1"))
     with User(secured.nodes[0].endpoint, "bob", "1") as bob:
         for node in secured.nodes:
-            with User(node.endpoint) as there:
-                there.metadata = bob.metadata
-                assert there.refused(Range(key=b"r")) == DENIED
+            with User(node.endpoint) as other:
+                other.metadata = bob.metadata
+                assert other.refused(Range(key=b"r")) == DENIED
         change = pb.AuthUserChangePasswordRequest(name="bob", password="2")
         root.call(root.auth.UserChangePassword, change)
         assert bob.refused(Range(key=b"r")) == BAD_TOKEN
         with User(secured.nodes[1].endpoint, "bob", "2") as again:
             root.call(root.auth.UserDelete, pb.AuthUserDeleteRequest(name="bob"))
-            # This member may learn of it a little later, but before a read that begins now ends.
+            # This member may apply the delete slightly later, but before a linearizable read completes.
             assert again.refused(Range(key=b"r")) in (BAD_TOKEN, DENIED)
         wrong = pb.AuthenticateRequest(name="bob", password="2")
         assert bob.fails(bob.auth.Authenticate, wrong) == (
@@ -229,10 +229,10 @@ def test_tokens_are_good_on_all_members_until_the_password_changes(secured, root
 
 def test_passwords_cannot_be_guessed_quickly(secured, root):
     root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name="cleo", password="1"))
-    with User(secured.nodes[0].endpoint) as thief:
+    with User(secured.nodes[0].endpoint) as attacker:
         def guess(password, timeout_s):
             request = pb.AuthenticateRequest(name="cleo", password=password)
-            return thief.auth.Authenticate.future(request, timeout=timeout_s)
+            return attacker.auth.Authenticate.future(request, timeout=timeout_s)
         assert all("authentication failed" in guess(str(i), DEADLINE_S).details() for i in range(2, 12))
         guesses = [guess(str(i), 5) for i in range(12, 40)]
         assert any("too many failed logins" in g.details() for g in guesses)
@@ -240,7 +240,7 @@ def test_passwords_cannot_be_guessed_quickly(secured, root):
         ann.put(b"w")
 
 
-def test_the_operator_needs_no_user(secured):
+def test_the_control_socket_needs_no_user(secured):
     node = secured.nodes[0]
     run([HOLDFASTCTL, "--socket", node.data_dir, "put", "of the operator", "1"])
     users = run([HOLDFASTCTL, "--socket", node.data_dir, "user", "list"]).stdout.split()
@@ -248,7 +248,7 @@ def test_the_operator_needs_no_user(secured):
 
 
 @pytest.mark.tsan
-def test_users_see_themselves(ann):
+def test_users_can_read_only_their_own_user_and_roles(ann):
     assert list(ann.call(ann.auth.UserGet, pb.AuthUserGetRequest(name="ann")).roles) == ["ann"]
     assert len(ann.call(ann.auth.RoleGet, pb.AuthRoleGetRequest(role="ann")).perm) == 3
     assert ann.fails(ann.auth.UserGet, pb.AuthUserGetRequest(name="root")) == DENIED
@@ -299,7 +299,7 @@ def test_a_large_anonymous_message_is_not_decoded(secured, ann, compression):
         assert isinstance(send("KV/Put", put, ann.metadata), bytes)
 
 
-def test_state_outlives_a_restart_and_a_snapshot(tmp_path):
+def test_auth_state_survives_a_restart_and_a_snapshot_restore(tmp_path):
     with Cluster(1, FLAGS) as cluster:
         node = cluster.start().nodes[0]
         users_make(node.endpoint).channel.close()
@@ -335,7 +335,7 @@ def test_jwt(tmp_path):
 
 
 def test_a_password_change_is_authorised_again_after_hashing():
-    """The first change to be applied ends the token, while the others still wait for bcrypt."""
+    """The first change to be applied revokes the token while the others are still waiting for bcrypt."""
     with Cluster(1, ["--bcrypt-cost", "10"]) as cluster:
         node = cluster.start().nodes[0]
         users_make(node.endpoint).channel.close()

@@ -1,9 +1,10 @@
-"""Every method of the method table, by every kind of caller, in every lifecycle state of a member.
+"""Tests every method in the method table, with every kind of caller, in every lifecycle state of a member.
 
 Only the paths and the streaming kinds are read from server/services/methods.c. Who may call a method is
-stated here a second time, from docs/security.md, so a wrong row in the table fails this test, and so
-does a new row until it has an entry in CASES. Likewise, only the names of the lifecycle states are read
-from server/node/auth_state.h, and a new state fails until it has an entry in STATES."""
+restated here from docs/security.md, so a wrong row in the table fails this test, and so does a new row until
+it has an entry in CASES. Likewise, only the names of the lifecycle states are read from
+server/node/auth_state.h, and a new state fails until it has an entry in STATES.
+"""
 
 import base64
 import collections
@@ -28,17 +29,17 @@ from harness.protobuf import bytes_field
 from harness.reflection import file_of
 from harness.rpc import Client, Range
 
-# ---- what is expected ----
+# ---- expectations ----
 
 ALLOWED, NO_USER, BAD_TOKEN, DENIED = "allowed", "user name is empty", "invalid auth token", "permission denied"
 CLOSED, TIMED_OUT = "has not loaded the cluster's authentication state", "request timed out"
 STANDBY, NO_AUTH = "this is a standby", "serves no clients, because authentication is disabled"
 CORRUPT = "corrupt cluster"
 
-# Who may make a request: a health check, anybody, anybody without a bad token, any user, root.
+# Access levels: health check, any caller, any caller without an invalid token, any user, root.
 PROBE, ANYBODY, NO_BAD_TOKEN, USER, ROOT = range(5)
 
-CALLERS = {  # the result for each of those five, on a member that enforces its users and roles
+CALLERS = {  # the result at each level, on a member that enforces RBAC
     "anonymous": (ALLOWED, ALLOWED, ALLOWED, NO_USER, NO_USER),
     "invalid token": (ALLOWED, ALLOWED, BAD_TOKEN, BAD_TOKEN, BAD_TOKEN),
     "limited user": (ALLOWED, ALLOWED, ALLOWED, ALLOWED, DENIED),
@@ -132,13 +133,13 @@ def enforcing(caller, level):
 
 
 def without_quorum(caller, level):
-    """A denial is confirmed with the leader, and most other requests need one, too."""
+    """A denial must be confirmed with the leader, and most other requests need a leader too."""
     result = CALLERS[caller][level]
     return {result, TIMED_OUT} if result in (ALLOWED, DENIED) else {result}
 
 
 def following(caller, level):
-    """A standby refuses what needs a leader, which includes the lookup of a user or role."""
+    """A standby rejects requests that need a leader, including the lookup of a user or role."""
     result = CALLERS[caller][level]
     return {result, STANDBY} if result in (ALLOWED, DENIED) else {result}
 
@@ -183,7 +184,7 @@ def test_every_method_has_expectations():
 
 @pytest.fixture(scope="module")
 def encode():
-    """Turns a request of CASES into protobuf, using the descriptors that the server publishes."""
+    """Serializes a request from CASES, using the descriptors that the server publishes."""
     pool, known = descriptor_pool.DescriptorPool(), set()
     with Cluster(1) as cluster, Client(cluster.start().nodes[0].endpoint) as client:
         def add(file):
@@ -206,7 +207,7 @@ def encode():
 # ---- lifecycle states: each function returns a node in that state ----
 
 class World:
-    """A cluster with users. Its nodes also listen with TLS, for callers with a certificate."""
+    """A cluster with authentication enabled. Its nodes also listen with TLS, for client certificates."""
 
     def __init__(self, directory, authority, stack):
         self.authority, self.stack = authority, stack
@@ -240,7 +241,7 @@ class World:
         self.log_in()
 
     def log_in(self):
-        """Every running member has applied the tokens' key when this returns."""
+        """On return, every running member has applied the token signing key."""
         for caller, name in ("limited user", "ann"), ("root", "root"):
             with User(self.cluster.nodes[0].endpoint, name, name + "'s") as user:
                 self.tokens[caller] = user.metadata[0][1]
@@ -296,7 +297,7 @@ def bootstrapping(world):
 
 
 def joining(world):
-    """It is a member, but no leader sends it the log."""
+    """The node is a member, but there is no leader to send it the log."""
     first, second = world.start(2)
     world.secure()
     node = world.another("new", "--join", first.peer_url)
@@ -328,7 +329,7 @@ def restarted_with_unapplied_enable(world):
 
 
 def repairing(world):
-    """Neither its store nor its journal has the users any more."""
+    """Both the store and the journal have lost the users."""
     node = follower(world)
     control(node, "defrag")  # flushes
     world.crash()
@@ -345,7 +346,7 @@ def archived(world):
     node, = world.start(1, "--backup-repository", world.repository)
     node.wait_for("base backup complete")
     world.secure()
-    wait_until(lambda: metric(node, "holdfast_archive_behind_seconds") == 0, "the archive stays behind")
+    wait_until(lambda: metric(node, "holdfast_archive_behind_seconds") == 0, "the archive did not catch up")
     return node
 
 
@@ -355,7 +356,7 @@ def standby(world):
 
 
 def standby_making_its_first_copy(world):
-    """It has the base backup, and cannot read the log."""
+    """The standby has the base backup, but cannot read the log."""
     archived(world).kill()
     for path in world.archive.rglob("*"):
         if path.is_file() and "log" in path.relative_to(world.archive).parts:
@@ -398,7 +399,7 @@ def with_corrupt_alarm(world):
 
 
 def superseded_standby(world):
-    """Its member goes on in a later history, which the standby's repository does not show."""
+    """The member continues in a later history, which the standby's repository does not contain."""
     member = archived(world)
     node = world.another("standby", "--standby-of", member.peer_url, "--backup-repository", world.repository)
     node.start().wait_ready()
@@ -495,14 +496,14 @@ def send_json(node, token, method, request):
 
 def result_of(send, response):
     text = response()
-    while "too many requests" in text:  # lookups and snapshots have few slots
+    while "too many requests" in text:  # lookups and snapshots have low concurrency limits
         text = send()()
     return next((r for r in (NO_USER, BAD_TOKEN, DENIED, CLOSED, TIMED_OUT, STANDBY, NO_AUTH, CORRUPT)
                  if r in text), ALLOWED)
 
 
 def calls_of(world, node, encode, caller, channel, methods):
-    """(description, who may, function that sends it) for each request and transport."""
+    """Yields (description, access level, send function) for each request and transport."""
     def token():
         return "made.up" if caller == "invalid token" else world.tokens.get(caller)
     for method in methods:
@@ -523,7 +524,7 @@ def test_matrix(world, encode, state, reach):
     wrong = []
 
     def check(callers, methods):
-        """All at once, since many of them wait for the request timeout."""
+        """Sends all requests concurrently, since many of them wait for the request timeout."""
         sent = [(caller, what, level, send, send()) for caller in callers
                 for what, level, send in calls_of(world, node, encode, caller, channels[caller], methods)]
         for caller, what, level, send, response in sent:
@@ -543,7 +544,7 @@ def test_matrix(world, encode, state, reach):
     assert metric(node, "holdfast_auth_state_known") == (expected not in (closed, without_auth, corrupt))
 
 
-def test_a_member_restarted_without_quorum_serves_what_it_has(world):
+def test_a_member_restarted_without_quorum_serves_local_data(world):
     node = restarted_without_quorum(world)
     with User(node.endpoint) as user:
         request = Range(key=b"secret/leader", serializable=True)
@@ -569,7 +570,7 @@ def test_a_superseded_standby_stays_closed_after_a_restart(world):
     assert CLOSED in send_json(node, world.tokens["root"], method, {"key": SECRET, "serializable": True})()
 
 
-def test_nobody_promotes_a_standby_that_makes_its_first_copy(world):
+def test_a_standby_cannot_be_promoted_during_its_first_copy(world):
     node = standby_making_its_first_copy(world)
     method = next(m for m in METHODS if m.name == "Operations/Standby")
     assert CLOSED in send_json(node, None, method, {"promotes": True, "without_archive": True})()

@@ -1,4 +1,4 @@
-"""The repository of backups from the operator's side: keys, checks, marks, pruning."""
+"""The backup repository from the operator's point of view: keys, verification, restore points and pruning."""
 
 import os
 import pathlib
@@ -16,24 +16,24 @@ from harness.faults import Rpc
 from harness.metrics import metric
 
 
-def test_a_recovery_key_that_nobody_stored_makes_no_backup(backup):
+def test_init_fails_unless_the_recovery_key_is_typed_back(backup):
     code, said = backup.init(lambda key: key.lower())
     assert code == 1 and "the key does not match, so no files were created" in said
     assert not backup.members.exists()
     assert backup.init()[0] == 0
     again = run([HOLDFASTCTL, "backup", "init", "--repository", backup.url, "--keys",
                  backup.members], check=False)
-    assert b"already exists; to generate new keys" in again.stderr  # its keys are never replaced
+    assert b"already exists; to generate new keys" in again.stderr  # existing keys are never replaced
 
 
-def test_only_the_recovery_key_opens_the_backup(saved, backup):
+def test_only_the_recovery_key_decrypts_the_backup(saved, backup):
     for segment in backup.segments():
         assert b"app/name" not in segment.read_bytes()
         opened = run(["age", "-d", "-i", backup.recovery, segment]).stdout
         if b"a secret" in run(["zstd", "-d", "-c"], stdin=opened).stdout:
             break
     else:
-        pytest.fail("no file has the change")
+        pytest.fail("no segment contains the change")
     assert "8 bytes  request " in backup.ctl("history", "app/name")
     assert "none of the given keys decrypts it" in backup.ctl("history", "app/name", check=False,
                                                            keys=backup.members)
@@ -48,12 +48,12 @@ def test_a_member_refuses_the_recovery_key(backup):
         assert "members need only the file" in node.log
 
 
-def test_verify_finds_what_was_changed(saved, backup, tmp_path):
+def test_verify_detects_tampering(saved, backup, tmp_path):
     assert "Recoverable to any point in time from " in backup.ctl("backup", "verify")
     assert len(list(backup.root.glob("*/*/verifications/*"))) == 1
-    stranger = tmp_path / "stranger"
-    stranger.mkdir()
-    other = Backup(stranger)
+    foreign = tmp_path / "stranger"
+    foreign.mkdir()
+    other = Backup(foreign)
     other.init()
     assert "not signed by this cluster" in backup.ctl("backup", "verify", keys=other.recovery,
                                                       check=False)
@@ -65,7 +65,7 @@ def test_verify_finds_what_was_changed(saved, backup, tmp_path):
     assert f"{segment.name}: the file is damaged" in said and "Error: problems found in the backup" in said
 
 
-def test_a_standby_has_a_key_of_its_own(backup, tmp_path):
+def test_a_standby_has_its_own_key(backup, tmp_path):
     keys = tmp_path / "standby.keys"
     assert backup.init(flags=["--standby-keys", keys])[0] == 0
     assert backup.recovery.read_text().split()[-1] not in keys.read_text()
@@ -82,9 +82,10 @@ def test_a_standby_has_a_key_of_its_own(backup, tmp_path):
     assert "Passed    revision 3" in backup.ctl("backup", "drill")  # with the recovery key
 
 
-def test_a_check_finds_what_is_missing(saved, backup):
+def test_check_detects_missing_files(saved, backup):
     assert "Nothing is missing from " in backup.ctl("backup", "check")
-    assert "Read      0 files" in backup.ctl("backup", "verify", "--days", "7")  # tomorrow
+    # this sample is not due until tomorrow
+    assert "Read      0 files" in backup.ctl("backup", "verify", "--days", "7")
     assert "must be between 1 and 365" in backup.ctl("backup", "verify", "--days", "0", check=False)
     assert "Latest restore point: " in backup.ctl("backup", "status")
     next(backup.root.glob("*/*/base/*/rows-*")).unlink()
@@ -92,11 +93,11 @@ def test_a_check_finds_what_is_missing(saved, backup):
     assert "-000000: the file is missing" in backup.ctl("backup", "check", check=False)
 
 
-def test_members_know_when_the_backup_was_opened_last(saved, backup):
+def test_members_report_the_age_of_the_last_verification(saved, backup):
     node = saved.nodes[0]
-    assert metric(node, "holdfast_archive_verification_age_seconds") > 0  # since the line began
-    (proofs := next(backup.root.glob("*/*/timeline")).parent / "verifications").mkdir()
-    (proofs / f"{1000:020}").touch()  # in 1970
+    assert metric(node, "holdfast_archive_verification_age_seconds") > 0  # counted from the start of the timeline
+    (verifications := next(backup.root.glob("*/*/timeline")).parent / "verifications").mkdir()
+    (verifications / f"{1000:020}").touch()  # in 1970
     node.stop()
     node.start().wait_ready()
     wait_until(lambda: metric(node, "holdfast_archive_verification_age_seconds") > 50 * 365 * 86400)
@@ -106,53 +107,53 @@ def test_members_know_when_the_backup_was_opened_last(saved, backup):
     wait_until(lambda: 0 < metric(node, "holdfast_archive_verification_age_seconds") < 86400)
 
 
-def test_a_marked_moment_without_the_log_behind_it(saved, backup, tmp_path):
+def test_a_base_backup_is_restorable_without_the_log_after_it(saved, backup, tmp_path):
     holdfastctl(saved.endpoints, "put", "later", "value")
     wait_archived(saved)
-    backup.segments()[0].unlink()  # as pruning does it when the complete state itself is marked
+    backup.segments()[0].unlink()  # as pruning does when the restore point is at the base backup
     restore = ["restore", "--data-dir", tmp_path / "restored", "--revision"]
     assert "the file is missing" in backup.ctl(*restore, "2", check=False)
     assert "Restored  revision 1\n" in backup.ctl(*restore, "1")
 
 
-def test_single_files_stand_in_for_a_damaged_large_one(saved, backup):
-    """As when a machine that merged them has died, and its file got damaged."""
+def test_segments_are_used_in_place_of_a_damaged_bundle(saved, backup):
+    """As if the machine that bundled the segments had crashed, and the bundle was then damaged."""
     holdfastctl(saved.endpoints, "put", "later", "value")
     wait_archived(saved)
     segments = backup.segments()
-    (hours := segments[0].parent.parent / "bundles").mkdir()
-    (hours / f"{segments[0].stem}-{int(segments[-1].stem) - 1:020}.tar").write_bytes(b"damaged")
+    (bundles := segments[0].parent.parent / "bundles").mkdir()
+    (bundles / f"{segments[0].stem}-{int(segments[-1].stem) - 1:020}.tar").write_bytes(b"damaged")
     assert "Passed    revision 3" in backup.ctl("backup", "drill")
     assert "problems found in the backup: 1" in backup.ctl("backup", "verify", check=False)
 
 
-def test_what_is_before_the_damage_comes_back(saved, backup):
-    """One of the segments in a large file is damaged."""
+def test_the_log_before_a_damaged_segment_is_restorable(saved, backup):
+    """One of the segments in a bundle is damaged."""
     for value in ("1", "2", "3"):
         holdfastctl(saved.endpoints, "put", "later", value)
         wait_archived(saved)
     *merged, last = backup.segments()
-    (hours := last.parent.parent / "bundles").mkdir()
-    whole = hours / f"{merged[0].stem}-{int(last.stem) - 1:020}.tar"
-    with tarfile.open(whole, "w", format=tarfile.USTAR_FORMAT) as tar:
+    (bundles := last.parent.parent / "bundles").mkdir()
+    bundle = bundles / f"{merged[0].stem}-{int(last.stem) - 1:020}.tar"
+    with tarfile.open(bundle, "w", format=tarfile.USTAR_FORMAT) as tar:
         for segment in merged:
             tar.add(segment, segment.name)
-    with tarfile.open(whole) as tar:
+    with tarfile.open(bundle) as tar:
         damaged = tar.getmembers()[-1].offset_data + 300
     for segment in merged:
         segment.unlink()
     assert "Passed    revision 5" in backup.ctl("backup", "drill")
-    content = bytearray(whole.read_bytes())
+    content = bytearray(bundle.read_bytes())
     content[damaged] ^= 1
-    whole.write_bytes(content)
+    bundle.write_bytes(content)
     said = backup.ctl("backup", "drill", check=False)
-    assert f"{whole.name}: " in said
+    assert f"{bundle.name}: " in said
     revision = re.search(r"can be restored: --revision (\d+)", said).group(1)
-    assert int(revision) > 2  # not only what is before the file
+    assert int(revision) > 2  # includes the bundle's intact segments
     assert f"Passed    revision {revision}" in backup.ctl("backup", "drill", "--revision", revision)
 
 
-def test_marks_and_pruning(saved, backup):
+def test_restore_points_and_pruning(saved, backup):
     run([HOLDFASTCTL, "--endpoints", saved.endpoints, "backup", "mark", "deploy-7", "--repository",
          backup.url, "--keys", backup.members])
     assert "Named     restore point deploy-7: revision 2, created " in backup.ctl("backup", "status")
@@ -165,13 +166,13 @@ def test_marks_and_pruning(saved, backup):
     before = sorted(backup.root.rglob("*"))
     said = backup.ctl("backup", "prune", "--window", "1s", "--days", "0", "--weeks", "0", "--months",
                       "0", "--force")
-    assert "Removed    0 files, 0 B; 0 base backups, 1 kept" in said  # the newest always stays
+    assert "Removed    0 files, 0 B; 0 base backups, 1 kept" in said  # the newest is always kept
     note, = backup.root.glob("*/*/window/*")
     assert note.read_text() == "1000\n"
     assert sorted(backup.root.rglob("*")) == sorted([*before, note.parent, note])
 
 
-def test_a_machine_with_all_keys_makes_the_next_state(saved, backup, tmp_path):
+def test_a_synthetic_backup_needs_all_keys(saved, backup, tmp_path):
     assert "the recovery key and the members' keys" in backup.ctl("backup", "roll", check=False)
     both = tmp_path / "both.keys"
     both.touch(0o600)
@@ -186,7 +187,7 @@ def test_a_machine_with_all_keys_makes_the_next_state(saved, backup, tmp_path):
     assert "a server responded after" in backup.ctl("backup", "status")
 
 
-def test_a_standby_writes_the_backup_as_the_members_did(saved, backup, tmp_path):
+def test_a_promoted_standby_keeps_encrypting_the_backup(saved, backup, tmp_path):
     node = Node("standby", saved.directory, *free_ports(2), ["--backup-repository", backup.url,
                 "--standby-of", backup.url, "--backup-keys", str(backup.recovery), "--standby-allow-no-auth"])
     node.flags += ["--initial-cluster", f"standby={node.peer_url}"]
@@ -200,14 +201,14 @@ def test_a_standby_writes_the_backup_as_the_members_did(saved, backup, tmp_path)
     holdfastctl(node.endpoint, "standby", "promote")
     holdfastctl(node.endpoint, "put", "app/name", "a secret, too")
     node.wait_for("base backup complete")
-    wait_until(lambda: metric(node, "holdfast_archive_behind_seconds") == 0, "it stays behind")
+    wait_until(lambda: metric(node, "holdfast_archive_behind_seconds") == 0, "the archive did not catch up")
     assert "Passed    revision 1000000003" in backup.ctl("backup", "drill")
     assert all(b"a secret" not in path.read_bytes() for path in backup.root.rglob("*.seg"))
     node.stop()
 
 
-def test_a_drill_takes_its_server_along(saved, backup, tmp_path):
-    """Also when it is ended before the server answers, which this one never does."""
+def test_an_interrupted_drill_stops_its_server(saved, backup, tmp_path):
+    """The drill is interrupted before the server responds, which this fake server never does."""
     (tmp_path / "long" / ("x" * 120)).mkdir(parents=True)
     scratch = {**os.environ, "TMPDIR": str(tmp_path / "long" / ("x" * 120))}
     drill = ["backup", "drill", "--repository", backup.url, "--keys", backup.recovery]
@@ -218,7 +219,7 @@ def test_a_drill_takes_its_server_along(saved, backup, tmp_path):
                       f"echo $$ >{tmp_path}/new && mv {tmp_path}/new {tmp_path}/pid\nexec sleep 600\n")
     server.chmod(0o755)
     with subprocess.Popen([tmp_path / "holdfastctl", *drill], env=scratch, stderr=subprocess.PIPE) as drilling:
-        wait_until((tmp_path / "pid").exists, "no server is started")
+        wait_until((tmp_path / "pid").exists, "no server was started")
         drilling.terminate()
         assert b"interrupted" in drilling.communicate()[1]
     assert drilling.returncode == 5
@@ -228,7 +229,7 @@ def test_a_drill_takes_its_server_along(saved, backup, tmp_path):
     assert not list((tmp_path / "long").glob("*/*"))
 
 
-def test_services_come_back_together(saved, backup, tmp_path):
+def test_services_are_restored_in_dependency_order(saved, backup, tmp_path):
     done = tmp_path / "done"
     services = tmp_path / "services"
     services.write_text(f"# two\napp after database: echo app >>{done}; echo\n"
@@ -251,7 +252,7 @@ def test_services_come_back_together(saved, backup, tmp_path):
     assert "alone" not in backup.ctl("backup", "status")
 
 
-def test_a_restore_does_only_what_was_asked(saved, backup, tmp_path):
+def test_restore_honors_dry_run_and_rejects_an_ambiguous_name(saved, backup, tmp_path):
     target = ["restore", "--data-dir", tmp_path / "new"]
     said = backup.ctl(*target, "--dry-run")
     assert "Estimate  about 1 s" in said
@@ -272,11 +273,11 @@ def test_a_mass_deletion_raises_an_alarm(saved, backup):
     holdfastctl(saved.endpoints, "del", "board/", "--prefix")
     wait_archived(saved)
     what = '100% of the keys with the prefix "board/" were deleted'
-    for verb in ("roll", "prune"):
-        said = backup.ctl("backup", verb, keys=backup.all_keys(), check=False)
+    for command in ("roll", "prune"):
+        said = backup.ctl("backup", command, keys=backup.all_keys(), check=False)
         assert re.search(f"Error: .*{what}", said)
     assert re.search(f"Alarm .*{what}", backup.ctl("backup", "status"))
-    node.stop()  # a new leader looks at once
+    node.stop()  # a new leader checks immediately
     node.start().wait_ready()
     wait_until(lambda: metric(node, "holdfast_archive_alarm") == 1)
     assert metric(node, "holdfast_archive_seen_timestamp_seconds") > 0
@@ -288,14 +289,14 @@ def test_a_mass_deletion_raises_an_alarm(saved, backup):
     assert "Alarm" not in backup.ctl("backup", "status")
 
 
-def test_a_rolled_state_counts_only_if_it_is_right(saved, backup):
+def test_a_synthetic_backup_counts_only_if_it_verifies(saved, backup):
     roll = ["backup", "roll", "--endpoints", saved.endpoints]
-    forgetful = f'exec:f() {{ case "$1 $2" in create*/rows-*) cat >/dev/null;; *) examples/backup/store {backup.root} "$@";; esac; }}; f'
-    lost = run([HOLDFASTCTL, *roll, "--repository", forgetful, "--keys", backup.all_keys()], check=False)
+    lossy = f'exec:f() {{ case "$1 $2" in create*/rows-*) cat >/dev/null;; *) examples/backup/store {backup.root} "$@";; esac; }}; f'
+    lost = run([HOLDFASTCTL, *roll, "--repository", lossy, "--keys", backup.all_keys()], check=False)
     assert b"a member has the same keys at revision 2" in lost.stdout
     assert lost.returncode == 1 and b"/rows-" in lost.stderr
     node = saved.nodes[0]
-    node.kill()  # the same cluster, with another history
+    node.kill()  # recreate the same cluster with a different history
     shutil.rmtree(node.data_dir)
     at = node.flags.index("--backup-repository")
     del node.flags[at:at + 4]
@@ -305,7 +306,7 @@ def test_a_rolled_state_counts_only_if_it_is_right(saved, backup):
     assert len(list(backup.root.glob("*/*/base/*/manifest"))) == 1
 
 
-def test_large_values_come_back_from_before_a_gap(saved, backup):
+def test_large_values_are_restored_from_before_a_gap(saved, backup):
     with Rpc(saved.nodes[0]) as rpc:
         rpc.put(b"large/a", b"a" * (500 << 10))
         rpc.put(b"large/b", b"b" * (1400 << 10))
@@ -318,7 +319,7 @@ def test_large_values_come_back_from_before_a_gap(saved, backup):
     assert "Restored  2 of 2 keys" in said and "a later deletion may be missing" in said
 
 
-def test_marks_of_strangers(saved, backup):
+def test_foreign_and_unsigned_restore_points_are_rejected(saved, backup):
     with Cluster(1) as other:
         said = backup.ctl("backup", "mark", "wrong", "--endpoints", other.start().endpoints, check=False)
     assert "Error: the archive belongs to cluster " in said
@@ -417,7 +418,8 @@ def test_an_unsigned_backup_is_never_reported_as_authentic(backup):
         made.nodes[0].wait_for("neither encrypted nor signed")
     out = run([HOLDFASTCTL, "backup", "verify", "--repository", backup.url])
     assert b"signatures are not checked" in out.stderr and b"(not authenticated)" in out.stdout
-    assert "not signed by this cluster" in backup.ctl("backup", "verify", check=False)  # as if stripped
+    # as if the signatures had been stripped
+    assert "not signed by this cluster" in backup.ctl("backup", "verify", check=False)
 
 
 def test_no_file_is_accessible_to_other_users(backup, tmp_path):

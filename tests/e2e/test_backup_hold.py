@@ -22,7 +22,7 @@ def put(node, key):
 
 @pytest.fixture
 def obstructed(backup):
-    """A leader that cannot store the first of a base backup's two files, and the obstacle."""
+    """Yields a leader that cannot store the first of a base backup's two files, and the obstacle."""
     assert backup.init()[0] == 0
     flags = ["--backup-repository", backup.url, "--backup-keys", str(backup.members),
              "--quota-backend-bytes", str(QUOTA_MIB * MIB)]
@@ -38,17 +38,17 @@ def obstructed(backup):
         shutil.rmtree(obstacle)
         obstacle.touch()
         node.start().wait_ready()
-        wait_until(lambda: '"what":"a base backup"' in node.log, "a failing upload")
+        wait_until(lambda: '"what":"a base backup"' in node.log, "no upload failed")
         yield node, obstacle
 
 
-def test_writes_go_on_and_the_base_backup_is_retried(obstructed, backup):
+def test_writes_continue_and_the_base_backup_is_retried(obstructed, backup):
     node, obstacle = obstructed
     for _ in range(QUOTA_MIB + 16):
         holdfastctl(node.endpoint, "compact", put(node, "hot"))
     assert metric(node, ABANDONED) > 0
     obstacle.unlink()
-    wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "a base backup")
+    wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
 
 
 def test_a_physical_compaction_completes(obstructed):

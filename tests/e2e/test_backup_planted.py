@@ -1,4 +1,4 @@
-"""A writer without keys occupies names in the repository, or plants bundles."""
+"""An attacker who can write to the repository, but has no keys, squats on file names or plants bundles."""
 
 import io
 import re
@@ -27,7 +27,7 @@ def stop_with_segments(cluster, backup):
     return backup.segments()[known:]
 
 
-def test_a_restore_does_not_end_silently_before_a_damaged_bundle_does(saved, backup, tmp_path):
+def test_a_damaged_bundle_does_not_silently_truncate_a_restore(saved, backup, tmp_path):
     *bundled, last = stop_with_segments(saved, backup)
     folder = last.parent.parent / "bundles"
     folder.mkdir()
@@ -63,7 +63,7 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     obstruct_log(old, saved.nodes[0])
     holdfastctl(saved.endpoints, "del", "k")
     revision = status(saved.nodes[0])["header"]["revision"]
-    wait_until(lambda: len(list(backup.root.glob("*/*/base/*/manifest"))) == 2, "a new timeline")
+    wait_until(lambda: len(list(backup.root.glob("*/*/base/*/manifest"))) == 2, "no new timeline")
     gap = f"cannot read revisions {revision} to {revision}"
     into = ["--prefix", "k", "--into", saved.endpoints]
     assert gap in backup.ctl("restore", "--before-delete-of", "k", *into, check=False)
@@ -83,7 +83,7 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
         assert "started a new timeline" in backup.ctl(*words, check=False)
 
 
-def test_a_base_backup_whose_manifest_is_taken_is_made_again(saved, backup):
+def test_a_base_backup_is_retried_if_its_manifest_is_taken(saved, backup):
     manifest, = backup.root.glob("*/*/base/*/manifest")
     bases = manifest.parent.parent
     end = raft_index(saved) + 6
@@ -93,5 +93,5 @@ def test_a_base_backup_whose_manifest_is_taken_is_made_again(saved, backup):
         (bases / f"{index:020}").mkdir()
         (bases / f"{index:020}" / "manifest").touch()
     node = saved.nodes[0].start()
-    wait_until(lambda: any(m.stat().st_size for m in bases.glob("*/manifest")), "a base backup")
+    wait_until(lambda: any(m.stat().st_size for m in bases.glob("*/manifest")), "no base backup")
     assert "manifest: it already exists with different content" in node.log

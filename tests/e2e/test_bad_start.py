@@ -1,6 +1,5 @@
-"""Starts that cannot work: one line that says what is wrong and what to do, and an exit code of
-its own (server/node/exit_code.h). Never a signal, whatever the disk holds.
-"""
+"""A failed start prints one line with the problem and the remedy, and exits with a specific code
+(server/node/exit_code.h). It never dies of a signal, whatever is on the disk."""
 
 import os
 import re
@@ -17,8 +16,8 @@ from harness.faults import FAST, Rpc, Writers, fill, flush, small_disk, text_lin
 USAGE, ADDRESS, FOREIGN_DATA, LOCKED_DATA, NO_SPACE, CORRUPT, IO, BLANK_DISK = 2, 3, 4, 5, 6, 7, 8, 9
 
 
-def expect_end(node, code, *texts):
-    """It ends by itself with that code and one line for people that has all the texts."""
+def expect_exit(node, code, *texts):
+    """Asserts that the node exits with `code` and prints one plain-text line that contains all the texts."""
     assert node.wait_exit() == code, node.log
     lines = text_lines(node)
     assert len(lines) == 1 and lines[0].startswith("holdfastd: "), node.log
@@ -29,7 +28,7 @@ def expect_end(node, code, *texts):
 # ---- flags, environment, configuration file ----
 
 def start_with(arguments, directory, env=None):
-    """Code and text of a start that ends before it logs anything."""
+    """Returns the exit code and message of a start that fails before logging is set up."""
     result = subprocess.run(
         [HOLDFASTD, *arguments], cwd=directory, stdin=subprocess.DEVNULL, capture_output=True,
         timeout=WAIT_S, env={**os.environ, **(env or {})})
@@ -39,7 +38,7 @@ def start_with(arguments, directory, env=None):
     return result.returncode, lines[0]
 
 
-def test_a_directory_of_etcd_is_not_taken_for_blank(tmp_path):
+def test_an_etcd_data_directory_is_not_treated_as_empty(tmp_path):
     (tmp_path / "old/member/snap").mkdir(parents=True)
     (tmp_path / "old/member/snap/db").touch()
     code, line = start_with(["--data-dir", "old"], tmp_path)
@@ -51,7 +50,7 @@ PEER = "http://127.0.0.1:1"
 
 BAD_FLAGS = {
     "unknown flag": (["--dta-dir", "x"], "unknown flag --dta-dir; did you mean --data-dir?"),
-    "no flag": (["serve"], '"serve" is not a flag'),
+    "not a flag": (["serve"], '"serve" is not a flag'),
     "no value": (["--name"], "--name requires a value"),
     "no scheme": (["--listen-client-urls", "127.0.0.1:2379"],
                   "--listen-client-urls: \"127.0.0.1:2379\""),
@@ -61,14 +60,14 @@ BAD_FLAGS = {
     "https": (["--listen-client-urls", "https://127.0.0.1:2379"], "required for https"),
     "https peer": (["--listen-peer-urls", "https://127.0.0.1:2380"],
                    "--peer-cert-file, --peer-key-file: required for"),
-    "no number": (["--election-timeout", "fast"], "\"fast\" is not a non-negative integer"),
+    "not a number": (["--election-timeout", "fast"], "\"fast\" is not a non-negative integer"),
     "negative": (["--heartbeat-interval", "-5"], "\"-5\" is not a non-negative integer"),
     "too large": (["--heartbeat-interval", "99999999999999999999999"], "--heartbeat-interval"),
     "out of range": (["--heartbeat-interval", "0"], "is not between 1 and 10000"),
     "timeout below heartbeats": (["--heartbeat-interval", "500", "--election-timeout", "1000"],
                                  "--election-timeout"),
-    "no truth": (["--pre-vote=perhaps"], "is neither true nor false"),
-    "no duration": (["--grpc-keepalive-min-time", "5"], "is not a duration"),
+    "not a boolean": (["--pre-vote=perhaps"], "is neither true nor false"),
+    "not a duration": (["--grpc-keepalive-min-time", "5"], "is not a duration"),
     "log level": (["--log-level", "loud"], "--log-level"),
     "own name missing": (["--name", "n9", "--initial-cluster", f"n1={PEER}",
                           "--initial-advertise-peer-urls", PEER],
@@ -91,7 +90,7 @@ def test_bad_flags(name, tmp_path):
     code, line = start_with(arguments, tmp_path)
     assert code == USAGE, line
     assert line.startswith("holdfastd: ") and text in line, line
-    assert os.listdir(tmp_path) == [], "a start that was refused left something behind"
+    assert os.listdir(tmp_path) == [], "a rejected start left files behind"
 
 
 def test_bad_environment(tmp_path):
@@ -102,7 +101,7 @@ def test_bad_environment(tmp_path):
 BAD_FILES = {
     "unknown name": ("nmae: n1\n", "file.yaml:1: unknown key nmae; did you mean name?"),
     "section": ("name: n1\nother-section:\n  cert-file: c\n", "file.yaml:"),
-    "no pair": ("# fine\n\nname\n", "file.yaml:3: expected a"),
+    "not a pair": ("# fine\n\nname\n", "file.yaml:3: expected a"),
     "bad value": ("election-timeout: soon\n", "election-timeout: \"soon\" is not a non-negative integer"),
     "binary": ("\x00\x01\x02\n", "file.yaml:1:"),
 }
@@ -117,7 +116,7 @@ def test_bad_configuration_file(name, tmp_path):
 
 
 def serves(node, command, env):
-    """Starts this command in place of the node's own, until it serves."""
+    """Runs `command` in place of the node's own, and checks that it serves."""
     node.command = lambda: command
     saved = dict(os.environ)
     os.environ.update(env)
@@ -142,14 +141,14 @@ def test_configuration_file_and_environment_are_read():
             for name, value in flags.items():
                 file.write(f"{name}: '{value}'  # comment\n" if name == "name"
                            else f"{name}: \"{value}\"\n")
-        # The file alone counts when it is given.
+        # A configuration file overrides everything else.
         serves(node, [HOLDFASTD, "--config-file", path], {"ETCD_NAME": "other"})
         env = {"ETCD_" + name.upper().replace("-", "_"): value for name, value in flags.items()}
         serves(node, [HOLDFASTD], env)
         serves(node, [HOLDFASTD, "--name", node.name], {**env, "ETCD_NAME": "other"})
 
 
-# ---- addresses and directories of others ----
+# ---- addresses and directories that are taken ----
 
 @pytest.fixture
 def single():
@@ -158,12 +157,12 @@ def single():
 
 
 @pytest.mark.parametrize("port", ["client_port", "peer_port"])
-def test_used_port(single, port):
+def test_port_in_use(single, port):
     with socket.socket() as other:
         other.bind(("127.0.0.1", getattr(single, port)))
         other.listen()
         single.start()
-        expect_end(single, ADDRESS, f"127.0.0.1:{getattr(single, port)}", "Address already in use",
+        expect_exit(single, ADDRESS, f"127.0.0.1:{getattr(single, port)}", "Address already in use",
                    "--listen-client-urls" if port == "client_port" else "--listen-peer-urls")
     single.start().wait_ready()
 
@@ -174,7 +173,7 @@ def test_locked_data_directory(single):
         second = cluster.nodes[0]
         second.data_dir = single.data_dir
         second.start()
-        expect_end(second, LOCKED_DATA, single.data_dir, "in use by another process")
+        expect_exit(second, LOCKED_DATA, single.data_dir, "in use by another process")
     single.stop()
 
 
@@ -186,7 +185,7 @@ def test_data_directory_of_another_cluster():
         own = list(node.flags)
         node.flags[node.flags.index("one")] = "another"
         node.start()
-        expect_end(node, FOREIGN_DATA, node.data_dir, "belongs to member")
+        expect_exit(node, FOREIGN_DATA, node.data_dir, "belongs to member")
         node.flags = own
         node.start().wait_ready()
 
@@ -199,11 +198,11 @@ def test_data_directory_of_another_member():
         second.stop()
         first.data_dir, second.data_dir = second.data_dir, first.data_dir
         first.start()
-        expect_end(first, FOREIGN_DATA, "belongs to member")
+        expect_exit(first, FOREIGN_DATA, "belongs to member")
 
 
 def test_wiped_disk_under_its_old_name():
-    """I7a: it may not vote again under that name; the rest of the cluster goes on."""
+    """I7a: the member must not vote again under that name. The rest of the cluster keeps serving."""
     with Cluster(3, FAST) as cluster:
         cluster.start()
         node, *others = cluster.nodes
@@ -212,9 +211,9 @@ def test_wiped_disk_under_its_old_name():
             node.kill()
             shutil.rmtree(node.data_dir)
             node.start()
-            expect_end(node, BLANK_DISK)
-            node.start()  # what the first try left behind changes nothing
-            expect_end(node, BLANK_DISK)
+            expect_exit(node, BLANK_DISK)
+            node.start()  # files left by the first attempt make no difference
+            expect_exit(node, BLANK_DISK)
             writers.wait(100)
             writers.stop()
             for other in others:
@@ -225,7 +224,7 @@ def test_unusable_data_directory(single):
     with open(single.data_dir, "w", encoding="ascii") as file:
         file.write("a file\n")
     single.start()
-    expect_end(single, IO, single.data_dir, "Not a directory")
+    expect_exit(single, IO, single.data_dir, "Not a directory")
 
 
 def test_data_directory_without_permission(single):
@@ -236,12 +235,12 @@ def test_data_directory_without_permission(single):
         os.chmod(single.directory, 0o755)
         os.mkdir(single.data_dir, 0o700)
         command = single.command()
-        nobody = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
-        if subprocess.run([*nobody, HOLDFASTD, "--version"], capture_output=True).returncode != 0:
+        as_nobody = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+        if subprocess.run([*as_nobody, HOLDFASTD, "--version"], capture_output=True).returncode != 0:
             pytest.skip("another user cannot run the binary where it is")
-        single.command = lambda: [*nobody, *command]
+        single.command = lambda: [*as_nobody, *command]
         single.start()
-    expect_end(single, IO, single.data_dir, "Permission denied")
+    expect_exit(single, IO, single.data_dir, "Permission denied")
 
 
 # ---- full disks ----
@@ -251,23 +250,23 @@ def test_full_disk_at_the_start():
         node = cluster.nodes[0]
         node.data_dir = os.path.join(path, "n1")
         node.start()
-        expect_end(node, NO_SPACE, path)
+        expect_exit(node, NO_SPACE, path)
 
 
-def test_disk_without_room_for_the_directory():
+def test_no_space_to_create_the_data_directory():
     with small_disk(1) as path, Cluster(1, FAST) as cluster:
         fill(path)
         node = cluster.nodes[0]
         node.data_dir = os.path.join(path, "n1")
         node.start()
-        expect_end(node, NO_SPACE, path)
+        expect_exit(node, NO_SPACE, path)
 
 
 # ---- damage ----
 
 
 def written_segment(node):
-    """The first segment that holds batches, and where its second batch begins."""
+    """Returns the first segment that holds enough batches, and their offsets."""
     journal = os.path.join(node.data_dir, "journal")
     for name in sorted(os.listdir(journal)):
         path = os.path.join(journal, name)
@@ -287,7 +286,7 @@ def loaded(cluster, writes=300):
     return writers
 
 
-def test_journal_damaged_below_the_durable_mark():
+def test_journal_damaged_below_the_durable_watermark():
     with Cluster(1, FAST) as cluster:
         node = cluster.nodes[0]
         with loaded(cluster):
@@ -297,17 +296,17 @@ def test_journal_damaged_below_the_durable_mark():
             before = open(path, "rb").read()
             for _ in range(2):
                 node.start()
-                expect_end(node, CORRUPT, os.path.basename(path))
-            assert open(path, "rb").read() == before, "a refused start changed the evidence"
+                expect_exit(node, CORRUPT, os.path.basename(path))
+            assert open(path, "rb").read() == before, "a rejected start modified the damaged segment"
 
 
-def test_torn_end_of_the_journal_is_dropped():
+def test_torn_journal_tail_is_dropped():
     with Cluster(1, FAST) as cluster:
         node = cluster.nodes[0]
         with loaded(cluster) as writers:
             node.kill()
             path, batches = written_segment(node)
-            with open(path, "rb") as file:  # a batch that never reached the disk as a whole
+            with open(path, "rb") as file:  # append a partly written batch
                 content = file.read()
             torn = content[batches[-1]:batches[-1] + 4096]
             end = batches[-1] + 4096
@@ -325,14 +324,14 @@ STORE_PLACES = ["meta pages", "first half", "second half", "everything", "trunca
 
 @pytest.mark.parametrize("place", STORE_PLACES)
 def test_store_damaged(place):
-    """It serves what verifies, or ends with a line; never by a signal."""
+    """The node serves only verified data, or exits with a message. It never dies of a signal."""
     with Cluster(1, FAST) as cluster:
         node = cluster.nodes[0]
         cluster.start()
         with Writers(cluster.nodes, count=16, value_bytes=16384) as writers:
             writers.run().wait(600)
             flush(node)
-            writers.wait(100)  # those are in the journal
+            writers.wait(100)  # these stay in the journal
             writers.stop()
             node.kill()
             damage_store(os.path.join(node.data_dir, "store", "data.mdb"), place)
@@ -340,7 +339,7 @@ def test_store_damaged(place):
             with node.log_grew:
                 node.log_grew.wait_for(lambda: READY in node.log or node.log_ended, WAIT_S)
             if not node.log_ended and reads_everything(node):
-                verify_unless_it_ends(writers, node)
+                verify_unless_it_exits(writers, node)
             try:
                 node.process.wait(timeout=1)
             except subprocess.TimeoutExpired:
@@ -350,8 +349,8 @@ def test_store_damaged(place):
             assert len(text_lines(node)) == 1, node.log
 
 
-def verify_unless_it_ends(writers, node):
-    """What it serves is right. Its first flush may meet damage that no read has met."""
+def verify_unless_it_exits(writers, node):
+    """Verifies what the node serves. Its first flush may hit damage that no read has, and stop it."""
     found = writers.ask(f"verify {node.endpoint}")
     if found.get("failed"):
         node.process.wait(timeout=WAIT_S)

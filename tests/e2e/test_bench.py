@@ -1,4 +1,4 @@
-"""holdfast-bench against real nodes: what it counts, never how fast that was."""
+"""holdfast-bench against real nodes. Asserts on counts, never on speed."""
 
 import json
 import os
@@ -40,7 +40,7 @@ def test_workload(node, workload):
                  f"--server-pids={pid}")
     assert seen["workload"] == workload
     assert seen["operations"] + sum(seen["errors"].values()) == TOTAL
-    # Each key once: the bench did not write what is there.
+    # A compare may fail once per key, because this run did not write the existing values.
     assert set(seen["errors"]) <= ({"compare-failed"} if workload == "txn" else set())
     assert seen["empty_answers"] == 0
     latency = seen["latency_us"]
@@ -58,7 +58,7 @@ def test_keys(node):
 
 
 def test_transactions_learn_revisions(node):
-    """Two runs on the same keys: the second learns each revision from one failed compare."""
+    """Two runs on the same keys: the second learns each key's revision from one failed compare."""
     first = bench(node.endpoint, "txn", "--key-prefix=t/", "--total=1000")
     assert (first["operations"], first["errors"]) == (1000, {})
     second = bench(node.endpoint, "txn", "--key-prefix=t/", "--total=3000")
@@ -71,18 +71,18 @@ def test_leases_and_locks(node):
     granted = bench(node.endpoint, "lease")
     assert (granted["operations"], granted["errors"]) == (KEYS, {})
     for workload in "keep-alive", "lock":
-        # One at a time: who holds a lock when the total is reached does not give it back.
+        # One at a time, because a client that holds a lock when the total is reached never releases it.
         seen = bench(node.endpoint, workload, f"--total={TOTAL}", "--connections=1", "--in-flight=1")
         assert (seen["operations"], seen["errors"], seen["empty_answers"]) == (TOTAL, {}, 0)
 
 
-def test_objects_of_kubernetes(node):
+def test_kubernetes_workload(node):
     seen = bench(node.endpoint, "kubernetes", "--key-prefix=o/", f"--total={TOTAL}")
     assert (seen["operations"], seen["errors"]) == (TOTAL, {})
 
 
 def test_watches(node):
-    """They see what was put before the run: then it does not matter when the run ends."""
+    """The watches replay earlier puts, so it does not matter when the run ends."""
     with Client(node.endpoint) as client:
         first = client.revision() + 1
     bench(node.endpoint, "put", "--key-prefix=w/", f"--total={TOTAL}")
@@ -98,7 +98,7 @@ def test_open_loop(node):
     assert (seen["operations"], seen["rate"]) == (100, 1000)
 
 
-def test_refused_calls_have_a_name(node):
+def test_errors_are_reported_by_name(node):
     result = run([BENCH, f"--endpoints={node.endpoint}", "--json=-", "--warm-up=0", "--total=10",
                   "--value-bytes=1600000", "put"], check=False)
     assert result.returncode == 1
@@ -106,7 +106,7 @@ def test_refused_calls_have_a_name(node):
         "INVALID_ARGUMENT: etcdserver: request is too large": 10}
 
 
-def test_calls_and_log_ins_of_a_user():
+def test_authenticated_requests_and_logins():
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
         holdfastctl(node.endpoint, "user", "add", "root:secret")
@@ -126,7 +126,7 @@ def test_limit(tmp_path):
     assert os.listdir(tmp_path) == []
 
 
-def test_goes_on_when_the_leader_is_killed():
+def test_continues_when_the_leader_is_killed():
     with Cluster(3) as cluster:
         cluster.start()
         leader = leader_of(cluster)
@@ -152,7 +152,7 @@ def test_goes_on_when_the_leader_is_killed():
 
 
 def wait_for_writes(client):
-    """Until there are a hundred revisions more."""
+    """Waits for a hundred more revisions."""
     until = client.revision() + 100
     while client.revision() < until:
         pass
@@ -165,14 +165,14 @@ def test_bad_flags(arguments):
     assert result.stderr.startswith(b"holdfast-bench: ") and result.stderr.count(b"\n") == 1
 
 
-def test_nobody_there():
+def test_connection_refused():
     result = run([BENCH, "--endpoints=127.0.0.1:1", "get"], check=False)
     assert result.returncode == 1
     assert b"Connection refused" in result.stderr
 
 
-def test_handshakes_that_do_not_end():
-    """The kernel takes the connections, and nobody answers them."""
+def test_tls_handshake_timeout():
+    """The kernel accepts the connections, but no server responds."""
     with socket.create_server(("127.0.0.1", 0), backlog=8) as server:
         endpoint = f"https://127.0.0.1:{server.getsockname()[1]}"
         result = run([BENCH, f"--endpoints={endpoint}", "--insecure-skip-tls-verify",
@@ -181,11 +181,11 @@ def test_handshakes_that_do_not_end():
     assert b"the TLS handshake takes too long" in result.stderr
 
 
-def test_more_than_can_be_done_at_once():
-    """20,000 puts in flight on a leader that lets 8,192 wait: some are done and some refused, all
-    are answered, and nobody takes the leader for dead."""
-    patient = ["--heartbeat-interval", "300", "--election-timeout", "3000"]  # bench and members share the cores
-    with Cluster(3, patient) as cluster:
+def test_overload_rejects_requests_but_keeps_the_leader():
+    """Sends 20,000 concurrent puts to a leader that queues 8,192. Some succeed and some are rejected, but all
+    get a response, and no follower starts an election."""
+    long_timeouts = ["--heartbeat-interval", "300", "--election-timeout", "3000"]  # bench and members share the cores
+    with Cluster(3, long_timeouts) as cluster:
         cluster.start()
         leader = leader_of(cluster)
         term = status(leader)["raftTerm"]

@@ -1,5 +1,5 @@
-"""What a call holds is charged to its principal for as long as it is held (docs/limits.md, "Budgets").
-Authentication is disabled, so each source address is a principal."""
+"""Resources that a call holds are charged to its principal until they are released (docs/limits.md,
+"Budgets"). Authentication is disabled, so each source address is a principal."""
 
 import contextlib
 import queue
@@ -20,7 +20,7 @@ from harness.metrics import MB, metric, own_bytes, watches
 from harness.protobuf import number_field
 from harness.rpc import DEADLINE_S
 
-FIGURES = POST + HTTP + field(b":path", b"/holdfastpb.Operations/MemberStats") + GRPC
+MEMBER_STATS = POST + HTTP + field(b":path", b"/holdfastpb.Operations/MemberStats") + GRPC
 
 
 @pytest.fixture
@@ -47,7 +47,7 @@ def send_locks(connection, count, request):
 
 
 def test_waiting_locks_leave_space_in_the_audit_log_for_others(tmp_path):
-    name = b"\xff" * 520  # the longest record
+    name = b"\xff" * 520  # produces the longest possible record
     with Cluster(1, ["--audit-log", str(tmp_path / "audit.log")]) as cluster, contextlib.ExitStack() as stack:
         node = cluster.start().nodes[0]
         rpc = stack.enter_context(Rpc(node))
@@ -68,7 +68,7 @@ def watch_request(key_bytes):
 
 
 def watch_until_refused(stack, node, key_bytes):
-    """On a new connection. Returns how many watches it got."""
+    """Creates watches on a new connection until one is rejected, and returns how many succeeded."""
     requests = queue.Queue()
     responses = pb.WatchStub(stack.enter_context(Rpc(node)).channel).Watch(iter(requests.get, None))
     stack.callback(responses.cancel)
@@ -82,13 +82,13 @@ def watch_until_refused(stack, node, key_bytes):
 
 
 def exhaust_watch_keys(stack, node):
-    """Afterwards no key of 100 bytes fits. Equal ranges share their memory, so this takes little."""
+    """Fills the budget until no 100-byte key fits. Equal ranges share memory, so this is cheap."""
     for key_bytes in MB, 10000, 100:
         while watch_until_refused(stack, node, key_bytes) > 0:
             pass
 
 
-def test_a_refused_watch_ends_a_lock_or_an_observer(node):
+def test_a_refused_watch_fails_a_lock_or_an_observer(node):
     name = b"n" * 100
     refusal = ("UNKNOWN", "etcdserver: too many requests")
     with contextlib.ExitStack() as stack:
@@ -165,7 +165,7 @@ def test_the_cleanup_of_a_cancelled_lock_is_charged_for_its_key():
 
 
 def cancel(connection):
-    """The frame that cancels its newest call."""
+    """Returns the frame that cancels the connection's latest call."""
     return frame(RESET, struct.pack(">I", 8), 0, connection.stream)
 
 
@@ -193,8 +193,8 @@ def test_cancelled_long_reads_are_charged_until_their_jobs_end(node):
             connection = attacker(stack, node)
             reads = b"".join(connection.frames(fields("Maintenance/Hash"), bytes(5)) + cancel(connection)
                              for _ in range(16))
-            # MemberStats is answered before any job has ended. Each of the 16 jobs would have a view.
-            connection.send(reads + connection.frames(FIGURES, bytes(5)))
+            # MemberStats responds before any job has finished. Each of the 16 jobs would hold a view.
+            connection.send(reads + connection.frames(MEMBER_STATS, bytes(5)))
             wait_until(open_views)
             assert ord(open_views().group(1) or b"\0") < 16
         wait_until(lambda: metric(node, "etcd_mvcc_db_open_read_transactions") == 0)
@@ -208,8 +208,8 @@ def test_lookups_wait_for_their_share_of_the_jobs(node):
 
 
 def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(node):
-    """Each response is small enough for apply to build it. Larger ones are left to read jobs, which wait
-    while the connection is congested."""
+    """Each response is small enough to be built during apply. Larger ones are deferred to read jobs, which
+    wait while the connection is congested."""
     count, ranges, value = 100, 4, b"v" * 400000
     txn = pb.TxnRequest(success=[pb.RequestOp(request_range=pb.RangeRequest(key=b"v"))] * ranges +
                         [pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=b"none"))])
@@ -242,7 +242,7 @@ def test_a_range_stream_is_charged_for_the_key_that_it_resumes_at(node):
         assert metric(node, "holdfast_request_bytes") >= 100000
 
 
-def test_requests_for_statistics_leave_places_for_membership_changes():
+def test_stats_requests_leave_capacity_for_membership_changes():
     with Cluster(3) as cluster, contextlib.ExitStack() as stack:
         leader = leader_of(cluster.start())
         wait_for_version(leader)
@@ -251,13 +251,13 @@ def test_requests_for_statistics_leave_places_for_membership_changes():
         rpc = stack.enter_context(Rpc(leader))
         hung.signal(signal.SIGSTOP)
         stack.callback(hung.signal, signal.SIGCONT)
-        attacker(stack, leader, "127.0.0.2").call(300, FIGURES, struct.pack(">BI", 0, len(request)) + request)
+        attacker(stack, leader, "127.0.0.2").call(300, MEMBER_STATS, struct.pack(">BI", 0, len(request)) + request)
         with pytest.raises(grpc.RpcError) as refused:
             pb.ClusterStub(rpc.channel).MemberRemove(pb.MemberRemoveRequest(ID=1), timeout=WAIT_S)
         assert refused.value.details() == "etcdserver: member not found"
 
 
-def test_time_to_live_requests_leave_places_for_other_clients():
+def test_time_to_live_requests_leave_capacity_for_other_clients():
     request = pb.LeaseTimeToLiveRequest(ID=1)
     with Cluster(3) as cluster, contextlib.ExitStack() as stack:
         node, *others = cluster.start().nodes
@@ -276,7 +276,7 @@ def test_time_to_live_requests_leave_places_for_other_clients():
 @pytest.mark.parametrize("method, request_type", [("Lease/LeaseTimeToLive", pb.LeaseTimeToLiveRequest),
                                                   ("Lease/LeaseKeepAlive", pb.LeaseKeepAliveRequest)])
 def test_a_cancelled_lease_rpc_is_charged_until_it_ends(method, request_type):
-    """Otherwise a client could fill the link to the leader. Without a quorum, none is answered."""
+    """Otherwise a client could saturate the link to the leader. Without a quorum, none gets a response."""
     with Cluster(3) as cluster, contextlib.ExitStack() as stack:
         node, *others = cluster.start().nodes
         stack.enter_context(Rpc(node)).put(b"k", b"")

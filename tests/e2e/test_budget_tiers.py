@@ -24,7 +24,7 @@ class Clients(contextlib.ExitStack):
         self.authority, self.node, self.contexts = authority, node, {}
 
     def post(self, name, path, body, source="127.0.0.1"):
-        """The status. The connection stays open unless the request is refused."""
+        """Returns the status. The connection stays open unless the request is rejected."""
         if name not in self.contexts:
             self.contexts[name] = ssl.create_default_context(cafile=self.authority.cert)
             self.contexts[name].load_cert_chain(*self.authority.sign(name))
@@ -42,7 +42,7 @@ class Clients(contextlib.ExitStack):
         assert self.post("root", "auth/" + path, body) == 200
 
     def is_refused(self, name, source="127.0.0.1"):
-        """A malformed request is identified, too, and it never waits."""
+        """Uses a malformed request, which still identifies the caller but never waits."""
         return self.post(name, "kv/range", "malformed", source) == 429
 
     def fill(self, names):
@@ -68,7 +68,7 @@ def cluster_with_users(tmp_path, size):
             yield nodes, clients
 
 
-def test_when_authentication_is_enabled(tmp_path):
+def test_the_budget_is_released_when_authentication_is_enabled(tmp_path):
     with cluster_with_users(tmp_path, 2) as (nodes, clients):
         clients.fill(["nobody"])
         with Clients(clients.authority, nodes[1]) as elsewhere:
@@ -76,7 +76,7 @@ def test_when_authentication_is_enabled(tmp_path):
         wait_until(lambda: not clients.is_refused("ann"))
 
 
-def test_when_the_user_of_a_certificate_is_deleted(tmp_path):
+def test_the_budget_is_released_when_the_user_of_a_certificate_is_deleted(tmp_path):
     with cluster_with_users(tmp_path, 1) as (_, clients):
         clients.admin("enable")
         clients.close()

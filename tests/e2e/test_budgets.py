@@ -1,8 +1,9 @@
-"""One attacker with many connections goes for each limit of docs/limits.md, anonymously and as a user
-with one prefix. Meanwhile root, logins, probes and the control socket are served, the leader stays,
-and memory is bounded. Everything comes from the same address, as behind a load balancer.
+"""One attacker with many connections targets each limit in docs/limits.md, both anonymously and as a user
+with access to one prefix. Meanwhile root, logins, probes and the control socket must be served, the leader
+must not change, and memory must stay bounded. All traffic comes from one address, as behind a load balancer.
 
-With -s, each test prints root's latency. It is not asserted, since it depends on the machine."""
+With -s, each test prints root's latency. It is not asserted, since it depends on the machine.
+"""
 
 import base64
 import contextlib
@@ -22,14 +23,14 @@ from harness.http2 import (DATA, END_HEADERS, GRPC, HEADERS, HTTP, POST, PREFACE
                            frame, message)
 from harness.metrics import MB, metric, own_bytes
 
-FILES = 2048  # of each member, so that the connection limit is cheap to reach
+FILES = 2048  # per member, so that the connection limit is cheap to reach
 ANONYMOUS_BYTES = 160 * MB  # docs/limits.md
 USER_BYTES = 1024 * MB
 REFLECTION = POST + HTTP + field(b":path", b"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo") + GRPC
 CLOSED_WINDOWS = frame(SETTINGS, struct.pack(">HI", 4, 0))
 
 
-class NodeOfFewFiles(Node):
+class LowFileLimitNode(Node):
     def command(self):
         return ["prlimit", f"--nofile={FILES}:{FILES}"] + super().command()
 
@@ -38,7 +39,7 @@ class NodeOfFewFiles(Node):
 def node():
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    with Cluster(3, ["--bcrypt-cost", "4"], node_class=NodeOfFewFiles) as cluster:
+    with Cluster(3, ["--bcrypt-cost", "4"], node_class=LowFileLimitNode) as cluster:
         leader = leader_of(cluster.start())
         with connect(leader.client_port) as c:
             post(c, "/v3/kv/put", {"key": "bS9sYXJnZQ==", "value": "A" * 80000})  # m/large
@@ -54,7 +55,7 @@ def node():
 
 
 def calls(count, headers, body=b"", end=True):
-    """The bytes of an HTTP/2 connection that reads no response."""
+    """Returns the bytes sent by an HTTP/2 client that never reads a response."""
     def call(stream):
         data = [frame(DATA, body[i:i + 16384], end and i + 16384 >= len(body), stream)
                 for i in range(0, len(body), 16384)]
@@ -108,7 +109,7 @@ ATTACKS = {
 
 
 def attack(stack, port, count, payload):
-    """Sends as much of the payload as each connection takes."""
+    """Sends as much of the payload as each connection accepts."""
     for _ in range(count):
         s = stack.enter_context(socket.create_connection(("127.0.0.1", port), WAIT_S))
         s.setblocking(False)
@@ -163,7 +164,7 @@ def test_a_renewal_does_not_wait_for_all_permission_checks_of_another_user(node)
     token = login(node, "mallory").encode()
     keys = {1: [b"j/1/%d" % i for i in range(60000)] + [b"z"], 2: [b"j/2/%d" % i for i in range(600)]}
     with connect(node.client_port) as c:
-        long_end = base64.b64encode(b"j" * 500).decode()  # with so long a bound, a check cannot skip keys
+        long_end = base64.b64encode(b"j" * 500).decode()  # with a bound this long, a check cannot skip keys
         post(c, "/v3/auth/role/grant",
              {"name": "mallory", "perm": {"permType": "READWRITE", "key": "ag==", "range_end": long_end}}, root)
         for lease, names in keys.items():
@@ -176,7 +177,7 @@ def test_a_renewal_does_not_wait_for_all_permission_checks_of_another_user(node)
             flood.sendall(calls(
                 3000, fields("Lease/LeaseKeepAlive") + b"\0\x05token" + hpack_length(len(token)) + token,
                 message(pb.LeaseKeepAliveRequest(ID=101))))
-            wait_until(lambda: metric(node, "holdfast_calls_open") > 2000, "the flood does not arrive")
+            wait_until(lambda: metric(node, "holdfast_calls_open") > 2000, "the flood did not arrive")
             assert post(c, "/v3/lease/keepalive", {"ID": 102}, ben)["result"]["TTL"] == "3600"
             assert metric(node, "holdfast_calls_open") > 500
 

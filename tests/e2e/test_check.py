@@ -1,4 +1,4 @@
-"""holdfast-check on files: what it says and the code it ends with."""
+"""holdfast-check on history files: its output and exit codes."""
 
 import os
 import subprocess
@@ -22,7 +22,7 @@ def check(*arguments, text=""):
     return result.returncode, result.stdout, result.stderr
 
 
-def test_holds(tmp_path):
+def test_linearizable_history(tmp_path):
     path = tmp_path / "history.edn"
     path.write_text(GOOD)
     code, out, err = check("--model", "cas-register", str(path))
@@ -43,7 +43,7 @@ def test_stale_read_from_standard_input():
 
 
 def test_not_decided():
-    # Any of the writes may be the last one, but two reads after all of them differ.
+    # Any of the writes may be the last, but two reads that follow all of them disagree.
     text = "".join(f"{{:type :{kind} :f :write :value {i} :process {i}}}\n"
                    for kind in ("invoke", "ok") for i in range(50))
     text += "".join(f"{{:type :invoke :f :read :process 99}}{{:type :ok :f :read :value {i} :process 99}}"
@@ -52,7 +52,7 @@ def test_not_decided():
     assert (code, out) == (UNDECIDED, "not decided: budget exceeded\n")
 
 
-def test_bad_input_says_where():
+def test_bad_input_is_reported_with_its_position():
     code, out, err = check("--model", "txn", "-", text="{:type :invoke, :process 0\n")
     assert (code, out) == (USAGE, "")
     assert err == "holdfast-check: -: line 1:1: the form does not end\n"

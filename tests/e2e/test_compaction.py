@@ -1,4 +1,4 @@
-"""Compaction: what is refused, and what can be read below, at and above it."""
+"""Compaction: invalid requests, and reads below, at and above the compacted revision."""
 
 import pytest
 
@@ -10,7 +10,7 @@ FUTURE = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision is a future revis
 
 @pytest.mark.sanitized
 @pytest.mark.parametrize("physical", [False, True])
-def test_reads_around_it(client, prefix, physical):
+def test_reads_around_the_compacted_revision(client, prefix, physical):
     revisions = [client.put(prefix + b"k", b"%d" % i).header.revision for i in range(5)]
     gone = client.put(prefix + b"gone", b"x").header.revision
     client.delete(prefix + b"gone")
@@ -19,7 +19,7 @@ def test_reads_around_it(client, prefix, physical):
         assert client.refused(Range(key=prefix + b"k", revision=revision)) == COMPACTED
         assert client.refused(Range(key=b"\0", range_end=b"\0", revision=revision)) == COMPACTED
         assert client.refused(txn(success=[Range(key=b"x", revision=revision)])) == COMPACTED
-    for i in range(2, 5):  # what it was at the compacted revision itself is still known
+    for i in range(2, 5):  # the compacted revision itself is still readable
         assert client.get(prefix + b"k", revision=revisions[i]) == b"%d" % i
     client.compact(gone + 1, physical)
     assert client.keys(prefix) == [b"k"]
@@ -28,7 +28,7 @@ def test_reads_around_it(client, prefix, physical):
     assert client.prefix(prefix, revision=gone + 1).count == 1
 
 
-def test_refusals(client, prefix):
+def test_invalid_revisions_are_rejected(client, prefix):
     newest = client.put(prefix, b"1").header.revision
     assert client.refused(Compaction(revision=newest + 1)) == FUTURE
     assert client.refused(Compaction(revision=-1)) == COMPACTED
@@ -40,7 +40,7 @@ def test_refusals(client, prefix):
     assert client.revision() == newest
 
 
-def test_the_newest_of_many(client, prefix):
+def test_compacting_at_the_latest_revision_keeps_live_keys(client, prefix):
     for i in range(0, 300, 100):
         client.send(Txn(success=[op(Put(key=prefix + b"%03d" % j)) for j in range(i, i + 100)]))
     client.delete(prefix + b"1", range_end=prefix + b"2")
@@ -53,7 +53,7 @@ def test_the_newest_of_many(client, prefix):
 
 @pytest.mark.sanitized
 def test_the_file_shrinks(client, prefix):
-    """Defragment gives the room of compacted values back, and nothing else."""
+    """Defragment reclaims the space of compacted values and keeps the live ones."""
     def size():
         return client.maintenance.Status(pb.StatusRequest()).dbSize
     value = bytes(range(256)) * 400

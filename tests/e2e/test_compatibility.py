@@ -1,4 +1,4 @@
-"""What the documents list is what the programs say: run `make compatibility` when this fails."""
+"""The documented lists must match the programs. Run `make compatibility` when this fails."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""/console: what the member sends. tests/browser has the page itself."""
+"""The server side of /console. tests/browser tests the page itself."""
 
 import pathlib
 import re
@@ -25,16 +25,16 @@ def node(cluster):
 
 
 def referenced(text):
-    """What a file of the page loads."""
+    """Returns the paths that a file of the page loads."""
     return re.findall(r'(?:href|src)="(/console/[^"]+)"', text) + [
         f"/console/{name}" for name in re.findall(r'from "\./([^"]+)"', text)]
 
 
-def test_the_page_is_whole_and_small(node):
-    """Everything it loads is there, comes from this member alone, and is what the folder has."""
-    left, seen = ["/console", "/console/runbook.md"], {}
-    while left:
-        path = left.pop()
+def test_the_page_is_self_contained_and_small(node):
+    """Everything that the page loads exists, comes from this member, and matches the source directory."""
+    pending, seen = ["/console", "/console/runbook.md"], {}
+    while pending:
+        path = pending.pop()
         if path in seen:
             continue
         status, headers, seen[path] = ask(node.client_port, path)
@@ -44,7 +44,7 @@ def test_the_page_is_whole_and_small(node):
         assert "unsafe" not in policy and "frame-ancestors 'none'" in policy
         assert headers["X-Frame-Options"] == "DENY"
         assert headers["X-Content-Type-Options"] == "nosniff"
-        left += referenced(seen[path])
+        pending += referenced(seen[path])
     names = {path.rpartition("/")[2] for path in seen} - {"console", "runbook.md"}
     assert names == {p.name for p in SOURCES.iterdir() if p.suffix in (".css", ".js", ".svg")}
     assert sum(len(text.encode()) for text in seen.values()) < PAGE_BYTES_MAX
@@ -52,7 +52,7 @@ def test_the_page_is_whole_and_small(node):
                          "".join(seen[path] for path in seen if path.endswith((".js", "/console"))))
 
 
-def test_it_can_be_turned_off():
+def test_the_console_can_be_disabled():
     with Cluster(1, [*FAST, "--console=off"]) as cluster:
         port = cluster.start().nodes[0].client_port
         assert ask(port, "/console")[0] == 403
@@ -60,17 +60,17 @@ def test_it_can_be_turned_off():
         assert ask(port, "/health")[0] == 200
 
 
-def test_each_member_tells_the_figures_of_all(cluster, node):
+def test_any_member_reports_the_stats_of_all_members(cluster, node):
     def agree_on_the_leader():
         state = post(node, "/v3/holdfast/cluster/state", {})[1]
         leaders, latest = set(), set()
         for member in state["members"]:
             status, answer = post(node, "/v3/holdfast/member/stats", {"id": member["id"]})
-            figures = {f["name"]: int(f.get("value", 0)) for f in answer["stats"]}
+            stats = {f["name"]: int(f.get("value", 0)) for f in answer["stats"]}
             assert status == 200 and answer["id"] == member["id"]
-            leaders |= {member["id"]} if figures["etcd_server_is_leader"] else set()
+            leaders |= {member["id"]} if stats["etcd_server_is_leader"] else set()
             latest.add(answer["leader_changes"][-1]["leader"])
         return len(state["members"]) == 3 and leaders == latest == {state["leader"]}
-    wait_until(agree_on_the_leader, "they name different leaders")
+    wait_until(agree_on_the_leader, "the members disagree on the leader")
     status, answer = post(node, "/v3/holdfast/member/stats", {"id": "1"})
     assert status == 404 and answer["message"] == "etcdserver: member not found"

@@ -1,4 +1,4 @@
-"""The way in for root on the machine, when certificates, quorum or other members are gone."""
+"""The control socket gives local root access when certificates, the quorum or other members are lost."""
 
 import os
 import subprocess
@@ -13,7 +13,7 @@ def control(node, *arguments, check=True):
     return run([HOLDFASTCTL, "--socket", node.data_dir, *arguments], check=check)
 
 
-def test_it_needs_no_certificate(tmp_path):
+def test_the_socket_needs_no_certificate(tmp_path):
     authority = Authority(str(tmp_path))
     cert, key = authority.sign("server")
     with Cluster(size=1) as cluster:
@@ -30,7 +30,7 @@ def test_it_needs_no_certificate(tmp_path):
         assert control(node, "get", "a").stdout == b"a\nb\n"
 
 
-def test_without_a_quorum_it_says_what_the_member_knows():
+def test_the_socket_serves_local_state_without_a_quorum():
     with Cluster(size=3) as cluster:
         cluster.start()
         node = cluster.nodes[0]

@@ -1,4 +1,4 @@
-"""kill -9, SIGTERM and SIGSTOP under load: what was acknowledged is there afterwards, once."""
+"""SIGKILL, SIGTERM and SIGSTOP under load: every acknowledged write survives, and is applied once."""
 
 import signal
 
@@ -9,7 +9,7 @@ from harness.cluster import WAIT_S, Cluster, leader_of
 from harness.faults import FAST, Rpc, Writers, error_of, verify_all
 from harness.rpc import Client, Put, Range, txn
 
-PIECE = 300  # acknowledged writes between two faults
+WRITES_PER_STEP = 300  # acknowledged writes between two faults
 FOLLOWS = '"role":"follower"'
 
 
@@ -17,12 +17,12 @@ def test_each_node_killed_in_turn_under_load():
     with Cluster(3, FAST) as cluster:
         cluster.start()
         with Writers(cluster.nodes) as writers:
-            writers.run().wait(PIECE)
+            writers.run().wait(WRITES_PER_STEP)
             for node in cluster.nodes:
                 node.kill()
-                writers.wait(PIECE)
+                writers.wait(WRITES_PER_STEP)
                 node.start().wait_ready()
-                writers.wait(PIECE)
+                writers.wait(WRITES_PER_STEP)
             writers.stop()
             verify_all(cluster, writers)
 
@@ -38,7 +38,7 @@ def test_restart_by_sigterm_under_load(size):
         cluster.start()
         with Writers(cluster.nodes) as writers:
             for _ in range(2):
-                writers.run().wait(PIECE)
+                writers.run().wait(WRITES_PER_STEP)
                 for node in cluster.nodes:
                     node.signal(signal.SIGTERM)
                 for node in cluster.nodes:
@@ -48,42 +48,42 @@ def test_restart_by_sigterm_under_load(size):
                 verify_all(cluster, writers)
 
 
-def test_follower_restarted_by_sigterm_costs_no_write():
-    """Clients of the other two notice nothing."""
+def test_restarting_a_follower_fails_no_write():
+    """Clients of the other two members see no errors."""
     with Cluster(3, FAST) as cluster:
         cluster.start()
         leader = leader_of(cluster)
         follower = next(n for n in cluster.nodes if n is not leader)
         others = [n for n in cluster.nodes if n is not follower]
         with Writers(others, timeout_ms=10000) as writers:
-            writers.run().wait(PIECE)
+            writers.run().wait(WRITES_PER_STEP)
             follower.stop()
-            writers.wait(PIECE)
+            writers.wait(WRITES_PER_STEP)
             follower.start().wait_ready()
-            writers.wait(PIECE)
+            writers.wait(WRITES_PER_STEP)
             assert writers.stop()["unknown"] == 0
             verify_all(cluster, writers)
 
 
 @pytest.mark.parametrize("mode", ["put", "create"])
 def test_writes_through_followers_survive_the_leader(mode):
-    """What was on its way to the dead leader is sent again to the next one, and runs once."""
+    """Writes that were in flight to the dead leader are resent to the next one, and applied once."""
     with Cluster(3, FAST) as cluster:
         cluster.start()
         leader = leader_of(cluster)
         followers = [n for n in cluster.nodes if n is not leader]
         with Writers(followers, count=16, timeout_ms=15000, mode=mode) as writers:
-            writers.run().wait(PIECE)
+            writers.run().wait(WRITES_PER_STEP)
             leader.kill()
-            writers.wait(PIECE)
+            writers.wait(WRITES_PER_STEP)
             leader.start().wait_ready()
-            writers.wait(PIECE)
+            writers.wait(WRITES_PER_STEP)
             counts = writers.stop()
             assert (counts["unknown"], counts["duplicates"]) == (0, 0), counts
             verify_all(cluster, writers)
 
 
-def test_stopped_leader_comes_back_as_follower():
+def test_paused_leader_rejoins_as_follower():
     with Cluster(3, FAST) as cluster:
         cluster.start()
         old = leader_of(cluster)
@@ -92,18 +92,18 @@ def test_stopped_leader_comes_back_as_follower():
         with Rpc(old) as rpc:
             rpc.put(b"k", b"before")
             with Writers(others, timeout_ms=15000) as writers:
-                writers.run().wait(PIECE)
+                writers.run().wait(WRITES_PER_STEP)
                 old.signal(signal.SIGSTOP)
-                # Asked while it stands still: answered from what it knows afterwards, or not.
+                # Sent while the old leader is stopped. It must not be served from stale state.
                 stale = rpc.kv.Range.future(_get(b"k"), timeout=WAIT_S)
-                writers.wait(PIECE)
+                writers.wait(WRITES_PER_STEP)
                 with Rpc(others[0]) as other:
                     other.put(b"k", b"after")
                 old.signal(signal.SIGCONT)
                 assert stale.result().kvs[0].value == b"after"
                 assert rpc.get(b"k").kvs[0].value == b"after"
                 old.wait_for(FOLLOWS, count=followed + 1)
-                writers.wait(PIECE)
+                writers.wait(WRITES_PER_STEP)
                 assert writers.stop()["unknown"] == 0
                 verify_all(cluster, writers)
 
@@ -114,7 +114,7 @@ def _get(key):
 
 
 def test_follower_catches_up_from_the_log_store():
-    """More than the leader keeps in memory, written while the follower was down."""
+    """More data than the leader keeps in memory is written while the follower is down."""
     with Cluster(3, FAST) as cluster:
         cluster.start()
         leader = leader_of(cluster)
@@ -159,26 +159,26 @@ def check_without_leader(rpc):
 
 
 def test_sigterm_while_a_long_read_runs():
-    """A read as a job goes on when its client is gone: the store stays until it is done."""
+    """A read job keeps running after its client disconnects, so the store must stay open until it ends."""
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
         with Client(node.endpoint) as client:
             for i in range(1000):
                 client.send(txn(success=[Put(key=b"%d/%d" % (i, j)) for j in range(128)]))
         node.stop()
-        node.start().wait_ready()  # and nothing is left to flush at the next end
+        node.start().wait_ready()  # so that the next shutdown has nothing to flush
         with Client(node.endpoint) as client:
-            # None is so new: all are looked at, and nothing is answered.
-            look_at_all = Range(key=b"\0", range_end=b"\0", min_mod_revision=1 << 40)
-            long_read = txn(success=[look_at_all] * 128)
+            # No key is this recent, so all keys are scanned and none is returned.
+            scan_all = Range(key=b"\0", range_end=b"\0", min_mod_revision=1 << 40)
+            long_read = txn(success=[scan_all] * 128)
             reads = [client.kv.Txn.future(long_read) for _ in range(8)]
             client.send(Range(key=b"later", range_end=b"m"))
             node.stop()
             assert any(read.exception() for read in reads)
 
 
-def test_signals_that_come_together_all_count():
-    """The node that is asked for its counters and told to end while it does not run does both."""
+def test_simultaneous_signals_are_all_handled():
+    """A node that receives SIGUSR1 and SIGTERM while stopped both logs its metrics and exits."""
     with Cluster(size=1) as cluster:
         node = cluster.start().nodes[0]
         node.signal(signal.SIGSTOP)

@@ -1,4 +1,4 @@
-"""The verbs of holdfastctl that go on: watches, and leases kept alive."""
+"""The long-running commands of holdfastctl: watch and lease keep-alive."""
 
 import re
 import signal
@@ -10,7 +10,7 @@ from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl
 
 
 class Running:
-    """holdfastctl, whose lines are read as they come."""
+    """A running holdfastctl, whose output is read line by line."""
 
     def __init__(self, endpoints, *arguments):
         self.process = subprocess.Popen(
@@ -20,7 +20,7 @@ class Running:
     def lines(self, count):
         return [self.process.stdout.readline().rstrip("\n") for _ in range(count)]
 
-    def say(self, line):
+    def send_line(self, line):
         self.process.stdin.write(line + "\n")
         self.process.stdin.flush()
 
@@ -54,16 +54,16 @@ def test_watch_runs_a_program_for_each_event(endpoint):
         assert watch.lines(4) == ["PUT", "program", "1", '"PUT" "1"']
 
 
-def test_watch_takes_lines(endpoint):
+def test_interactive_watch(endpoint):
     with Running(endpoint, "watch", "--interactive") as watch:
-        watch.say("watch lines --prev-kv")
-        watch.say("progress")  # answered when the watch is there
+        watch.send_line("watch lines --prev-kv")
+        watch.send_line("progress")  # the response shows that the watch exists
         assert watch.lines(1)[0].startswith("progress notify: ")
         holdfastctl(endpoint, "put", "lines", "1")
         assert watch.lines(3) == ["PUT", "lines", "1"]
 
 
-def test_a_watch_goes_on_when_its_member_is_killed():
+def test_a_watch_resumes_after_its_member_is_killed():
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
         holdfastctl(node.endpoint, "put", "k", "1")
@@ -87,7 +87,7 @@ def test_a_lease_is_kept_alive(endpoint):
         holdfastctl(endpoint, "put", "leased", "1", f"--lease={lease}")
         assert b'"lease"' in holdfastctl(endpoint, "get", "leased", "-w", "json").stdout
         keys = holdfastctl(endpoint, "get", "leased", "--keys-only", "-w", "json").stdout
-        assert b'"lease"' in keys  # etcd 3.7 leaves it out; Vitess' locks look for it
+        assert b'"lease"' in keys  # etcd 3.7 omits it, but Vitess's locks need it
         assert kept.lines(2) == [f"lease {lease} keepalived with TTL(6)"] * 2
         holdfastctl(endpoint, "lease", "revoke", lease)
         assert kept.lines(1) == [f"lease {lease} expired or revoked."]

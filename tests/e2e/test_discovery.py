@@ -1,5 +1,5 @@
-"""--discovery-srv: members find one another, and clients find them, by the names in DNS that etcd uses. The
-DNS server is here, and only these processes ask it."""
+"""--discovery-srv: members and clients find the cluster through the same DNS records as with etcd. The test
+runs its own DNS server, which only these processes query."""
 
 import socket
 import struct
@@ -16,7 +16,7 @@ SRV, IN, ABSENT = 33, 1, 0x8183
 
 pytestmark = pytest.mark.skipif(
     subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode != 0,
-    reason="a resolver of one's own needs root, and in a container the right to mount")
+    reason="a private resolver needs root and, in a container, permission to mount")
 
 
 def packed(name):
@@ -24,7 +24,7 @@ def packed(name):
 
 
 class Dns:
-    """Answers questions for SRV records: {service: ports}, all at 127.0.0.1."""
+    """Serves SRV records for {service: ports}, all at 127.0.0.1."""
 
     def __init__(self, services):
         self.services = {packed(f"{service}._tcp.{DOMAIN}"): ports for service, ports in services.items()}
@@ -58,15 +58,15 @@ class Dns:
         self.socket.close()
 
 
-def asking(directory, command):
-    """The command, with a resolver that asks our server."""
+def with_resolver(directory, command):
+    """Wraps the command so that its resolver queries our server."""
     return ["unshare", "--mount", "sh", "-c",
             f'mount --bind {directory}/resolv.conf /etc/resolv.conf && exec "$@"', "sh", *command]
 
 
 class Member(Node):
     def command(self):
-        return asking(self.directory, super().command())
+        return with_resolver(self.directory, super().command())
 
 
 class TlsMember(Member):
@@ -86,12 +86,12 @@ def test_members_and_clients_find_the_cluster(node_class, suffix, flags):
         with Dns({f"_etcd-server{suffix}": [n.peer_port for n in cluster.nodes],
                   "_etcd-client": [n.client_port for n in cluster.nodes]}):
             cluster.start()
-            found = run(asking(cluster.directory, [HOLDFASTCTL, "-d", DOMAIN, "endpoint", "health"]))
+            found = run(with_resolver(cluster.directory, [HOLDFASTCTL, "-d", DOMAIN, "endpoint", "health"]))
             assert found.stdout.count(b"is healthy") == 3
-            refused = run(asking(cluster.directory, [
+            refused = run(with_resolver(cluster.directory, [
                 HOLDFASTCTL, "-d", DOMAIN, "--insecure-discovery=false", "endpoint", "health"]), check=False)
             assert b"none of the servers uses TLS" in refused.stderr
-            # Without DNS a member goes on with what it knows; a new one says what is missing.
+            # Without DNS, an existing member uses its stored configuration, and a new one reports the error.
             node = cluster.nodes[0]
         node.stop()
         node.start().wait_ready()

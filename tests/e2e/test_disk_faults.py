@@ -1,5 +1,5 @@
-"""Disks that fail under real processes (tests/faultfs): once the fault has gone the cluster serves
-again, and nothing that was acknowledged is missing."""
+"""Disk faults under real processes (tests/faultfs). Once the fault clears, the cluster must serve again and
+have every acknowledged write."""
 
 import contextlib
 import itertools
@@ -20,10 +20,10 @@ EXIT_IO = 8
 WAITS = "waiting for a disk write from the previous process to complete"
 
 
-def test_a_start_waits_for_the_last_write_of_the_process_before():
-    """1. A follower is killed while its journal write is under way. 2. Its next process acknowledges
-    other entries in that place. 3. The write lands on top of them. With the third member down these
-    entries are on the leader alone then."""
+def test_a_start_waits_for_the_last_write_of_the_previous_process():
+    """The hazard: a follower is killed while a journal write is in flight, its next process acknowledges
+    other entries at the same offset, and then the old write overwrites them. With the third member down, only
+    the leader would have those entries."""
     with FaultFs() as disk, Cluster(3, FAST, directory=disk.mount) as cluster:
         cluster.start()
         leader = leader_of(cluster)
@@ -49,9 +49,9 @@ def test_a_start_waits_for_the_last_write_of_the_process_before():
             verify_all(cluster, writers)
 
 
-def test_a_snapshot_tells_that_the_disk_is_slow():
-    """The store does not take the last puts for a while. The client hears that the server is there."""
-    asked = b"\xc0\x3e\x01"  # SnapshotRequest { is_resumable: true }
+def test_a_snapshot_sends_keepalives_while_the_disk_is_slow():
+    """While the flush of the last puts is stalled, the client receives keepalive messages."""
+    request = b"\xc0\x3e\x01"  # SnapshotRequest { is_resumable: true }
     with FaultFs() as disk, Cluster(1, directory=disk.mount) as cluster:
         with Client(cluster.start().endpoints) as client:
             client.put(b"key", b"value")
@@ -59,14 +59,14 @@ def test_a_snapshot_tells_that_the_disk_is_slow():
             snapshot = client.channel.unary_stream(
                 "/etcdserverpb.Maintenance/Snapshot",
                 response_deserializer=pb.SnapshotResponse.FromString)
-            answers = snapshot(asked, timeout=WAIT_S)
+            answers = snapshot(request, timeout=WAIT_S)
             assert next(answers).blob == b""
             disk.tell("release")
             assert b"".join(answer.blob for answer in answers)
 
 
 def flushed(cluster):
-    """What was written is in the stores, not in memory alone: an orderly end flushes."""
+    """Starts a cluster whose data is in the stores, not just in memory: a clean shutdown flushes."""
     cluster.start()
     writers = Writers(cluster.nodes)
     writers.run().wait(300)
@@ -77,12 +77,12 @@ def flushed(cluster):
     return writers
 
 
-@pytest.mark.parametrize("hurt", [1, 2, 3])
-def test_a_disk_that_cannot_read_for_a_while_is_not_damage(hurt):
-    """LMDB reads through a map, where an error of the disk is SIGBUS."""
+@pytest.mark.parametrize("victim_count", [1, 2, 3])
+def test_a_transient_read_error_is_not_treated_as_damage(victim_count):
+    """LMDB reads through a memory map, where a disk error raises SIGBUS."""
     with FaultFs() as disk, Cluster(3, FAST, directory=disk.mount) as cluster, \
             flushed(cluster) as writers:
-        victims = cluster.nodes[:hurt]
+        victims = cluster.nodes[:victim_count]
         for node in victims:
             disk.tell(f"fail read {node.name}/store/data.mdb EIO")
         for node in victims:
@@ -102,7 +102,7 @@ def test_a_disk_that_cannot_read_for_a_while_is_not_damage(hurt):
         verify_all(cluster, writers)
 
 
-# ---- one call fails, or all for a while ----
+# ---- system calls that fail once, or for a while ----
 
 ERRORS = {
     "open": ["EIO", "ENOMEM", "EMFILE", "ENFILE"],
@@ -114,29 +114,29 @@ ERRORS = {
     "rename": ["EIO", "ENOSPC"],
     "remove": ["EIO"],
 }
-# Out of memory; no space; the disk failed. And its port can be taken while it is down: by some
-# connection that got it as its own end.
+# Out of memory, no space, I/O error, and address in use: while a node is down, an outgoing connection may get
+# its port as an ephemeral port.
 EXITS = (1, 6, 8, 3)
 
 
 class Supervisor:
-    """Starts each node again that ends, and knows whether one ended as it should not."""
+    """Restarts nodes that exit, and records unexpected exit codes."""
 
     def __init__(self, nodes):
         self.nodes = nodes
-        self.is_over = False
-        self.ends = 0
-        self.strange = []
+        self.is_done = False
+        self.exits = 0
+        self.unexpected = []
 
     def watch(self, node):
         while True:
             node.process.wait()
-            if self.is_over:
+            if self.is_done:
                 return
             code = node.wait_exit()
-            self.ends += 1
+            self.exits += 1
             if code not in EXITS:
-                self.strange.append(f"{node.name} ended with {code}:\n{node.log}")
+                self.unexpected.append(f"{node.name} exited with {code}:\n{node.log}")
             node.start()
 
     def __enter__(self):
@@ -145,12 +145,12 @@ class Supervisor:
         return self
 
     def __exit__(self, *_):
-        self.is_over = True
-        assert not self.strange, self.strange[0]
+        self.is_done = True
+        assert not self.unexpected, self.unexpected[0]
 
 
-def answers(node):
-    """It has what the cluster has."""
+def is_serving(node):
+    """Returns true if the node serves a linearizable read."""
     try:
         with Rpc(node) as rpc:
             rpc.get(b"x")
@@ -160,11 +160,11 @@ def answers(node):
 
 
 def settle(cluster, writers):
-    """The fault has gone: the cluster serves by itself, and has all that was acknowledged."""
+    """Asserts that the cluster recovers automatically after the fault, with every acknowledged write."""
     writers.wait(100)
     writers.stop()
     deadline = time.monotonic() + WAIT_S
-    while not all(answers(node) for node in cluster.nodes):
+    while not all(is_serving(node) for node in cluster.nodes):
         assert time.monotonic() < deadline, "\n".join(node.log for node in cluster.nodes)
     verify_all(cluster, writers)
     for node in cluster.nodes:
@@ -172,8 +172,8 @@ def settle(cluster, writers):
 
 
 @pytest.mark.parametrize("call", ERRORS)
-def test_each_call_of_a_start_fails_once(call):
-    """The nth one of its kind, until a start needs no nth; the error in turn."""
+def test_each_system_call_of_a_start_fails_once(call):
+    """Fails the nth call of this kind, for each n that a start reaches, cycling through the errors."""
     with FaultFs() as disk, Cluster(3, FAST, directory=disk.mount) as cluster, \
             flushed(cluster) as writers:
         node = cluster.nodes[0]
@@ -195,7 +195,7 @@ def test_each_call_of_a_start_fails_once(call):
 
 
 def provoke(call, node):
-    """One step towards such a call. A new segment of the journal needs make, rename and remove."""
+    """Nudges the node toward making such a call. A new journal segment needs make, rename and remove."""
     with contextlib.suppress(grpc.RpcError), Rpc(node) as rpc:
         if call == "read":
             reads_everything(node)
@@ -207,39 +207,39 @@ def provoke(call, node):
 
 def faults():
     if os.environ.get("HOLDFAST_ALL_FAULTS"):
-        return [(call, error, hurt, lasts) for call in ERRORS for error in ERRORS[call]
-                for hurt in (1, 2, 3) for lasts in ("once", "3s")]
-    return [*((call, ERRORS[call][0], hurt, "3s")
-              for call in ("read", "write", "sync", "grow") for hurt in (1, 2, 3)),
+        return [(call, error, victim_count, duration) for call in ERRORS for error in ERRORS[call]
+                for victim_count in (1, 2, 3) for duration in ("once", "3s")]
+    return [*((call, ERRORS[call][0], victim_count, "3s")
+              for call in ("read", "write", "sync", "grow") for victim_count in (1, 2, 3)),
             ("open", "EMFILE", 3, "3s"), ("make", "ENOMEM", 2, "3s"), ("rename", "EIO", 2, "once")]
 
 
-@pytest.mark.parametrize("call, error, hurt, lasts", faults())
-def test_calls_fail_under_load(call, error, hurt, lasts):
+@pytest.mark.parametrize("call, error, victim_count, duration", faults())
+def test_system_calls_fail_under_load(call, error, victim_count, duration):
     with FaultFs() as disk, Cluster(3, FAST, directory=disk.mount) as cluster, \
             flushed(cluster) as writers:
         writers.run().wait(100)
-        victims = cluster.nodes[:hurt]
+        victims = cluster.nodes[:victim_count]
         rules = [f"fail {call} {node.name}/* {error}" for node in victims]
         for node in victims if call == "remove" else ():
             with open(os.path.join(node.data_dir, "journal", "new.seg"), "ab"):
                 pass
-        disk.tell(*(f"{rule} 1" if lasts == "once" else rule for rule in rules))
+        disk.tell(*(f"{rule} 1" if duration == "once" else rule for rule in rules))
         for node in victims if call == "open" else ():
             node.kill()
             node.start()
 
-        def is_met():
-            """When two members are down, the third one may have nothing to do."""
+        def has_triggered():
+            """When two members are down, the third may be idle."""
             for node, count in zip(victims, disk.met()):
                 if count == 0:
                     provoke(call, node)
-            return sum(count > 0 for count in disk.met()) >= (hurt if lasts == "once" else min(hurt, 2))
+            return sum(count > 0 for count in disk.met()) >= (victim_count if duration == "once" else min(victim_count, 2))
 
         with Supervisor(victims) as supervisor:
-            wait_until(is_met, "no call has failed")
-            if lasts != "once":
-                disk.tell("clear", *(f"{rule} {lasts}" for rule in rules))
+            wait_until(has_triggered, "no call has failed")
+            if duration != "once":
+                disk.tell("clear", *(f"{rule} {duration}" for rule in rules))
             settle(cluster, writers)
-        if call in ("open", "make") and error in ("EMFILE", "ENFILE", "ENOMEM") and lasts == "once":
-            assert supervisor.ends == 0
+        if call in ("open", "make") and error in ("EMFILE", "ENFILE", "ENOMEM") and duration == "once":
+            assert supervisor.exits == 0

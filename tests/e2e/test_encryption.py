@@ -1,4 +1,4 @@
-"""Data directories that are encrypted at rest: what a thief of the disk finds, and how keys change."""
+"""Encryption at rest: what a stolen disk reveals, and key rotation."""
 
 import os
 import secrets
@@ -20,7 +20,7 @@ def key_file(tmp_path, *keys):
 
 
 def fill(cluster):
-    """Enough for flushes: the store and its log get rows, too."""
+    """Writes enough to flush, so that the store and its log have rows too."""
     with Client(cluster.nodes[0].endpoint) as client:
         for i in range(60):
             client.put(f"key{i % 20}".encode(), SECRET * 1000)
@@ -43,7 +43,7 @@ def get(node):
     return got.stdout.strip()
 
 
-def test_a_thief_of_the_disk_reads_no_value(tmp_path):
+def test_a_stolen_disk_reveals_no_values(tmp_path):
     key = key_file(tmp_path, secrets.token_hex(32))
     with Cluster(size=3) as cluster:
         for node in cluster.nodes[1:]:
@@ -65,7 +65,7 @@ def refusal(node):
     return node.log
 
 
-def test_the_key_can_be_replaced(tmp_path):
+def test_the_key_can_be_rotated(tmp_path):
     old, new = secrets.token_hex(32), secrets.token_hex(32)
     with Cluster(size=1) as cluster:
         node = cluster.nodes[0]
@@ -90,9 +90,9 @@ def test_the_key_can_be_replaced(tmp_path):
         node.stop()
 
 
-def test_the_key_can_be_a_credential_of_the_service(tmp_path, monkeypatch):
+def test_the_key_can_be_a_systemd_credential(tmp_path, monkeypatch):
     path = key_file(tmp_path, secrets.token_hex(32)).removeprefix("file:")
-    os.chmod(path, 0o440)  # so does systemd
+    os.chmod(path, 0o440)  # as systemd does
     with Cluster(size=1) as cluster:
         node = cluster.nodes[0]
         node.flags += ["--encryption-key", "credential:" + os.path.basename(path)]
@@ -105,7 +105,7 @@ def test_the_key_can_be_a_credential_of_the_service(tmp_path, monkeypatch):
         assert not is_on_disk(node, SECRET)
 
 
-def test_without_its_file_of_keys_a_directory_stays_as_it_is(tmp_path):
+def test_a_directory_without_its_key_file_is_left_untouched(tmp_path):
     key = key_file(tmp_path, secrets.token_hex(32))
     with Cluster(size=3) as cluster:
         node, other = cluster.nodes[:2]
@@ -148,7 +148,7 @@ def test_a_member_far_behind_gets_an_encrypted_snapshot(tmp_path):
         with Client(others[0].endpoint) as client:
             for i in range(300):
                 client.put(f"key{i % 20}".encode(), SECRET * 1000)
-        for node in others:  # what they have in memory would also do for the third
+        for node in others:  # or they could serve the third member from their in-memory log
             etcdctl(node.endpoint, "defrag")
             node.stop()
         for node in cluster.nodes:
@@ -161,7 +161,7 @@ def test_a_member_far_behind_gets_an_encrypted_snapshot(tmp_path):
         assert get(late) == SECRET * 1000
 
 
-def test_tools_read_and_make_encrypted_directories(tmp_path):
+def test_tools_read_and_create_encrypted_directories(tmp_path):
     key = ["--encryption-key", key_file(tmp_path, secrets.token_hex(32))]
     saved = str(tmp_path / "saved")
     with Cluster(size=1, flags=key) as cluster:

@@ -1,5 +1,5 @@
-"""Debian's etcdctl, in all its output formats, and holdfastctl beside it where 3.7 prints as that 3.4
-does; `make conformance SUITE=cli` has the whole comparison."""
+"""Runs Debian's etcdctl in all its output formats, and compares holdfastctl with it where 3.7 prints the same
+as 3.4. `make conformance SUITE=cli` runs the full comparison."""
 
 import base64
 import json
@@ -15,7 +15,7 @@ FORMATS = ["simple", "json", "table", "fields"]
 
 @pytest.fixture(scope="module")
 def seeded(cluster):
-    """A node's endpoint; keys put in a known order."""
+    """Puts keys in a known order, and returns a node's endpoint."""
     with Client(cluster.nodes[-1].endpoint) as client:
         for key, value in [(b"k/a", b"va"), (b"k/b", b"vb"), (b"k/c", b"1"), (b"k/a", b"va2"),
                            (b"bin\0\xff", b"\x01\xfe"), (b"q", b'say "x"\n')]:
@@ -112,7 +112,7 @@ def test_endpoints_and_members(cluster, seeded, form):
 
 @pytest.mark.sanitized
 def test_status_in_json(cluster, seeded):
-    leader_of(cluster)  # all name the same one
+    leader_of(cluster)  # wait until all agree on the leader
     rows = json.loads(out(cluster.endpoints, "endpoint", "status", "-w", "json"))
     for row in rows:
         status = row["Status"]
@@ -122,7 +122,7 @@ def test_status_in_json(cluster, seeded):
     assert {m["ID"] for m in members} == {r["Status"]["header"]["member_id"] for r in rows}
 
 
-@pytest.mark.parametrize("action, said", [
+@pytest.mark.parametrize("action, output", [
     (["validate", "3.6"], "Error: etcdserver: invalid downgrade target version"),
     (["enable", "3.6.2-rc.1"], "Error: etcdserver: invalid downgrade target version"),
     (["validate", "3.5"], "Error: etcdserver: invalid downgrade target version"),
@@ -130,12 +130,12 @@ def test_status_in_json(cluster, seeded):
     (["enable", "3.x"], "Error: etcdserver: wrong downgrade target version format"),
     (["cancel"], "Downgrade cancel success, cluster version 3.7"),
 ])
-def test_a_new_cluster_cannot_be_downgraded(cluster, action, said):
+def test_a_new_cluster_cannot_be_downgraded(cluster, action, output):
     result = holdfastctl(cluster.endpoints, "downgrade", *action, check=False)
-    assert (result.stdout + result.stderr).decode().strip() == said
+    assert (result.stdout + result.stderr).decode().strip() == output
 
 
-# ---- holdfastctl prints the same ----
+# ---- holdfastctl prints the same as etcdctl ----
 
 READS = [
     ["get", "k/a"], ["get", "k/", "--prefix"], ["get", "k/", "--prefix", "--keys-only"],
@@ -164,14 +164,14 @@ def printed(tool, *command, stdin=b""):
 
 
 @pytest.mark.parametrize("form", FORMATS)
-def test_holdfastctl_reads_alike(seeded, form):
+def test_holdfastctl_matches_etcdctl_for_reads(seeded, form):
     for command in READS:
         expected = printed(etcdctl, seeded, *command, "-w", form)
         assert printed(holdfastctl, seeded, *command, "-w", form) == expected, command
 
 
 @pytest.mark.parametrize("form", ["simple", "fields"])
-def test_holdfastctl_writes_alike(seeded, form):
+def test_holdfastctl_matches_etcdctl_for_writes(seeded, form):
     for command, stdin in WRITES:
         seen = []
         for tool in [etcdctl, holdfastctl]:
@@ -184,7 +184,7 @@ def test_holdfastctl_writes_alike(seeded, form):
 
 
 @pytest.mark.sanitized
-def test_holdfastctl_is_refused_alike(seeded):
+def test_holdfastctl_matches_etcdctl_for_errors(seeded):
     def error(tool, command):
         result = tool(seeded, *command, check=False)
         lines = [line for line in result.stderr.decode().splitlines() if line.startswith("Error:")]
@@ -193,12 +193,12 @@ def test_holdfastctl_is_refused_alike(seeded):
         assert error(holdfastctl, command) == error(etcdctl, command), command
 
 
-def test_holdfastctl_completes_words():
+def test_holdfastctl_shell_completion():
     script = (f"source <({HOLDFASTCTL} completion bash)\n"
               'complete_line() { COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _holdfastctl\n'
               'echo "${COMPREPLY[@]}"; }\n'
               "complete_line holdfastctl endp; complete_line holdfastctl endpoint ''\n"
               "complete_line holdfastctl -w json get --key\n")
-    said = run(["bash", "-c", script]).stdout.decode().splitlines()
-    assert said[0] == "endpoint" and set(said[1].split()) == {"status", "health", "hashkv"}
-    assert "--keys-only" in said[2].split()
+    output = run(["bash", "-c", script]).stdout.decode().splitlines()
+    assert output[0] == "endpoint" and set(output[1].split()) == {"status", "health", "hashkv"}
+    assert "--keys-only" in output[2].split()

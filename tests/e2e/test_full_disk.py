@@ -1,4 +1,4 @@
-"""Disks that fill up under load: writes end before the members do, and what was acknowledged stays."""
+"""Disks that fill up under load: writes are rejected before members fail, and acknowledged writes survive."""
 
 import os
 import shutil
@@ -16,7 +16,7 @@ NO_SPACE = 6
 
 
 def test_disks_that_fill_together():
-    """Nobody ends: reads, deletes and compactions go on, and so do starts."""
+    """No member exits: reads, deletes, compactions and restarts still work."""
     with on_small_disks([260] * 3) as (cluster, _), Writers(cluster.nodes, 4, 16384) as writers:
         etcdctl(cluster.endpoints, "put", "k", "v")
         writers.run()
@@ -77,7 +77,7 @@ def test_large_requests_that_change_nothing_do_not_fill_the_disk(is_low):
         restart_and_recover(cluster)
 
 
-def test_one_full_disk_takes_out_its_own_member():
+def test_one_full_disk_stops_only_its_own_member():
     with on_small_disks([0, 0, 300]) as (cluster, disks), \
             Writers(cluster.nodes[:2], 4, 16384, timeout_ms=10000) as writers:
         writers.run().wait(100)
@@ -102,23 +102,23 @@ def test_a_member_starts_on_a_full_disk_and_serves_reads():
         writers.verify(node)
 
 
-@pytest.mark.parametrize("room_mib", [180, 220, 260])
-def test_disk_fills_up_under_load(room_mib):
-    """Whether the node still says so or stops: with room again all that was acknowledged is there."""
-    with on_small_disks([room_mib]) as (cluster, disks), Writers(cluster.nodes, 16, 16384) as writers:
+@pytest.mark.parametrize("size_mib", [180, 220, 260])
+def test_disk_fills_up_under_load(size_mib):
+    """Whether the node raises the alarm or exits, it has every acknowledged write once space is added."""
+    with on_small_disks([size_mib]) as (cluster, disks), Writers(cluster.nodes, 16, 16384) as writers:
         node = cluster.nodes[0]
         writers.run().wait(1)
         fill(disks[0])
         wait_until(lambda: has_ended(node) or lacks_space(node))
         writers.stop()
         node.kill()
-        subprocess.run(["mount", "-o", f"remount,size={4 * room_mib}m", disks[0]], check=True)
+        subprocess.run(["mount", "-o", f"remount,size={4 * size_mib}m", disks[0]], check=True)
         node.start().wait_ready()
         writers.verify(node)
 
 
-def test_no_room_for_a_snapshot_beside_the_old_data():
-    """The member says what to do, and tries again until there is room. The others serve."""
+def test_no_space_for_a_snapshot_next_to_the_old_data():
+    """The member logs a hint and retries until there is space. The others keep serving."""
     with on_small_disks([0, 0, 400], ["--snapshot-count=100", "--snapshot-catchup-entries=100"]) as (cluster, disks):
         first, second, behind = cluster.nodes
 
@@ -132,7 +132,7 @@ def test_no_room_for_a_snapshot_beside_the_old_data():
         load(1000, 65536)
         behind.stop()
         load(2000, 1)
-        for node in (first, second):  # the log in their memory would do instead of a snapshot
+        for node in (first, second):  # or they could use their in-memory log instead of a snapshot
             node.stop()
             node.start().wait_ready()
         fill(disks[2])

@@ -1,4 +1,4 @@
-"""gRPC itself: deadlines, metadata, what does not exist, and clients with odd habits."""
+"""The gRPC layer: deadlines, metadata, unknown methods and unusual clients."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -10,7 +10,7 @@ from harness.rpc import Client, Put, Range
 
 
 def raw(client, path, payload=b"", timeout_s=WAIT_S):
-    """(code, text) of a call that no stub knows."""
+    """Makes a call without a stub, and returns (code, message)."""
     try:
         client.channel.unary_unary(path)(payload, timeout=timeout_s)
     except grpc.RpcError as e:
@@ -26,14 +26,14 @@ def test_unknown_service_and_method(client):
 
 
 @pytest.mark.sanitized
-def test_garbage_for_a_message(client):
+def test_malformed_message(client):
     code, _ = raw(client, "/etcdserverpb.KV/Put", b"\xff\xff\xff")
     assert code == "INTERNAL"
     assert client.put(b"k").header.revision > 1
 
 
 def nested(levels):
-    """A transaction that holds nothing but one, that many times; written inside out."""
+    """Encodes `levels` nested, otherwise empty transactions, from the inside out."""
     parts, size = [], 0
     for i in range(2 * levels):
         length, left = b"", size
@@ -46,8 +46,8 @@ def nested(levels):
 
 
 @pytest.mark.sanitized
-def test_nothing_but_nesting(client):
-    """No depth may run the server's stack over."""
+def test_deeply_nested_transactions(client):
+    """No depth may overflow the server's stack."""
     assert raw(client, "/etcdserverpb.KV/Txn", nested(100)) == ("OK", "")
     assert raw(client, "/etcdserverpb.KV/Txn", nested(140)) == (
         "INVALID_ARGUMENT", "etcdserver: too many operations in txn request")
@@ -57,8 +57,8 @@ def test_nothing_but_nesting(client):
     assert client.put(b"k").header.revision > 1
 
 
-def test_message_larger_than_any(client):
-    """etcd's bound on a message: the request's limit and half a MiB more."""
+def test_oversized_message(client):
+    """etcd limits a message to the request limit plus half a MiB."""
     assert client.refused(Put(key=b"k", value=b"v" * (2 << 20)))[0] == "RESOURCE_EXHAUSTED"
 
 
@@ -68,7 +68,7 @@ def test_message_larger_than_any(client):
     ("/holdfastpb.Operations/Replay", b"\x0a\x0c\x12\x0a\x12\x08\x12\x06\x0a\x01k"),  # in a put
 ], ids=["role", "user", "replay"])
 def test_field_number_zero_stays_out_of_the_log(path, payload):
-    """With a tag of two bytes it can be decoded once, but not from the entry that is made of it."""
+    """With a two-byte tag it can be decoded from the request, but not from the resulting log entry."""
     with Cluster(size=1) as cluster, Client(cluster.start().nodes[0].endpoint) as client:
         assert raw(client, path, payload + b"\x80\x00\x00") == (
             "INTERNAL", "grpc: error unmarshalling request")
@@ -86,7 +86,7 @@ def test_endpoint_as_authority(cluster):
 
 
 def test_compressed(client):
-    """Requests may come as gzip; one that unpacks to more than a request may have does not."""
+    """Requests may be gzipped, unless they decompress to more than the request limit."""
     method = client.channel.unary_unary("/etcdserverpb.KV/Put")
 
     def put(size):
@@ -100,14 +100,14 @@ def test_compressed(client):
     assert refused.value.code().name == "RESOURCE_EXHAUSTED"
 
 
-def test_has_leader_with_one(client):
+def test_hasleader_succeeds_with_a_leader(client):
     assert client.send(Put(key=b"k"), metadata=[("hasleader", "true")]).header.revision > 1
 
 
 @pytest.mark.sanitized
 def test_without_a_leader():
-    """One of three alone: what needs the others ends at the client's deadline, or at once when
-    the client asks for a leader; what does not, works."""
+    """On the last of three members, requests that need a quorum fail at the client's deadline, or immediately
+    if the client requires a leader. Other requests succeed."""
     with Cluster(3) as cluster:
         cluster.start()
         with Client(cluster.nodes[0].endpoint) as client:
@@ -123,7 +123,7 @@ def test_without_a_leader():
             no_leader = ("UNAVAILABLE", "etcdserver: no leader")
             while client.refused(Range(key=b"k", serializable=False), timeout_s=0.3,
                                  metadata=[("hasleader", "true")]) != no_leader:
-                pass  # until check-quorum made it step down
+                pass  # until check-quorum makes it step down
             assert client.refused(Put(key=b"k"), metadata=[("hasleader", "true")]) == no_leader
             cluster.nodes[1].start().wait_ready()
             client.put(b"k", b"x")
@@ -131,13 +131,13 @@ def test_without_a_leader():
 
 
 def test_health_watch():
-    """Tells each change: here, that the other two are gone."""
+    """Reports each change, here the loss and return of the quorum."""
     with Cluster(3) as cluster:
         cluster.start()
         with Client(cluster.nodes[0].endpoint) as client:
             watch = client.channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", timeout=2 * WAIT_S)
             serving, not_serving = b"\x08\x01", b"\x08\x02"
-            while next(watch) != serving:  # an election may come in between on a busy machine
+            while next(watch) != serving:  # a busy machine may cause an election in between
                 pass
             cluster.nodes[1].kill()
             cluster.nodes[2].kill()
@@ -147,14 +147,14 @@ def test_health_watch():
 
 
 def test_health(client):
-    """grpc.health.v1.Health/Check of the whole server: status SERVING (1)."""
+    """grpc.health.v1.Health/Check for the whole server returns SERVING (1)."""
     check = client.channel.unary_unary("/grpc.health.v1.Health/Check")
     assert check(b"", timeout=WAIT_S) == b"\x08\x01"
 
 
-def test_cancelled_calls_leave_others_alone(cluster):
-    """A call that its client gives up before it has left ends with no more than a reset. gRPC's C
-    core sends all calls to one address over one connection."""
+def test_cancelled_calls_do_not_affect_others(cluster):
+    """A call that is canceled before it is fully sent must only reset its own stream. gRPC's C core sends all
+    calls to one address over one connection."""
     failed = []
 
     def work(n):

@@ -1,4 +1,4 @@
-"""What a member gives up at its start, and what it says about settings that let strangers in."""
+"""The privileges that a member drops at startup, and its warnings about insecure settings."""
 
 import os
 import pathlib
@@ -39,17 +39,17 @@ def test_the_programs_are_built_with_hardening(program):
                f"{BUILD}/{program}"]).stdout.decode()
     assert "GNU_RELRO" in elf and "BIND_NOW" in elf, "full RELRO"
     assert re.search(r"FLAGS_1.* PIE", elf), "position-independent"
-    assert re.search(r"GNU_STACK.* RW ", elf), "a stack that is not executable"
+    assert re.search(r"GNU_STACK.* RW ", elf), "non-executable stack"
     assert "__stack_chk_fail" in elf
-    # The sanitizers take the place of FORTIFY_SOURCE.
+    # The sanitizers replace FORTIFY_SOURCE.
     assert "__snprintf_chk" in elf or "__asan_init" in elf
 
 
-class NodeOfNobody(Node):
-    """Runs as a user without privileges."""
+class UnprivilegedNode(Node):
+    """Runs as an unprivileged user."""
 
     def command(self):
-        program = shutil.copy(self.program, self.directory)  # which this user may read
+        program = shutil.copy(self.program, self.directory)  # a copy that this user can read
         os.chown(self.directory, NOBODY, NOBODY)
         return ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups", program,
                 *super().command()[1:]]
@@ -60,8 +60,8 @@ class NodeOfNobody(Node):
     ([], NOBODY), (["--auto-tls"], 0), (["--encryption-key", "command:echo " + 32 * "a5"], 0),
 ])
 def test_a_process_with_keys_leaves_no_core_dump(flags, owner):
-    """The kernel gives root the files of a process that may not be dumped."""
-    with Cluster(1, flags, node_class=NodeOfNobody) as cluster:
+    """The /proc files of a non-dumpable process are owned by root."""
+    with Cluster(1, flags, node_class=UnprivilegedNode) as cluster:
         node = cluster.start().nodes[0]
         assert os.stat(f"/proc/{node.process.pid}/fd").st_uid == owner
         assert b"process_open_fds" in run(["curl", "-sf", f"{node.client_url}/metrics"]).stdout
@@ -69,19 +69,19 @@ def test_a_process_with_keys_leaves_no_core_dump(flags, owner):
 
 
 class OpenNode(Node):
-    """Other machines reach it."""
+    """Listens on all interfaces."""
 
     def command(self):
         return [*super().command(), "--listen-client-urls", f"http://0.0.0.0:{self.client_port}"]
 
 
-def test_unsafe_settings_are_told():
+def test_unsafe_settings_are_reported():
     with Cluster(size=1, node_class=OpenNode) as cluster:
         node = cluster.start().nodes[0]
-        told = "clients on other machines connect without TLS"
-        assert told in node.log
+        warning = "clients on other machines connect without TLS"
+        assert warning in node.log
         page = run(["curl", "-sf", f"{node.client_url}/readyz?verbose"]).stdout.decode()
-        assert f"[!]{told}" in page and page.endswith("ok\n")
+        assert f"[!]{warning}" in page and page.endswith("ok\n")
         assert run(["curl", "-sf", f"{node.client_url}/readyz"]).stdout == b"ok\n"
         node.stop()
 
@@ -116,7 +116,7 @@ def test_a_first_cluster_with_certificates(tmp_path):
                  f"{certs}/ca.crt", "--cert", f"{certs}/{user}.crt", "--key",
                  f"{certs}/{user}.key", "put", "a", user])
 
-        # The same authority has signed it, and its name is that of a host.
+        # Signed by the same CA, with a host name as its name.
         run([HOLDFASTCTL, "certs", certs, "localhost"])
         intruder = SafeNode("intruder", cluster.directory, *free_ports(2), [
             "--join", cluster.nodes[0].peer_url, "--peer-trusted-ca-file", f"{certs}/ca.crt",
@@ -135,7 +135,7 @@ def test_a_first_cluster_with_certificates(tmp_path):
     [f"{BUILD}/holdfast-bench", "--user", "root:secret", "put"],
 ], ids=lambda command: " ".join(command[1:]))
 def test_a_command_line_shows_no_password(command):
-    """`ps` shows it to every user of the machine."""
+    """`ps` shows the command line to every user of the machine."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         endpoint = f"--endpoints=127.0.0.1:{server.getsockname()[1]}"
         with subprocess.Popen([command[0], endpoint, *command[1:]]) as process:
@@ -146,7 +146,7 @@ def test_a_command_line_shows_no_password(command):
 
 
 @pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="needs systemd-analyze")
-def test_the_service_is_shut_off(tmp_path):
+def test_the_systemd_unit_is_hardened(tmp_path):
     unit = tmp_path / SERVICE.name
     text = SERVICE.read_text(encoding="utf-8")
     unit.write_text(text.replace("@bindir@/holdfastd", "/bin/true").replace("@sysconfdir@", "/etc"))

@@ -1,5 +1,5 @@
-"""Clients that go for the caps of docs/limits.md, or for the time of the loop. A witness is served
-while each attack lasts, and the memory comes back afterwards."""
+"""Clients that attack the limits in docs/limits.md, or try to monopolize the event loop. A well-behaved
+client (the witness) must be served during each attack, and the memory must be released afterwards."""
 
 import contextlib
 import gzip
@@ -17,8 +17,8 @@ from harness.http2 import (ACK, DATA, GRPC, HTTP, POST, RESET, SETTINGS, WINDOW_
 from harness.metrics import MB, metric, own_bytes
 from harness.protobuf import chunk_of
 
-NEWEST_FIELD = b"\xbe"  # of the header table
-KEYS = 5000  # of 1,000 bytes
+NEWEST_FIELD = b"\xbe"  # refers to the newest entry in the HPACK table
+KEYS = 5000  # 1,000 bytes each
 EVERYTHING = dict(key=b"k/", range_end=b"k0")
 
 
@@ -34,7 +34,7 @@ def fill(node):
 
 
 def witness_is_served(node):
-    """On a new connection: a write, a short read and a long one."""
+    """Does a write, a short read and a long read on a new connection."""
     with Rpc(node) as rpc:
         revision = rpc.put(b"witness", bytes(100000)).header.revision
         assert rpc.get(b"witness").kvs[0].mod_revision == revision
@@ -51,7 +51,7 @@ def node():
 
 
 @pytest.fixture
-def scene(node):
+def scenario(node):
     with Scene(node) as made:
         yield made
     wait_until(lambda: metric(node, "holdfast_calls_open") == 0, "calls outlive their connections")
@@ -60,19 +60,19 @@ def scene(node):
 
 # ---- caps ----
 
-def calls_with_deadlines(scene):
+def calls_with_deadlines(scenario):
     for _ in range(9):
-        scene.attacker().call(10000, fields("KV/Put") + field(b"grpc-timeout", b"1H"))
+        scenario.attacker().call(10000, fields("KV/Put") + field(b"grpc-timeout", b"1H"))
 
 
-def streams(scene):
-    scene.attacker().call(10100, fields("Watch/Watch"))
+def streams(scenario):
+    scenario.attacker().call(10100, fields("Watch/Watch"))
 
 
-def uploads(scene, count=80):
-    """Each announces 2 MB, and sends a little more than half of that."""
-    attacker = scene.attacker()
-    attacker.send(frame(SETTINGS, flags=ACK))  # the node's larger window counts from here
+def uploads(scenario, count=80):
+    """Each announces 2 MB, and sends just over half of it."""
+    attacker = scenario.attacker()
+    attacker.send(frame(SETTINGS, flags=ACK))  # the node's larger window applies from here
     for _ in range(count):
         attacker.call(1, fields("KV/Put"))
         attacker.send(frame(DATA, struct.pack(">BI", 0, 2 * MB), 0, attacker.stream))
@@ -80,33 +80,33 @@ def uploads(scene, count=80):
             attacker.send(frame(DATA, bytes(16384), 0, attacker.stream) * 17)
 
 
-def gzip_bombs(scene):
+def gzip_bombs(scenario):
     bomb = gzip.compress(bytes(2 * MB))
-    scene.attacker().call(200, fields("KV/Range") + field(b"grpc-encoding", b"gzip"),
+    scenario.attacker().call(200, fields("KV/Range") + field(b"grpc-encoding", b"gzip"),
                           struct.pack(">BI", 1, len(bomb)) + bomb)
 
 
-def long_reads(scene):
-    """Fewer than may wait, but more than the share of one connection."""
-    scene.attacker().ask(3000, "KV/Range", pb.RangeRequest(**EVERYTHING))
+def long_reads(scenario):
+    """Fewer than the queue holds, but more than one connection's share."""
+    scenario.attacker().ask(3000, "KV/Range", pb.RangeRequest(**EVERYTHING))
 
 
-def range_streams(scene):
-    """Each has a first chunk of 10 KB. They wait with the long reads, and have the same share."""
-    scene.attacker().ask(3000, "KV/RangeStream", pb.RangeRequest(**EVERYTHING))
+def range_streams(scenario):
+    """Each has a first chunk of 10 KB. They share the queue and the budget of long reads."""
+    scenario.attacker().ask(3000, "KV/RangeStream", pb.RangeRequest(**EVERYTHING))
 
 
-def passwords(scene):
-    scene.attacker().ask(1000, "Auth/UserChangePassword",
+def passwords(scenario):
+    scenario.attacker().ask(1000, "Auth/UserChangePassword",
                          pb.AuthUserChangePasswordRequest(name="nobody", password="secret"))
 
 
-def snapshots(scene):
-    scene.attacker().ask(5, "Maintenance/Snapshot", pb.SnapshotRequest())
+def snapshots(scenario):
+    scenario.attacker().ask(5, "Maintenance/Snapshot", pb.SnapshotRequest())
 
 
-def websocket_pings(scene):
-    s = scene.socket()
+def websocket_pings(scenario):
+    s = scenario.socket()
     s.sendall(b"GET /v3/watch HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
               b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
     assert read_exactly(s, 12) == b"HTTP/1.1 101"
@@ -127,28 +127,28 @@ CAPS = {
 
 
 @pytest.mark.parametrize("attack", CAPS)
-def test_cap(node, scene, attack):
+def test_cap(node, scenario, attack):
     before = metric(node, "holdfast_" + CAPS[attack])
-    attack(scene)
-    wait_until(lambda: metric(node, "holdfast_" + CAPS[attack]) > before, "the cap is not reached")
+    attack(scenario)
+    wait_until(lambda: metric(node, "holdfast_" + CAPS[attack]) > before, "the cap was not reached")
     witness_is_served(node)
 
 
-def test_uploads_that_never_end(node, scene):
+def test_uploads_that_never_end(node, scenario):
     before = metric(node, "holdfast_calls_stalled_total")
-    uploads(scene, 40)
+    uploads(scenario, 40)
     with Rpc(node) as rpc:
         rpc.put(b"witness", bytes(MB))
-    wait_until(lambda: metric(node, "holdfast_request_bytes") == 0, "they keep their room")
+    wait_until(lambda: metric(node, "holdfast_request_bytes") == 0, "their memory was not released")
     assert metric(node, "holdfast_calls_stalled_total") > before
 
 
 # ---- reads ----
 
-def test_range_streams_leave_views_for_others(node, scene):
-    """A count in the store at an old revision needs a job, and a view with it. Jobs have the lower cap."""
+def test_range_streams_leave_views_for_others(node, scenario):
+    """Counting in the store at an old revision needs a job and a view. Jobs have the lower cap."""
     flush(node)
-    attacker = scene.attacker()
+    attacker = scenario.attacker()
     before = metric(node, "holdfast_calls_busy_total")
     attacker.ask(500, "KV/RangeStream", pb.RangeRequest(**EVERYTHING, count_only=True, revision=40))
     witness_is_served(node)
@@ -157,8 +157,8 @@ def test_range_streams_leave_views_for_others(node, scene):
     assert metric(node, "holdfast_views_refused_total") == 0
 
 
-def test_a_range_stream_that_has_waited_names_the_revision_that_it_saw(node, scene):
-    client = scene.attacker()
+def test_a_delayed_range_stream_reports_the_revision_that_it_read(node, scenario):
+    client = scenario.attacker()
     client.ask(1, "KV/Range", pb.RangeRequest(**EVERYTHING))
     wait_until(lambda: metric(node, "holdfast_response_bytes") > 4 * MB)
     with Rpc(node) as rpc:
@@ -175,28 +175,28 @@ def test_a_range_stream_that_has_waited_names_the_revision_that_it_saw(node, sce
     assert (answer.kvs[0].value, answer.header.revision) == (b"new", revision)
 
 
-def test_short_reads_whose_answers_nobody_takes(node, scene):
-    """Together they are 200 MB."""
-    scene.attacker().ask(1000, "KV/Range", pb.RangeRequest(key=b"k/", range_end=b"k/0200"))
+def test_unread_responses_to_short_reads_are_bounded(node, scenario):
+    """The responses total 200 MB."""
+    scenario.attacker().ask(1000, "KV/Range", pb.RangeRequest(key=b"k/", range_end=b"k/0200"))
     wait_until(lambda: metric(node, "holdfast_response_bytes") > 4 * MB)
     witness_is_served(node)
     assert metric(node, "holdfast_response_bytes") < 20 * MB
 
 
 @pytest.mark.parametrize("serializable", [False, True])
-def test_short_reads_are_spread_over_turns(node, scene, serializable):
-    """Each looks at 250 keys, and answers with none."""
+def test_short_reads_are_spread_over_turns(node, scenario, serializable):
+    """Each scans 250 keys and returns none."""
     def chances_of_others():
         return metric(node, "holdfast_loop_turns_total") + metric(node, "holdfast_cold_reads_total")
     before = chances_of_others()
-    scene.attacker().ask(1500, "KV/Range", pb.RangeRequest(
+    scenario.attacker().ask(1500, "KV/Range", pb.RangeRequest(
         key=b"k/", range_end=b"k/0250", min_mod_revision=1 << 40, serializable=serializable))
     wait_until(lambda: metric(node, "holdfast_calls_open") == 0)
     assert chances_of_others() - before > 1500 / 6
 
 
-def test_cold_reads_of_large_values_that_nobody_takes():
-    """Together they are 200 MB."""
+def test_unread_responses_to_cold_reads_are_bounded():
+    """The responses total 200 MB."""
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
         with Rpc(node) as rpc:
@@ -206,40 +206,40 @@ def test_cold_reads_of_large_values_that_nobody_takes():
         node.stop()
         with open(os.path.join(node.data_dir, "store", "data.mdb"), "rb") as store:
             os.posix_fadvise(store.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        with Scene(node.start().wait_ready()) as scene, Rpc(node) as rpc:
+        with Scene(node.start().wait_ready()) as scenario, Rpc(node) as rpc:
             for i in range(8):
                 assert rpc.get(b"k/%d" % i).kvs[0].value == bytes(MB // 4)
             if metric(node, "holdfast_cold_reads_total") == 0:
                 pytest.skip("this file system keeps its files in memory")
-            scene.attacker().ask(100, "KV/Range", pb.RangeRequest(**EVERYTHING))
+            scenario.attacker().ask(100, "KV/Range", pb.RangeRequest(**EVERYTHING))
             assert len(rpc.kv.Range(pb.RangeRequest(**EVERYTHING), timeout=WAIT_S).kvs) == 8
             assert metric(node, "holdfast_response_bytes") < 40 * MB
 
 
-@pytest.mark.parametrize("method, question", [("KV/Range", pb.RangeRequest(key=b"k")),
+@pytest.mark.parametrize("method, query", [("KV/Range", pb.RangeRequest(key=b"k")),
                                               ("Maintenance/Alarm", pb.AlarmRequest())])
-def test_reads_that_wait_for_a_leader_leave_places_for_others(method, question):
+def test_reads_that_wait_for_a_leader_leave_capacity_for_others(method, query):
     with Cluster(2) as cluster:
         node, other = cluster.start().nodes
         other.kill()
-        with Scene(node) as scene:
-            watcher = scene.attacker()
+        with Scene(node) as scenario:
+            watcher = scenario.attacker()
             watcher.call(200, fields("Watch/Watch"))
             for _ in range(3):
-                scene.attacker().ask(2800, method, question)
+                scenario.attacker().ask(2800, method, query)
             refused = metric(node, "holdfast_calls_busy_total")
-            for client in scene.attacker(), watcher:
+            for client in scenario.attacker(), watcher:
                 client.ask(1, "KV/Range", pb.RangeRequest(key=b"k"))
             assert metric(node, "holdfast_calls_busy_total") == refused
 
 
-def test_large_reads_do_not_cost_the_leader():
+def test_large_reads_do_not_cause_an_election():
     with Cluster(3) as cluster:
         fill(cluster.start().nodes[0])
         leader = leader_of(cluster)
-        with Scene(leader) as scene, Rpc(leader) as rpc:
+        with Scene(leader) as scenario, Rpc(leader) as rpc:
             term = rpc.status().raftTerm
-            attackers = [scene.attacker(), scene.attacker()]
+            attackers = [scenario.attacker(), scenario.attacker()]
             for attacker in attackers:
                 attacker.ask(10000, "KV/Range", pb.RangeRequest(**EVERYTHING))
             witness_is_served(leader)
@@ -262,22 +262,22 @@ MALFORMED = {
 
 
 @pytest.mark.parametrize("name", MALFORMED)
-def test_a_malformed_call_is_reset_and_not_executed(node, scene, name):
+def test_a_malformed_call_is_reset_and_not_executed(node, scenario, name):
     with Rpc(node) as rpc:
         revision = rpc.put(b"victim", b"v").header.revision
-        attacker = scene.attacker()
+        attacker = scenario.attacker()
         attacker.call(1, MALFORMED[name], message(pb.DeleteRangeRequest(key=b"victim")))
         assert rpc.put(b"witness", b"v").header.revision == revision + 1
-        attacker.send(b"")  # the answer to SETTINGS may have passed the reset
+        attacker.send(b"")  # the SETTINGS ack may have overtaken the reset
         assert attacker.resets == {1: 1}, "PROTOCOL_ERROR"
 
 
-LARGE_FIELD = b"\x40\x04bomb\x7f\xa1\x1e" + b"b" * 4000  # goes into the header table
+LARGE_FIELD = b"\x40\x04bomb\x7f\xa1\x1e" + b"b" * 4000  # is added to the HPACK table
 
 
 @pytest.mark.parametrize("blocks, references", [(1, 16000), (100, 15)], ids=["64 MB", "60 KB each"])
-def test_a_header_bomb_ends_its_connection(node, scene, blocks, references):
-    attacker = scene.attacker()
+def test_a_header_bomb_closes_its_connection(node, scenario, blocks, references):
+    attacker = scenario.attacker()
     attacker.call(1, fields("KV/Range") + LARGE_FIELD)
     bomb = fields("KV/Range") + NEWEST_FIELD * references
     attacker.socket.sendall(b"".join(attacker.frames(bomb) for _ in range(blocks)))
@@ -287,17 +287,17 @@ def test_a_header_bomb_ends_its_connection(node, scene, blocks, references):
 
 # ---- afterwards ----
 
-def test_memory_comes_back(node):
-    """From all attacks above, which the same process has had."""
-    wait_until(lambda: own_bytes(node) < node.idle_bytes + 50 * MB, "the node keeps it")
+def test_memory_is_released_after_the_attacks(node):
+    """The same process has been through all of the attacks above."""
+    wait_until(lambda: own_bytes(node) < node.idle_bytes + 50 * MB, "the memory was not released")
 
 
-def test_a_watcher_that_takes_nothing_gets_the_smallest_allowance():
-    """The allowance grows with the bytes taken, and that number once wrapped around below zero."""
+def test_a_watcher_that_reads_nothing_gets_the_smallest_allowance():
+    """Regression test: the allowance grows with the bytes consumed, and that count once underflowed."""
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
-        with Scene(node) as scene, Rpc(node) as rpc:
-            attacker = scene.attacker()
+        with Scene(node) as scenario, Rpc(node) as rpc:
+            attacker = scenario.attacker()
             attacker.send(frame(SETTINGS, struct.pack(">HI", 4, 0)))  # an initial window of 0
             attacker.ask(1, "Watch/Watch", pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"w")))
             wait_until(lambda: metric(node, "etcd_debugging_mvcc_watcher_total") == 1)
@@ -306,19 +306,19 @@ def test_a_watcher_that_takes_nothing_gets_the_smallest_allowance():
             wait_until(lambda: metric(node, "etcd_debugging_mvcc_slow_watcher_total") == 1)
 
 
-def test_a_stop_waits_for_passwords_whose_clients_are_gone():
+def test_shutdown_waits_for_password_hashing_of_disconnected_clients():
     with Cluster(1, ["--bcrypt-cost", "13"]) as cluster:
         node = cluster.start().nodes[0]
-        with Scene(node) as scene:
-            scene.attacker().ask(1, "Auth/UserAdd", pb.AuthUserAddRequest(name="u", password="secret"))
+        with Scene(node) as scenario:
+            scenario.attacker().ask(1, "Auth/UserAdd", pb.AuthUserAddRequest(name="u", password="secret"))
         node.stop()
 
 
 def test_a_health_watch_gets_the_status_that_it_missed_once_it_reads():
     with Cluster(3) as cluster:
         node, *others = cluster.start().nodes
-        with Scene(node) as scene:
-            client = scene.attacker()
+        with Scene(node) as scenario:
+            client = scenario.attacker()
             client.send(frame(SETTINGS, struct.pack(">HI", 4, 0)))  # the window of each stream
             client.call(1, POST + HTTP + field(b":path", b"/grpc.health.v1.Health/Watch") + GRPC, bytes(5))
             for other in others:
@@ -330,7 +330,7 @@ def test_a_health_watch_gets_the_status_that_it_missed_once_it_reads():
 
 
 def test_waiting_probes_do_not_put_a_user_on_hold():
-    """More probes wait for a ReadIndex than half of the queue, at which users would be held."""
+    """Waiting probes fill more than half of the ReadIndex queue, the level at which users are put on hold."""
     probes = 4400
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))

@@ -1,4 +1,5 @@
-"""HTTP/1.1 on the client port: health, metrics, and the JSON gateway with a client made for etcd's."""
+"""HTTP/1.1 on the client port: health, metrics, and the JSON gateway, including with an etcd gateway
+client."""
 
 import http.client
 import json
@@ -50,7 +51,7 @@ def test_version(node):
     ("GET", "/v3/kv/range", 501, '{"code":12,"message":"Method Not Allowed"}'),
     ("OPTIONS", "/v3/kv/range", 200, ""),
 ])
-def test_pages(node, method, path, status, body):
+def test_monitoring_endpoints(node, method, path, status, body):
     assert ask(node.client_port, path, method)[::2] == (status, body)
 
 
@@ -58,13 +59,13 @@ def test_pages(node, method, path, status, body):
     ("/v3//kv/range", "/v3/kv/range"), ("//health", "/health"), ("/v3", "/v3/"),
     ("/health/../a%20b?c=%2F", "/a%20b?c=%2F"),
 ])
-def test_detours_in_a_path_are_redirected(node, path, location):
+def test_non_canonical_paths_are_redirected(node, path, location):
     status, headers, _ = ask(node.client_port, path, "POST", "{}")
     assert (status, headers["Location"]) == (307, location)
 
 
-def test_who_may_ask():
-    """A browser that was led here by another site's page or name gets nothing."""
+def test_cors_and_host_whitelist():
+    """Cross-site requests and DNS rebinding get nothing."""
     flags = ["--cors=https://a.example,https://b.example", "--host-whitelist=member.example,::1"]
     with Cluster(1, flags) as cluster:
         port = cluster.start().nodes[0].client_port
@@ -114,7 +115,7 @@ def test_a_post_that_is_not_cross_origin_is_executed(node):
         assert ask(node.client_port, "/v3/kv/range", "POST", '{"key":"YQ=="}', headers)[0] == 200
 
 
-def test_a_lost_quorum_is_no_reason_to_kill_a_member():
+def test_livez_passes_without_a_quorum():
     with Cluster(3, FAST) as cluster:
         cluster.start()
         for node in cluster.nodes[1:]:
@@ -130,7 +131,7 @@ def test_a_lost_quorum_is_no_reason_to_kill_a_member():
         assert json.loads(body)["health"] == "false"
 
 
-def test_the_metrics_port_has_health_and_metrics_alone(node, metrics_port):
+def test_the_metrics_port_serves_only_health_and_metrics(node, metrics_port):
     assert ask(metrics_port, "/health")[0] == 200
     assert ask(metrics_port, "/metrics")[0] == 200
     for path in "/version", "/v3/kv/range", "/debug/vars":
@@ -144,7 +145,7 @@ SAMPLE = re.compile(r'([a-z_]+)(\{(?:[a-zA-Z_]+="[^"]*",?)*\})? ([-+0-9.e]+)$')
 
 
 def test_metrics_are_prometheus_text(node):
-    """Each family has its type before its samples, histograms are whole and rise."""
+    """Each family's type precedes its samples, and histogram buckets are cumulative."""
     post(node, "/v3/kv/put", {"key": b64(b"m"), "value": b64(b"1")})
     _, headers, body = ask(node.client_port, "/metrics")
     assert headers["Content-Type"].startswith("text/plain; version=0.0.4")
@@ -176,8 +177,8 @@ def test_state_as_json(node):
     assert state["metrics"]["etcd_server_has_leader"] == 1
 
 
-def test_all_pages_show_seconds(node):
-    """What /metrics says before and after bounds what the JSON says in between."""
+def test_json_metrics_use_seconds_too(node):
+    """The value in the JSON must lie between two readings of /metrics."""
     def cpu_seconds():
         body = ask(node.client_port, "/metrics")[2]
         return float(re.search(r"^process_cpu_seconds_total (.*)$", body, re.MULTILINE)[1])
@@ -186,7 +187,7 @@ def test_all_pages_show_seconds(node):
     assert 0 < before <= shown["process_cpu_seconds_total"] <= cpu_seconds()
 
 
-def test_a_client_made_for_etcds_gateway(node):
+def test_etcd3gw_client(node):
     client = Etcd3Client(host="127.0.0.1", port=node.client_port, api_path="/v3/")
     assert client.put("gw/a", "1")
     assert client.put("gw/b", "2")
@@ -210,13 +211,13 @@ def test_a_client_made_for_etcds_gateway(node):
     ("/v3/kv/range", '{"key":"YQ==","revision":"1000000"}', 400, 11,
      "etcdserver: mvcc: required revision is a future revision"),
 ])
-def test_errors_are_etcds(node, path, body, status, code, message):
+def test_errors_match_etcd(node, path, body, status, code, message):
     got, _, answer = ask(node.client_port, path, "POST", body)
     assert (got, json.loads(answer)) == (status, {"code": code, "message": message})
 
 
-def test_a_txn_with_its_zeroes(node):
-    """A comparison with 0 is one of a oneof: it must not be taken for one that is not there."""
+def test_a_txn_can_compare_with_zero(node):
+    """A comparison with 0 sets a oneof field, which must not be treated as absent."""
     key = b64(b"txn")
     create = {"compare": [{"key": key, "target": "CREATE", "create_revision": "0"}],
               "success": [{"request_put": {"key": key, "value": b64(b"v")}}],
@@ -229,7 +230,7 @@ def test_a_txn_with_its_zeroes(node):
     assert answer["responses"][0]["response_range"]["kvs"][0]["value"] == b64(b"v")
 
 
-def test_hashes_are_there_without_keys():
+def test_an_empty_keyspace_has_a_hash():
     with Cluster(1, FAST) as cluster:
         node = cluster.start().nodes[0]
         assert post(node, "/v3/maintenance/hash", {})[1]["hash"] > 0
@@ -253,7 +254,7 @@ def send_chunk(connection, value):
 
 
 def test_a_watch_streams_both_ways(node):
-    """Values of the request and lines of the answer, in turn, on one request."""
+    """Request messages and response lines alternate on one HTTP request."""
     connection = http.client.HTTPConnection("127.0.0.1", node.client_port, timeout=WAIT_S)
     connection.putrequest("POST", "/v3/watch")
     connection.putheader("Transfer-Encoding", "chunked")
@@ -284,7 +285,7 @@ def test_a_watch_over_a_websocket(node):
                                          timeout=WAIT_S)
     socket.send(json.dumps({"create_request": {"key": b64(b"ws")}}))
     assert json.loads(socket.recv())["result"]["created"]
-    large = b64(b"x" * 100000)  # takes several frames
+    large = b64(b"x" * 100000)  # spans several frames
     for value in large, b64(b"2"):
         post(node, "/v3/kv/put", {"key": b64(b"ws"), "value": value})
         event, = json.loads(socket.recv())["result"]["events"]
@@ -292,8 +293,8 @@ def test_a_watch_over_a_websocket(node):
     socket.close()
 
 
-def test_each_message_of_a_stream_is_a_chunk_of_its_own(node):
-    """etcd3gw takes each chunk for a JSON document, and here two messages are ready at once."""
+def test_each_stream_message_is_a_separate_chunk(node):
+    """etcd3gw parses each chunk as a JSON document, and here two messages are ready together."""
     first = int(post(node, "/v3/kv/put", {"key": b64(b"chunk"), "value": ""})[1]["header"]["revision"])
     body = json.dumps({"create_request": {"key": b64(b"chunk"), "start_revision": first}}).encode()
     with socket.create_connection(("127.0.0.1", node.client_port), timeout=WAIT_S) as s:
@@ -310,7 +311,7 @@ def test_each_message_of_a_stream_is_a_chunk_of_its_own(node):
     assert seen[0]["created"] and len(seen[1]["events"]) == 1
 
 
-def test_requests_in_one_go_are_answered_in_order(node):
+def test_pipelined_requests_are_answered_in_order(node):
     put = json.dumps({"key": b64(b"p"), "value": b64(b"x" * 70000)}).encode()
     get = json.dumps({"key": b64(b"p")}).encode()
     with socket.create_connection(("127.0.0.1", node.client_port), timeout=WAIT_S) as s:

@@ -1,5 +1,6 @@
-"""Whatever a client has done with a stream or a connection, once that is idle it holds no more than what is
-charged plus the overhead that docs/limits.md states. A new kind of per-client state needs a workload here."""
+"""Whatever a client has done with a stream or a connection, once it is idle it holds no more memory than is
+charged, plus the overhead stated in docs/limits.md. Add a workload here for each new kind of per-client
+state."""
 
 import contextlib
 import gzip
@@ -74,11 +75,11 @@ def test_idle_streams(name):
             wait_until(lambda: grown() < charged + ROUNDS * CALL_BYTES + NOISE_BYTES)
 
 
-def test_idle_connections_that_sent_needless_certificates(tmp_path):
+def test_idle_connections_that_sent_extra_certificates(tmp_path):
     authority = Authority(str(tmp_path))
     cert, key = authority.sign("client")
     with open(cert, "ab") as chain, open(Authority(str(tmp_path), "other").cert, "rb") as other:
-        chain.write(other.read() * 9)  # with its own, the longest chain that is accepted
+        chain.write(other.read() * 9)  # together with its own certificate, the longest accepted chain
     context = ssl.create_default_context(cafile=authority.cert)
     context.load_cert_chain(cert, key)
     flags = server_flags(authority, "--trusted-ca-file", authority.cert)

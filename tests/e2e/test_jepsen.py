@@ -1,4 +1,4 @@
-"""A short trial of what `make jepsen` does at length."""
+"""A short version of `make jepsen`."""
 
 import os
 

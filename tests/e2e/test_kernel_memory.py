@@ -1,5 +1,5 @@
-"""What clients make the kernel hold for a member is bounded, and nothing of it outlives its
-connection (docs/limits.md, "Kernel memory")."""
+"""The kernel memory that clients can make a member hold is bounded, and is released with the connection
+(docs/limits.md, "Kernel memory")."""
 
 import base64
 import contextlib
@@ -40,7 +40,7 @@ def connect(port, receive_bytes=None):
 
 
 def member_end(s):
-    """The member's socket as `ss` shows it, or None. Its inode is 0 once it is orphaned."""
+    """Returns the member's socket as `ss` shows it, or None. An orphaned socket has inode 0."""
     ends = f"sport = :{s.getpeername()[1]} and dport = :{s.getsockname()[1]}"
     text = subprocess.run(["ss", "-tnmeH", ends], capture_output=True, text=True, check=True).stdout
     fields = re.findall(r"[ ,(](ino|rb|tb|w):?(\d+)", text)
@@ -70,10 +70,10 @@ def exchange(s, request):
 
 
 def test_anonymous_buffers_do_not_grow(node):
-    with connect(node.client_port) as s, connect(node.peer_port) as stranger:
+    with connect(node.client_port) as s, connect(node.peer_port) as peer:
         for _ in range(100):
             exchange(s, PAGE)
-        for end in member_end(s), member_end(stranger):
+        for end in member_end(s), member_end(peer):
             assert (end["rb"], end["tb"]) == (FIXED_BYTES, FIXED_BYTES)
 
 
@@ -112,11 +112,11 @@ def test_a_slow_reader_gets_everything_and_is_not_orphaned(node, half_closes):
         wait_until(lambda: member_end(s)["w"] > 0)
         if half_closes:
             s.shutdown(socket.SHUT_WR)
-        # This connection lingers for as long, and begins later.
+        # Use a later connection with the same linger time as a timer.
         clock.sendall(PAGE[:-2] + b"Connection: close\r\n\r\n")
         while clock.recv(1 << 16):
             pass
-        assert member_end(s)["ino"] != 0, "the data is outside of every limit"
+        assert member_end(s)["ino"] != 0, "an orphaned socket escapes all limits"
         assert len(base64.b64decode(json.loads(response_of(s))["kvs"][0]["value"])) == 18000
         assert s.recv(1) == b""
     wait_until(lambda: metric(node, "holdfast_connections_open") == 1, "a drained connection stays open")

@@ -1,4 +1,4 @@
-"""Keys and values of any bytes and of any size up to the limit."""
+"""Keys and values with arbitrary bytes, and of any size up to the limit."""
 
 import random
 
@@ -28,8 +28,8 @@ def test_binary(client, prefix):
 
 @pytest.mark.sanitized
 def test_long_keys_in_order(client, prefix):
-    """Around LMDB's 511 bytes and several times that, with the difference early, late, at the
-    end, or only in the length."""
+    """Keys around LMDB's 511-byte limit and multiples of it, which differ early, late, at the end, or only in
+    length."""
     rng = random.Random(7)
     keys = [prefix]
     for size in [100, 500, 510, 511, 512, 1022, 1023, 1024, 5000, 70000]:
@@ -66,7 +66,7 @@ def test_huge_keys_in_order(client, prefix):
 
 
 def test_values_to_the_limit(client, prefix):
-    """The limit is the encoded request's: the largest that passes, and one byte more."""
+    """The limit applies to the encoded request. Tries the largest valid size, and one byte more."""
     key = prefix + b"k"
     frame = Put(key=key, value=b"v" * MIB).ByteSize() - MIB
     for seed, size in enumerate([0, 1, 4095, 4096, 65536, MIB, REQUEST_BYTES_MAX - frame]):
@@ -80,7 +80,7 @@ def test_values_to_the_limit(client, prefix):
     assert client.get(key) == value
 
 
-def test_a_reply_larger_than_a_request(client, prefix):
+def test_a_response_can_exceed_the_request_limit(client, prefix):
     value = b"v" * MIB
     for i in range(12):
         client.put(prefix + b"%d" % i, value)
@@ -102,7 +102,7 @@ def test_previous_values_that_outgrow_the_memory_of_a_call(client, prefix):
     assert deleted.header.member_id == reply.header.member_id
 
 
-def test_a_large_answer_refuses_no_call_beside_it(client, prefix):
+def test_a_large_response_does_not_fail_concurrent_calls(client, prefix):
     for i in range(16):
         client.put(prefix + b"%02d" % i, b"v" * MIB)
     deletion = Delete(key=prefix, range_end=prefix_end(prefix), prev_kv=True)

@@ -1,4 +1,4 @@
-"""The flags and probes that kubeadm writes into the static pod of etcd."""
+"""The flags and probes that kubeadm writes into etcd's static pod."""
 
 from harness.certs import Authority
 from harness.cluster import Node, free_ports, run
@@ -18,7 +18,7 @@ class StaticPod(Node):
         ]
 
 
-def test_kubeadm_starts_it_like_etcd(tmp_path):
+def test_kubeadm_flags_and_probes_work(tmp_path):
     authority = Authority(str(tmp_path))
     server = authority.sign("server", hosts="IP:127.0.0.1,IP:127.0.0.2,DNS:localhost")
     peer = authority.sign("peer", hosts="IP:127.0.0.1,IP:127.0.0.2,DNS:localhost")

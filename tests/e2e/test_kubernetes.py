@@ -1,5 +1,5 @@
-"""The members of deploy/kubernetes/holdfast.yaml, with its flags and the certificates that it tells to make,
-but without Kubernetes: the pods' names are in a file of hosts that only the members see."""
+"""Runs the members of deploy/kubernetes/holdfast.yaml with its flags and the certificates that it describes,
+but without Kubernetes. The pod names resolve through a hosts file that only the members see."""
 
 import pathlib
 import re
@@ -15,11 +15,11 @@ MANIFEST = pathlib.Path(__file__).resolve().parents[2] / "deploy/kubernetes/hold
 
 pytestmark = pytest.mark.skipif(
     subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode != 0,
-    reason="a file of hosts of one's own needs root, and in a container the right to mount")
+    reason="a private hosts file needs root and, in a container, permission to mount")
 
 
 class Pod(Node):
-    """Each has an address of its own, and all have the same ports, as in Kubernetes."""
+    """As in Kubernetes, each pod has its own address and all use the same ports."""
 
     def __init__(self, name, *arguments):
         super().__init__(name, *arguments)
@@ -48,9 +48,9 @@ def test_members_find_and_trust_one_another():
         first = cluster.nodes[0]
         ports = dict(zip(("2379", "2380", "2381"),
                          (first.client_port, first.peer_port, cluster.nodes[1].client_port)))
-        told = next(line for line in MANIFEST.read_text().splitlines() if "holdfastctl certs" in line)
+        command = next(line for line in MANIFEST.read_text().splitlines() if "holdfastctl certs" in line)
         certs = pathlib.Path(cluster.directory, "certs")
-        run([HOLDFASTCTL, "certs", str(certs), *shlex.split(told.lstrip("# "))[3:]])
+        run([HOLDFASTCTL, "certs", str(certs), *shlex.split(command.lstrip("# "))[3:]])
         with open(f"{cluster.directory}/hosts", "w", encoding="ascii") as hosts:
             for node in cluster.nodes:
                 node.ports = ports
@@ -58,7 +58,7 @@ def test_members_find_and_trust_one_another():
         cluster.start()
         for probe in ("livez", "readyz"):
             run(["curl", "-sSf", f"http://{first.address}:{ports['2381']}/{probe}"])
-        # As a client would find the service by its name.
+        # Connect through the service name, as a client would.
         name = "holdfast.default.svc"
         run(["curl", "-sSf", "--resolve", f"{name}:{ports['2379']}:{first.address}",
              "--cacert", f"{certs}/ca.crt", "--cert", f"{certs}/root.crt", "--key", f"{certs}/root.key",

@@ -1,5 +1,4 @@
-"""Leases through Debian's etcdctl: what hangs on them, how long they last, and that a new leader keeps
-what the one before has promised."""
+"""Leases through Debian's etcdctl: attached keys, expiry, and survival across leader changes."""
 
 import json
 
@@ -9,7 +8,7 @@ from harness.cluster import Cluster, etcdctl, leader_of
 
 
 def grant(endpoints, ttl):
-    """The id, as etcdctl wants it."""
+    """Returns the lease ID in etcdctl's format."""
     return etcdctl(endpoints, "lease", "grant", str(ttl)).stdout.split()[1].decode()
 
 
@@ -22,18 +21,18 @@ def get(endpoints, key):
 
 
 def wait_gone(endpoints, key):
-    """Polls: when a lease is over nobody says so but a watch."""
+    """Polls until the key is deleted; only a watch would be notified of the expiry."""
     while get(endpoints, key):
         pass
 
 
-def test_keys_go_with_their_lease(cluster, prefix):
+def test_revoking_a_lease_deletes_its_keys(cluster, prefix):
     key = prefix.decode()
     lease = grant(cluster.endpoints, 600)
     etcdctl(cluster.endpoints, "put", f"--lease={lease}", key + "a", "1")
     etcdctl(cluster.endpoints, "put", f"--lease={lease}", key + "b", "2")
     etcdctl(cluster.endpoints, "put", f"--lease={lease}", key + "c", "3")
-    etcdctl(cluster.endpoints, "put", key + "c", "4")  # it does not hang on it any more
+    etcdctl(cluster.endpoints, "put", key + "c", "4")  # detaches the key from the lease
     for node in cluster.nodes:
         seen = time_to_live(node.endpoint, lease)
         assert seen["granted-ttl"] == 600 and 0 < seen["ttl"] <= 600
@@ -43,7 +42,7 @@ def test_keys_go_with_their_lease(cluster, prefix):
     assert time_to_live(cluster.endpoints, lease)["ttl"] == -1
 
 
-def test_any_member_keeps_it_alive(cluster):
+def test_any_member_can_renew_a_lease(cluster):
     lease = grant(cluster.endpoints, 300)
     for node in cluster.nodes:
         out = etcdctl(node.endpoint, "lease", "keep-alive", "--once", lease).stdout.decode()
@@ -59,20 +58,20 @@ def test_any_member_keeps_it_alive(cluster):
     (["lease", "keep-alive", "--once", "1234"], "etcdserver: requested lease not found"),
     (["lease", "grant", "9000000001"], "etcdserver: too large lease TTL"),
 ])
-def test_refusals(cluster, command, text):
+def test_invalid_requests_are_rejected(cluster, command, text):
     result = etcdctl(cluster.endpoints, *command, check=False)
     assert result.returncode != 0
     assert text in result.stderr.decode()
 
 
 def put_for(endpoints, ttl, key):
-    """On a slow machine the lease may be over before the put comes: then with another one."""
+    """Retries with a new lease, because on a slow machine the lease may expire before the put arrives."""
     while etcdctl(endpoints, "put", f"--lease={grant(endpoints, ttl)}", key, "1",
                   check=False).returncode != 0:
         pass
 
 
-def test_it_ends_by_itself_and_not_with_its_leader():
+def test_leases_expire_on_time_and_survive_leader_changes():
     with Cluster(3) as cluster:
         cluster.start()
         long = grant(cluster.endpoints, 600)

@@ -1,5 +1,5 @@
-"""Clients that send garbage, never read or never speak, and ten thousand of them: each costs its own
-connection and nothing else."""
+"""Clients that send garbage, never read or never send, and ten thousand clients together. Each may harm only
+its own connection."""
 
 import contextlib
 import resource
@@ -24,7 +24,7 @@ def node():
 
 @pytest.fixture
 def witness(node):
-    """Another client, that must not notice."""
+    """A well-behaved client that must not be affected."""
     with Rpc(node) as rpc:
         rpc.put(b"witness", b"before")
         yield rpc
@@ -42,18 +42,18 @@ GARBAGE = {
     "zeros": bytes(1000),
     "text": b"hello, is there anybody?\r\n\r\n",
     "TLS hello": b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + bytes(500),
-    "spoiled preface": PREFACE[:12] + b"3" + PREFACE[13:],
+    "corrupt preface": PREFACE[:12] + b"3" + PREFACE[13:],
     "garbage after the preface": PREFACE + b"\xff" * 1000,
     "no settings first": PREFACE + frame(PING, bytes(8)),
     "frame too large": PREFACE + frame(SETTINGS) + b"\xff\xff\xff\x00\x00\x00\x00\x00\x01",
     "data on no stream": PREFACE + frame(SETTINGS) + frame(0, b"x", stream=1),
     "settings of a wrong size": PREFACE + frame(SETTINGS, b"abc"),
-    "headers that do not unpack": PREFACE + frame(SETTINGS) + frame(1, b"\xff" * 100, 5, 1),
+    "undecodable headers": PREFACE + frame(SETTINGS) + frame(1, b"\xff" * 100, 5, 1),
 }
 
 
 @pytest.mark.parametrize("name", GARBAGE)
-def test_garbage_ends_its_connection(node, witness, name):
+def test_garbage_closes_its_connection(node, witness, name):
     with raw(node) as s:
         s.sendall(GARBAGE[name])
         answer = read_all(s)
@@ -76,7 +76,7 @@ def test_half_a_message_then_silence(node, witness, start):
         read_all(s)
 
 
-def test_http_1_gets_an_answer(node, witness):
+def test_http_1_gets_a_response(node, witness):
     with raw(node) as s:
         s.sendall(b"GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
         assert read_all(s).startswith(b"HTTP/1.1 ")
@@ -106,7 +106,7 @@ def test_oversized_messages(node, witness):
 
 
 def test_clients_that_never_read(node, witness):
-    """Each asks for far more than it takes; what waits for them is bounded."""
+    """Each client requests far more than it reads. The buffered responses are bounded."""
     for i in range(30):
         witness.put(b"big/%d" % i, bytes(1 << 20))
     before = resident_bytes(node)
@@ -117,7 +117,7 @@ def test_clients_that_never_read(node, witness):
                b"application/grpc\x00\x02te\x08trailers")
     window = frame(SETTINGS, struct.pack(">HI", 4, 0x7FFFFFFF)) + frame(
         8, struct.pack(">I", 0x7FFF0000 - 65535))
-    with raw(node) as s:  # the same question from one that reads: it is a good one
+    with raw(node) as s:  # first check that the request works for a client that reads
         s.sendall(PREFACE + window + frame(1, headers, 4, 1) + frame(0, message, 1, 1))
         read = 0
         while read < 30 << 20:
@@ -137,11 +137,12 @@ def test_clients_that_never_read(node, witness):
         assert grown < 20 * 40e6, grown
 
 
-def test_metadata_that_unfolds(node, witness):
-    """A header block names the same 3 KB four times, in a byte each. The calls stay open, and keep it."""
+def test_hpack_expanded_metadata_is_bounded(node, witness):
+    """Each header block refers to the same 3 KB field four times, at one byte per reference. The calls stay
+    open and keep their metadata."""
     path, kind = b"/etcdserverpb.KV/Put", b"application/grpc"
     fields = (b"\x83\x86\x04" + bytes([len(path)]) + path + b"\x0f\x10" + bytes([len(kind)]) + kind)
-    token = b"\x40\x05token\x7f\xd5\x15" + b"t" * 2900  # goes into the header table
+    token = b"\x40\x05token\x7f\xd5\x15" + b"t" * 2900  # is added to the HPACK table
     before = resident_bytes(node)
     with contextlib.ExitStack() as stack:
         for _ in range(8):
@@ -156,14 +157,14 @@ def test_metadata_that_unfolds(node, witness):
         assert grown < 100e6, grown
 
 
-class NodeOfFewFiles(Node):
+class LowFileLimitNode(Node):
     def command(self):
         return ["/bin/sh", "-c", 'ulimit -n 300; exec "$@"', "sh", *super().command()]
 
 
 def test_connections_leave_descriptors_for_the_node():
-    """The journal needs new files while idle clients have all the connections that there are."""
-    with Cluster(1, FAST, node_class=NodeOfFewFiles) as cluster, contextlib.ExitStack() as stack:
+    """The journal must be able to create files while idle clients hold every available connection."""
+    with Cluster(1, FAST, node_class=LowFileLimitNode) as cluster, contextlib.ExitStack() as stack:
         node = cluster.start().nodes[0]
         node.wait_for("the file descriptor limit is low")
         with Rpc(node) as rpc:
@@ -172,8 +173,8 @@ def test_connections_leave_descriptors_for_the_node():
             for s in idle:
                 with contextlib.suppress(OSError):
                     s.sendall(PREFACE + frame(SETTINGS))
-            read_all(idle[0])  # the oldest idle connection makes way
-            for _ in range(40):  # more than two segments of the journal
+            read_all(idle[0])  # the oldest idle connection is evicted
+            for _ in range(40):  # more than two journal segments
                 rpc.put(b"k", bytes(1 << 20))
             assert len(rpc.get(b"k").kvs) == 1
         assert node.process.poll() is None, node.log
@@ -192,13 +193,13 @@ def test_ten_thousand_connections(node, witness):
             s = stack.enter_context(raw(node))
             s.sendall(PREFACE + frame(SETTINGS))
             clients.append(s)
-        for s in clients:  # each has its session: the node's own settings came
+        for s in clients:  # the node's SETTINGS show that each has a session
             assert read_frame(s)[0] == SETTINGS
         for i in range(100):
             witness.put(b"many", b"%d" % i)
         grown = resident_bytes(node) - before
         print(f"{wanted} connections: {grown / 1e6:.0f} MB more, {grown / wanted / 1e3:.1f} kB each")
-        for s in clients[::100]:  # and they still live
+        for s in clients[::100]:  # they are still alive
             s.sendall(frame(PING, b"12345678"))
             while True:
                 kind, payload = read_frame(s)

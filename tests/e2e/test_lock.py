@@ -1,4 +1,4 @@
-"""The Lock and Election services, which etcd's clients without a library of their own use."""
+"""The Lock and Election services, used by etcd clients that have no concurrency library."""
 
 import threading
 
@@ -28,8 +28,8 @@ def wait_for_keys(client, prefix, count):
 
 
 @pytest.mark.sanitized
-def test_one_after_the_other(client, service, prefix):
-    """Each waits for the one before; the key's create revision grows: it is the fencing token."""
+def test_the_lock_is_granted_in_order(client, service, prefix):
+    """Each waiter follows its predecessor. The key's create revision increases, and is the fencing token."""
     owners, threads = [], []
 
     def take(lease):
@@ -51,10 +51,10 @@ def test_one_after_the_other(client, service, prefix):
 
 @pytest.mark.smoke
 @pytest.mark.sanitized
-def test_lock_of_an_ended_lease(client, service, prefix):
+def test_revoking_the_lease_releases_the_lock(client, service, prefix):
     lease = service.lease()
     key = service.lock(prefix, lease)
-    assert service.lock(prefix, lease) == key, "who has it gets it again"
+    assert service.lock(prefix, lease) == key, "the holder must get the same key again"
     service.revoke(lease)
     assert service.lock(prefix) != key
     assert service.refused("/v3lockpb.Lock/Lock", bytes_field(1, prefix) + number_field(2, 99)) == (
@@ -64,7 +64,7 @@ def test_lock_of_an_ended_lease(client, service, prefix):
 
 
 @pytest.mark.sanitized
-def test_who_gives_up_leaves_the_queue(client, service, prefix):
+def test_a_waiter_that_times_out_leaves_the_queue(client, service, prefix):
     key = service.lock(prefix)
     code, _ = service.refused("/v3lockpb.Lock/Lock", bytes_field(1, prefix), timeout_s=0.5)
     assert code == "DEADLINE_EXCEEDED"
@@ -98,8 +98,8 @@ def test_election(client, service, prefix):
         "UNKNOWN", '"leader" field must be provided')
 
 
-def test_lock_over_a_failover():
-    """The owner's member dies: the lock is held until it is released, or its lease ends."""
+def test_a_lock_survives_a_failover():
+    """If the owner's member dies, the lock is held until it is released or its lease expires."""
     with Cluster(3) as cluster:
         cluster.start()
         with Client(cluster.nodes[0].endpoint) as a, Client(cluster.nodes[1].endpoint) as b:
@@ -118,8 +118,8 @@ def test_lock_over_a_failover():
             assert len(b.range(b"lock/", range_end=prefix_end(b"lock/")).kvs) == 1
 
 
-def test_a_member_ends_under_an_observer(prefix):
-    """The call follows the queue with a watch of its own, and both are streams to be ended."""
+def test_a_member_shuts_down_with_an_open_observer(prefix):
+    """Observe follows the queue with an internal watch, and shutdown must close both streams."""
     with Cluster(size=1).start() as cluster, Client(cluster.nodes[0].endpoint) as client:
         service = Service(client)
         seen = client.channel.unary_stream("/v3electionpb.Election/Observe")(

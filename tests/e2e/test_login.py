@@ -32,7 +32,7 @@ def flood(attacker, credentials):
 
 
 def login_json(node, source, name, password):
-    """The HTTP status of a login from the address `source`."""
+    """Returns the HTTP status of a login from the address `source`."""
     connection = http.client.HTTPConnection("127.0.0.1", node.client_port, WAIT_S, (source, 0))
     connection.request("POST", "/v3/auth/authenticate", json.dumps({"name": name, "password": password}))
     status = connection.getresponse().status
@@ -56,7 +56,7 @@ def test_cancelled_guesses_are_charged_and_a_cached_password_is_no_oracle(node):
         attacker = scene.attacker()
         flood(attacker, [("root", f"guess {i}") for i in range(100)] + [("root", "root's")])
         wait_until(lambda: metric(node, "holdfast_password_guesses_total") >= BURST)
-        # On a slow machine, a bucket may drain by a guess or two meanwhile.
+        # On a slow machine, the bucket may drain by a guess or two in the meantime.
         assert metric(node, "holdfast_password_guesses_total") < 2 * BURST
         assert metric(node, "holdfast_logins_waiting") > 100 - 2 * BURST
         attacker.reset_all()
@@ -106,7 +106,7 @@ def test_a_stale_password_does_not_lock_out_its_address(node):
 
 
 @pytest.mark.parametrize("node", [[], JWT], indirect=True, ids=["simple", "jwt"])
-def test_a_crowd_logs_in_at_once(node):
+def test_many_clients_log_in_concurrently(node):
     request = pb.AuthenticateRequest(name="ann", password="ann's")
     with User(node.endpoint) as client:
         logins = [client.auth.Authenticate.future(request, timeout=WAIT_S) for _ in range(500)]
@@ -124,8 +124,8 @@ def test_a_flood_leaves_capacity_for_other_sources_and_for_administrators(node):
 
 
 def test_a_login_that_fills_its_arena_does_not_stop_the_member(node):
-    """Finds the most padding with which the password is still checked. Just beyond it, the request
-    can be decoded but leaves no memory for anything else."""
+    """Finds the largest padding with which the password is still checked. Just beyond it, the request can be
+    decoded but leaves no memory for anything else."""
     request = pb.AuthenticateRequest(name="root", password="root's").SerializeToString()
 
     def unknown_field(size):
@@ -158,7 +158,7 @@ def test_a_lagging_member_accepts_a_token_whose_key_it_has_not_applied():
         lagging = next(node for node in cluster.nodes if node is not leader)
         users_make(leader.endpoint).channel.close()
         with User(lagging.endpoint) as client:
-            client.fails(client.kv.Range, pb.RangeRequest(key=b"r"))  # it knows the users now
+            client.fails(client.kv.Range, pb.RangeRequest(key=b"r"))  # it has now applied the users
             lagging.signal(signal.SIGSTOP)
             with User(leader.endpoint, "ann", "ann's") as ann:
                 read = client.kv.Range.future(pb.RangeRequest(key=b"r"), timeout=WAIT_S, metadata=ann.metadata)

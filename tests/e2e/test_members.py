@@ -1,4 +1,4 @@
-"""Three nodes: what is written through any of them is seen through every one of them."""
+"""Three nodes: a write through any of them is visible through all of them."""
 
 import threading
 
@@ -24,7 +24,7 @@ def clients(trio):
 
 @pytest.mark.sanitized
 def test_every_member_sees_the_last_write(clients):
-    """Linearizable: a read that begins after the write was acknowledged, on any member."""
+    """Linearizability: a read on any member sees a write that was acknowledged before it started."""
     for i in range(60):
         written = clients[i % 3].put(b"last/k", b"%d" % i).header.revision
         for reader in clients:
@@ -49,7 +49,7 @@ def test_every_kind_of_write_on_every_member(clients):
 @pytest.mark.smoke
 @pytest.mark.sanitized
 def test_counter_with_writers_on_every_member(clients):
-    """Compare and put from all members at once: no increment is lost, none counts twice."""
+    """Concurrent compare-and-swap on all members: no increment is lost or applied twice."""
     each = 25
     clients[0].put(b"counter", b"0")
 
@@ -70,7 +70,7 @@ def test_counter_with_writers_on_every_member(clients):
     assert clients[0].range(b"counter").kvs[0].version == 3 * each + 1
 
 
-def test_serializable_reads_do_not_go_back(clients):
+def test_serializable_reads_are_monotonic(clients):
     seen = 0
     for i in range(30):
         clients[0].put(b"serial/k", b"%d" % i)
@@ -113,10 +113,10 @@ def test_hashes_equal_at_a_revision(clients):
     assert len(hashes()) == 1
 
 
-def test_status_names_one_leader(trio, clients):
-    def all_name(leader):
+def test_status_reports_one_leader(trio, clients):
+    def all_report(leader):
         replies = [c.maintenance.Status(pb.StatusRequest()) for c in clients]
         rows = etcdctl(trio.endpoints, "endpoint", "status").stdout.decode().splitlines()
         return ({r.leader for r in replies} == {replies[trio.nodes.index(leader)].header.member_id}
                 and [r.split(", ")[4] for r in rows] == [str(n is leader).lower() for n in trio.nodes])
-    wait_until(lambda: all_name(leader_of(trio)), "they name different leaders")
+    wait_until(lambda: all_report(leader_of(trio)), "the members disagree on the leader")

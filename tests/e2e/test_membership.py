@@ -1,4 +1,4 @@
-"""Members come and go, with the client that etcd's operators use."""
+"""Adding and removing members, with Debian's etcdctl."""
 
 import json
 import signal
@@ -18,13 +18,13 @@ def member_id(cluster, name):
 
 
 def new_node(cluster, name, *flags):
-    """Not started, and not in the cluster's list of nodes."""
+    """Returns a node that is neither started nor in cluster.nodes."""
     client_port, peer_port = free_ports(2)
     return Node(name, cluster.directory, client_port, peer_port, list(flags))
 
 
 def added(cluster, name, *flags, check=True):
-    """The node that `member add` describes: started with what etcdctl prints."""
+    """Runs `member add`, and returns a node configured with the settings that etcdctl prints."""
     node = new_node(cluster, name)
     out = etcdctl(cluster.endpoints, "member", "add", name, f"--peer-urls={node.peer_url}", *flags,
                   check=check)
@@ -39,29 +39,29 @@ def test_one_grows_to_three_and_shrinks():
         c.start()
         for i in (2, 3):
             node = added(c, f"n{i}")
-            put(c, "while", f"n{i} is not there yet")  # etcd would stand still
+            put(c, "while", f"n{i} is not there yet")  # etcd would have no quorum here
             c.nodes.append(node.start())
             node.wait_ready()
-            wait_until(lambda: len(members(c)) == i, "it has no name")
+            wait_until(lambda: len(members(c)) == i, "the member did not publish its name")
             assert get(node, "while") == f"n{i} is not there yet"
         assert not any(m.get("isLearner") for m in members(c).values())
         wait_until(lambda: "promoted a learner" in "".join(n.log for n in c.nodes) and
                    "".join(n.log for n in c.nodes).count("promoted a learner") == 2, "no promotion")
-        # Two of three go on without the first one.
+        # Two of three members continue without the first.
         first = c.nodes.pop(0)
         first.kill()
         put(c, "after", "the first is gone")
         gone = f"{members(c)['n1']['ID']:x}"
         etcdctl(c.endpoints, "member", "remove", gone)
         assert sorted(members(c)) == ["n2", "n3"]
-        # Its data cannot come back.
+        # The removed member cannot rejoin with its old data.
         assert first.start().wait_exit() == EXIT_REMOVED
         assert "permanently removed" in first.log
         assert first.start().wait_exit() == EXIT_REMOVED
         assert get(c.nodes[0], "after") == "the first is gone"
 
 
-def test_a_member_answers_who_removes_it():
+def test_a_member_responds_to_its_own_removal():
     with Cluster(3) as c:
         c.start()
         leader = leader_of(c)
@@ -74,8 +74,8 @@ def test_a_member_answers_who_removes_it():
         assert removed.wait_exit() == EXIT_REMOVED
 
 
-def test_followers_answer_who_removes_the_leader():
-    """It hands over leadership before it can answer them."""
+def test_followers_respond_to_the_removal_of_the_leader():
+    """The leader transfers leadership before it can respond to them."""
     with Cluster(3) as c:
         c.start()
         while len(c.nodes) > 1:
@@ -89,7 +89,7 @@ def test_followers_answer_who_removes_the_leader():
             assert leader.wait_exit() == EXIT_REMOVED
 
 
-def test_who_joins_restarts_with_the_same_flags():
+def test_a_joined_member_restarts_with_the_same_flags():
     with Cluster(1) as c:
         c.start()
         node = added(c, "n2")
@@ -110,20 +110,20 @@ def test_join_needs_one_endpoint():
         c.nodes.append(node.start())
         node.wait_ready()
         assert get(node, "k") == "v"
-        wait_until(lambda: sorted(members(c)) == ["n1", "n2", "n3", "n4"], "n4 is no member")
+        wait_until(lambda: sorted(members(c)) == ["n1", "n2", "n3", "n4"], "n4 is not a member")
         node.stop()
         node.start().wait_ready()
         assert len(members(c)) == 4
 
 
-def test_who_cannot_join_is_told_why():
+def test_a_failed_join_reports_the_reason():
     with Cluster(1) as c:
         c.start()
-        stranger = new_node(c, "n2", "--initial-cluster-state", "existing")
-        stranger.flags += ["--initial-cluster",
-                           f"n1={c.nodes[0].peer_url},n2={stranger.peer_url}"]
-        assert stranger.start().wait_exit() == EXIT_USAGE
-        assert "add it first: holdfastctl member add n2" in stranger.log
+        unlisted = new_node(c, "n2", "--initial-cluster-state", "existing")
+        unlisted.flags += ["--initial-cluster",
+                           f"n1={c.nodes[0].peer_url},n2={unlisted.peer_url}"]
+        assert unlisted.start().wait_exit() == EXIT_USAGE
+        assert "add it first: holdfastctl member add n2" in unlisted.log
         lost = new_node(c, "n3", "--join", c.nodes[0].client_url)
         lost.start().wait_for("takes a peer URL, not a client URL")
         lost.stop()
@@ -144,15 +144,15 @@ def test_learners_and_their_promotion():
         node.wait_ready()
         assert status(node)["isLearner"]
         wait_until(lambda: etcdctl(c.nodes[0].endpoint, "member", "promote", f"{listed['ID']:x}",
-                                   check=False).returncode == 0, "it is never in sync")
+                                   check=False).returncode == 0, "the learner did not catch up")
         assert not members(c)["n2"].get("isLearner")
-        wait_until(lambda: not status(node).get("isLearner"), "it does not learn that it has a vote")
+        wait_until(lambda: not status(node).get("isLearner"), "the learner did not see its promotion")
         again = etcdctl(c.endpoints, "member", "promote", f"{listed['ID']:x}", check=False)
         assert b"can only promote a learner member" in again.stderr
 
 
-def test_a_learner_becomes_a_voter_by_itself():
-    """`--auto-promote`: nobody has to find out when it has caught up."""
+def test_a_learner_is_promoted_automatically():
+    """With `--auto-promote`, the operator does not have to find out when it has caught up."""
     with Cluster(1) as c:
         c.start()
         node = new_node(c, "n2")
@@ -162,18 +162,18 @@ def test_a_learner_becomes_a_voter_by_itself():
         node.flags = ["--join", c.nodes[0].peer_url]
         c.nodes.append(node.start())
         node.wait_ready()
-        wait_until(lambda: state_of(c.nodes[0]).get("n2", {}).get("votes"), "it gets no vote")
+        wait_until(lambda: state_of(c.nodes[0]).get("n2", {}).get("votes"), "the learner was not promoted")
 
 
 @pytest.fixture(scope="module")
 def trio():
     with Cluster(3) as made:
         made.start()
-        wait_until(lambda: sorted(members(made)) == ["n1", "n2", "n3"], "they have no names")
+        wait_until(lambda: sorted(members(made)) == ["n1", "n2", "n3"], "the members did not publish their names")
         yield made
 
 
-def test_what_would_lose_the_quorum_is_refused(trio):
+def test_a_removal_that_would_lose_quorum_is_refused(trio):
     ids = {name: f"{m['ID']:x}" for name, m in members(trio).items()}
     trio.nodes[2].kill()
     alive = ",".join(n.endpoint for n in trio.nodes[:2])
@@ -181,11 +181,11 @@ def test_what_would_lose_the_quorum_is_refused(trio):
     def refused():
         out = etcdctl(alive, "member", "remove", ids["n2"], check=False)
         return b"etcdserver: unhealthy cluster" in out.stderr
-    wait_until(refused, "a living member may go while one is down")
+    wait_until(refused, "removing a live member was allowed while another is down")
     trio.nodes[2].start().wait_ready()
 
 
-def test_errors_are_etcds(trio):
+def test_errors_match_etcd(trio):
     def error_of(*arguments):
         return etcdctl(trio.nodes[1].endpoint, "member", *arguments, check=False).stderr.decode()
     own = trio.nodes[0].peer_url
@@ -203,7 +203,7 @@ def test_peer_urls_change(trio):
 
 
 def operate(node, path, **fields):
-    """A call of holdfastpb.Operations through the JSON gateway."""
+    """Calls holdfastpb.Operations through the JSON gateway."""
     request = urllib.request.Request(f"{node.client_url}/v3/holdfast/{path}",
                                      data=json.dumps(fields).encode())
     try:
@@ -214,7 +214,7 @@ def operate(node, path, **fields):
 
 
 def state_of(node):
-    """{name or peer URL: how the leader sees it}"""
+    """Returns the leader's view of the members, keyed by name or peer URL."""
     return {m.get("name") or m["peer_urls"][0]: m
             for m in operate(node, "cluster/state")["members"]}
 
@@ -239,39 +239,39 @@ def test_a_dead_member_is_replaced_in_one_step():
         assert dead.start().wait_exit() == EXIT_REMOVED
 
 
-def test_leadership_goes_where_it_is_to_be():
+def test_leadership_follows_priority_and_maintenance():
     with Cluster(3) as c:
         for i, n in enumerate(c.nodes):
             n.flags += ["--leader-priority", str(10 * i), "--zone", f"z{i}",
                         *FAST]
         c.start()
-        wait_until(lambda: leader_of(c) is c.nodes[2], "it does not get the lead")
+        wait_until(lambda: leader_of(c) is c.nodes[2], "n3 did not become leader")
         assert [m["zone"] for _, m in sorted(state_of(c.nodes[0]).items())] == ["z0", "z1", "z2"]
         c.nodes[2].stop()
-        wait_until(lambda: leader_of(c) is c.nodes[1], "nor does the next one")
+        wait_until(lambda: leader_of(c) is c.nodes[1], "n2 did not succeed n3")
         c.nodes[2].start().wait_ready()
-        wait_until(lambda: leader_of(c) is c.nodes[2], "it does not get it back")
+        wait_until(lambda: leader_of(c) is c.nodes[2], "n3 did not regain leadership")
         own = state_of(c.nodes[0])["n3"]["id"]
         operate(c.nodes[0], "member/maintenance", id=own, is_on=True)
-        wait_until(lambda: leader_of(c) is c.nodes[1], "it leads although it is worked on")
+        wait_until(lambda: leader_of(c) is c.nodes[1], "n3 is still leader during maintenance")
         operate(c.nodes[0], "member/maintenance", id=own, is_on=False)
-        wait_until(lambda: leader_of(c) is c.nodes[2], "it does not get it back after that")
+        wait_until(lambda: leader_of(c) is c.nodes[2], "n3 did not regain leadership after maintenance")
 
 
-def test_a_spare_takes_a_lost_members_place():
+def test_a_spare_replaces_a_lost_member():
     with Cluster(3, flags=["--replace-after", "4s"]) as c:  # a busy member may be silent for a second
         c.start()
         put(c, "k", "v")
         spare = new_node(c, "s1", "--spare", c.nodes[1].peer_url)
         spare.start().wait_for("waiting as a spare member")
-        spare.signal(signal.SIGUSR1)  # it has no figures yet, and goes on
+        spare.signal(signal.SIGUSR1)  # it has no metrics yet, and must survive the signal
         lost = c.nodes.pop(0)
         lost.kill()
         c.nodes.append(spare)
         spare.wait_ready()
         wait_until(lambda: sorted(members(c)) == ["n2", "n3", "s1"], "n1 is still a member")
         assert get(spare, "k") == "v"
-        # Who comes back waits, and is called in when the next one is lost.
+        # The returning member waits as a spare, and joins when the next member is lost.
         lost.flags += ["--join", c.nodes[0].peer_url, "--spare", f"{lost.peer_url},{c.nodes[0].peer_url}"]
         lost.start().wait_for("waiting as a spare member")
         c.nodes.append(lost)
@@ -282,8 +282,8 @@ def test_a_spare_takes_a_lost_members_place():
         assert get(lost, "k") == "v"
 
 
-def test_old_members_do_not_depose_the_only_one():
-    """They start after the survivor has found them gone, and elect a leader before it can."""
+def test_old_members_do_not_depose_a_forced_survivor():
+    """The old members start after the survivor has found them unreachable, and elect a leader first."""
     with FaultFs() as disk, Cluster(3, directory=disk.mount) as c:
         c.start()
         put(c, "k", "v")
@@ -299,17 +299,17 @@ def test_old_members_do_not_depose_the_only_one():
         for n in others:
             n.wait_ready()
             wait_until(lambda n=n: "a member rejected our connection" in n.log
-                       or n.log.count("connected to member") == 2, "they do not reach it")
+                       or n.log.count("connected to member") == 2, "the old members did not contact the survivor")
         disk.tell("release")
         survivor.wait_for("this member is now the only member")
-        assert '"role":"follower"' not in survivor.log, "it was deposed"
+        assert '"role":"follower"' not in survivor.log, "the survivor was deposed"
         c.nodes = [survivor]
         assert list(members(c)) == ["n1"]
         for n in others:
             assert n.wait_exit() == EXIT_REMOVED
 
 
-def test_a_lost_quorum_is_given_up():
+def test_force_new_cluster_recovers_from_a_lost_quorum():
     with Cluster(3) as c:
         c.start()
         put(c, "k", "v")
@@ -326,10 +326,10 @@ def test_a_lost_quorum_is_given_up():
         assert get(survivor, "k") == "v"
         assert list(members(c)) == ["n1"]
         assert lost[0].start().wait_exit() == EXIT_REMOVED
-        # The survivor's word alone does not make a member set its data aside.
+        # A member does not set its data aside based only on the survivor's claim.
         lost[1].flags += ["--spare", survivor.peer_url]
         assert lost[1].start().wait_exit() == EXIT_REMOVED
-        # The flag stays in the unit file, and does nothing any more.
+        # The flag stays in the unit file, and has no further effect.
         node = added(c, "n4")
         c.nodes.append(node.start())
         node.wait_ready()

@@ -1,4 +1,4 @@
-"""What a burst leaves of a node's memory."""
+"""A node's memory use during and after bursts of load."""
 
 import os
 import subprocess
@@ -11,45 +11,45 @@ DATA_BYTES = 190 * MB
 
 
 def bench(node, workload, **flags):
-    """The most that the node had meanwhile."""
-    most = 0
+    """Runs holdfast-bench, and returns the node's peak memory use during the run."""
+    peak = 0
     with subprocess.Popen([os.path.join(BUILD, "holdfast-bench"), "--endpoints", node.endpoint, "--quiet",
                            *(f"--{name.replace('_', '-')}={value}" for name, value in flags.items()),
                            workload]) as running:
         def has_ended():
-            nonlocal most
-            most = max(most, own_bytes(node))
+            nonlocal peak
+            peak = max(peak, own_bytes(node))
             return running.poll() is not None
-        wait_until(has_ended, f"{workload} does not end", 2 * WAIT_S)
+        wait_until(has_ended, f"{workload} did not finish", 2 * WAIT_S)
     assert running.returncode == 0
-    return most
+    return peak
 
 
-def test_memory_comes_back_after_a_burst():
+def test_memory_is_released_after_a_burst():
     with Cluster(1) as c:
         node = c.start().nodes[0]
         bench(node, "put-random", total=20000)
         before = own_bytes(node)
         bench(node, "put", total=2000, connections=64, in_flight=32, keys=2000, value_bytes=65536)
-        most = bench(node, "range", total=64, connections=64, in_flight=1, limit=100)
-        assert most > before + 100 * MB
-        wait_until(lambda: own_bytes(node) < before + 50 * MB, "the node keeps it")
+        peak = bench(node, "range", total=64, connections=64, in_flight=1, limit=100)
+        assert peak > before + 100 * MB
+        wait_until(lambda: own_bytes(node) < before + 50 * MB, "the memory was not released")
 
 
-def new_pages(node):
+def minor_faults(node):
     with open(f"/proc/{node.process.pid}/stat", encoding="ascii") as stat:
         return int(stat.read().rpartition(")")[2].split()[7])
 
 
-def test_lists_use_the_memory_of_those_before():
-    """As kube-apiserver makes them: 2 MB each, which are 500 pages."""
+def test_lists_reuse_the_memory_of_earlier_lists():
+    """Lists like kube-apiserver's, of 2 MB (500 pages) each."""
     with Cluster(1) as c:
         node = c.start().nodes[0]
         bench(node, "put", total=500, keys=500, value_bytes=4096)
         bench(node, "range", total=20, connections=1, keys=1, limit=500)
-        before = new_pages(node)
+        before = minor_faults(node)
         bench(node, "range", total=200, connections=1, keys=1, limit=500)
-        assert new_pages(node) - before < 200 * 100
+        assert minor_faults(node) - before < 200 * 100
 
 
 class SmallNode(Node):
@@ -66,7 +66,7 @@ def test_small_puts_that_copy_a_large_value_wait_for_the_flush():
         assert len({put.result().header.revision for put in puts}) == len(puts)
 
 
-def test_a_long_delete_and_its_replay_stay_under_a_data_limit():
+def test_a_background_delete_and_its_replay_stay_under_a_data_limit():
     with Cluster(1, ["--election-timeout", "50000"], node_class=SmallNode) as c:
         node = c.start().nodes[0]
         bench(node, "put", total=700000, keys=700000, warm_up=0, value_bytes=8, connections=4, in_flight=256)

@@ -12,7 +12,7 @@ from harness.cluster import BUILD, HOLDFASTCTL, Cluster, Etcd, NewEtcd, etcdctl,
 
 
 class Writer(threading.Thread):
-    """Puts and transactions, until one is refused. A delete alone would not be: it needs no room."""
+    """Sends puts and transactions until one is rejected. A plain delete would not be: it needs no space."""
 
     def __init__(self, endpoint):
         super().__init__(daemon=True)
@@ -33,7 +33,7 @@ class Writer(threading.Thread):
             self.written += 1
 
     def expect_refusal(self, why):
-        """Nothing can be written to the cluster any more."""
+        """Asserts that the cluster has stopped accepting writes."""
         self.join()
         assert why in self.refusal
 
@@ -45,7 +45,7 @@ def keys(endpoint, revision=0):
 
 
 def migrate(target, source):
-    """Runs until it has taken over; its output."""
+    """Runs `migrate` through the cutover, and returns its output."""
     return holdfastctl(target, "migrate", "--from", source, "--take-over").stdout.decode()
 
 
@@ -63,7 +63,7 @@ def test_from_a_live_etcd_and_back(old, tmp_path):
     fill(old, "many/", 200)
     writer = Writer(old.endpoint)
     writer.start()
-    wait_until(lambda: writer.written > 5, "nothing is written")
+    wait_until(lambda: writer.written > 5, "the writer made no progress")
 
     snapshot = str(tmp_path / "etcd.db")
     etcdctl(old.endpoint, "snapshot", "save", snapshot)
@@ -81,14 +81,14 @@ def test_from_a_live_etcd_and_back(old, tmp_path):
         said = migrate(new.endpoint, old.endpoint)
         writer.expect_refusal(b"database space exceeded")
         assert "Cutover complete at revision" in said and "DIFFER" not in said
-        revision, there = keys(old.endpoint)
-        assert keys(new.endpoint) == (revision, there)
+        revision, old_keys = keys(old.endpoint)
+        assert keys(new.endpoint) == (revision, old_keys)
         assert keys(new.endpoint, revision - 10)[1] == keys(old.endpoint, revision - 10)[1]
         assert lease.encode() in etcdctl(new.endpoint, "lease", "list").stdout
 
         writer = Writer(new.endpoint)
         writer.start()
-        wait_until(lambda: writer.written > 20, "nothing is written")
+        wait_until(lambda: writer.written > 20, "the writer made no progress")
         etcdctl(old.endpoint, "alarm", "disarm")
         migrate(old.endpoint, new.endpoint)
         writer.expect_refusal(b"this cluster has been superseded")
@@ -101,36 +101,36 @@ def test_a_target_that_is_not_a_copy_is_refused(old):
         new = cluster.start().nodes[0]
         for i in range(3):
             etcdctl(new.endpoint, "put", "own", str(i))
-        said = holdfastctl(new.endpoint, "migrate", "--from", old.endpoint, check=False)
-        assert said.returncode == 1
-        assert b"the target is at revision 4, ahead of the source's 1" in said.stderr
+        result = holdfastctl(new.endpoint, "migrate", "--from", old.endpoint, check=False)
+        assert result.returncode == 1
+        assert b"the target is at revision 4, ahead of the source's 1" in result.stderr
 
 
 def read_until(stream, text):
     for line in stream:
         if text in line:
             return
-    raise AssertionError(f"migrate ended without {text!r}")
+    raise AssertionError(f"migrate exited without printing {text!r}")
 
 
-def test_it_waits_for_clusters_that_do_not_answer():
-    """It begins before there is a target, and goes on when a process of either cluster is back."""
+def test_migrate_waits_for_unreachable_clusters():
+    """migrate starts before the target is up, and resumes after a member of either cluster restarts."""
     with Cluster(1) as source, Cluster(1) as target:
-        there, here = source.start().nodes[0], target.nodes[0]
+        old_node, new_node = source.start().nodes[0], target.nodes[0]
         with subprocess.Popen(
-                [HOLDFASTCTL, f"--endpoints={here.endpoint}", "--command-timeout=500ms", "migrate",
-                 "--from", there.endpoint],
-                stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as follower:
+                [HOLDFASTCTL, f"--endpoints={new_node.endpoint}", "--command-timeout=500ms", "migrate",
+                 "--from", old_node.endpoint],
+                stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
             try:
-                read_until(follower.stderr, "retrying")
-                here.start().wait_ready()
-                read_until(follower.stdout, "equal")
-                for node, value in ((there, "1"), (here, "2")):
+                read_until(process.stderr, "retrying")
+                new_node.start().wait_ready()
+                read_until(process.stdout, "equal")
+                for node, value in ((old_node, "1"), (new_node, "2")):
                     node.kill()
-                    read_until(follower.stderr, "retrying")
+                    read_until(process.stderr, "retrying")
                     node.start().wait_ready()
-                    holdfastctl(there.endpoint, "put", "key", value)
-                    wait_until(lambda: keys(here.endpoint) == keys(there.endpoint),
-                               "the change has not come")
+                    holdfastctl(old_node.endpoint, "put", "key", value)
+                    wait_until(lambda: keys(new_node.endpoint) == keys(old_node.endpoint),
+                               "the change was not replicated")
             finally:
-                follower.kill()
+                process.kill()

@@ -1,4 +1,4 @@
-"""Where a container's profile forbids io_uring, epoll takes its place."""
+"""If a container's seccomp profile forbids io_uring, the node falls back to epoll."""
 
 import os
 import sys
@@ -33,7 +33,7 @@ def test_a_cluster_serves_and_keeps_what_it_acknowledged():
             node.stop()
 
 
-def test_io_uring_alone_is_refused_with_the_reason():
+def test_requiring_io_uring_fails_with_the_reason():
     with Cluster(size=1, flags=["--io-engine=io_uring"], node_class=ForbiddenNode) as cluster:
         node = cluster.nodes[0].start()
         assert node.wait_exit() == 10

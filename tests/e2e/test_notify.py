@@ -1,4 +1,4 @@
-"""What a service manager is told: ready when it serves, alive while the loop turns, stopping."""
+"""sd_notify messages: READY when the node serves, WATCHDOG while its loop runs, and STOPPING."""
 
 import os
 import socket
@@ -6,7 +6,7 @@ import socket
 from harness.cluster import WAIT_S, Cluster
 
 
-def test_tells_the_service_manager(monkeypatch, tmp_path):
+def test_notifies_the_service_manager(monkeypatch, tmp_path):
     path = str(tmp_path / "notify")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(path)

@@ -1,5 +1,5 @@
-"""The alert rules and the dashboard of deploy/observability: they ask for metrics that exist, and
-the runbook has a section for each alert. promtool, where it is installed, reads all expressions."""
+"""The alert rules and the dashboard in deploy/observability query metrics that exist, and the runbook has a
+section for each alert. If promtool is installed, it checks all expressions."""
 
 import json
 import pathlib
@@ -26,7 +26,7 @@ def dashboard_expressions():
 
 
 class EncryptedPeers(Node):
-    """For the metric of its certificate."""
+    """Has a certificate, so that the certificate metric is exported."""
 
     @property
     def peer_url(self):
@@ -39,12 +39,12 @@ def test_metrics_exist():
         with urllib.request.urlopen(f"{cluster.nodes[0].client_url}/metrics") as page:
             served = set(METRIC.findall(page.read().decode()))
     rules = "\n".join(re.findall(r"expr: (?:\|\n)?((?:.+\n)+?) +(?:for|labels):", RULES.read_text()))
-    asked = set(METRIC.findall(rules + "\n".join(dashboard_expressions())))
-    assert len(asked) > 20
-    assert asked <= served
+    queried = set(METRIC.findall(rules + "\n".join(dashboard_expressions())))
+    assert len(queried) > 20
+    assert queried <= served
 
 
-# What etcd's own dashboard and alert rules (3.4 to 3.7) ask for, with the labels that they select or
+# The metrics that etcd's own dashboard and alert rules (3.4 to 3.7) query, and the labels that they select or
 # sum by.
 ETCD_METRICS = {
     "etcd_disk_backend_commit_duration_seconds": "histogram",
@@ -102,7 +102,7 @@ def test_dashboards_for_etcd_find_their_metrics():
     assert set(re.findall(r"(\w+)=", handled)) == GRPC_LABELS
 
 
-def test_other_dashboards_find_what_etcd_counts():
+def test_operation_counters_match_etcd():
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
         with Client(node.endpoint) as client:
@@ -121,7 +121,7 @@ def test_other_dashboards_find_what_etcd_counts():
     assert int(values["os_fd_used"]) <= int(values["os_fd_limit"])
 
 
-def test_each_alert_has_its_section():
+def test_each_alert_has_a_runbook_section():
     rules = RULES.read_text()
     alerts = re.findall(r"- alert: (\w+)", rules)
     assert re.findall(r"runbook: docs/runbook.md#(\w+)", rules) == [a.lower() for a in alerts]
@@ -130,12 +130,13 @@ def test_each_alert_has_its_section():
 
 
 def test_a_slow_request_is_explained():
-    """Without a quorum a write waits for the other members until its deadline."""
+    """Without a quorum, a write waits for the other members until its deadline."""
     with Cluster(3, flags=["--warning-unary-request-duration=10ms"]) as cluster:
         cluster.start()
         node, *others = cluster.nodes
         with Client(node.endpoint) as client:
-            # The deadline is for the member alone. Another request could be the slow one of this second.
+            # Connect first, so that the whole deadline is spent in the member. A warm-up request could use up
+            # this second's slow-request log entry.
             grpc.channel_ready_future(client.channel).result(WAIT_S)
             for other in others:
                 other.kill()
@@ -150,8 +151,8 @@ def test_a_slow_request_is_explained():
     assert line["own_disk_ms"] <= line["took_ms"] + 1
 
 
-def test_work_on_a_request_is_explained():
-    """20 MB take a while to read, for which nobody else is to blame."""
+def test_an_expensive_request_is_explained():
+    """Reading 20 MB is slow because of the request's own work, not because it waits."""
     with Cluster(1, flags=["--warning-apply-duration=1us"]) as cluster:
         node = cluster.start().nodes[0]
         with Client(node.endpoint) as client:
@@ -163,7 +164,7 @@ def test_work_on_a_request_is_explained():
     assert (line["msg"], line["key"], line["keys"]) == ("slow request", "much/", 200)
 
 
-@pytest.mark.skipif(not shutil.which("promtool"), reason="comes with the package prometheus")
+@pytest.mark.skipif(not shutil.which("promtool"), reason="needs promtool, from the prometheus package")
 def test_expressions_are_valid(tmp_path):
     run(["promtool", "check", "rules", str(RULES)])
     for tests in "alerts_test.yaml", "alerts_days_test.yaml":

@@ -1,4 +1,4 @@
-"""The data directories that keep_data.py has saved still open, with all that was in them."""
+"""The data directories that keep_data.py saved still open, with all their contents."""
 
 import os
 import tarfile
@@ -13,7 +13,7 @@ from keep_data import DATA, LEASE, KeptNode, key_flags
 
 @pytest.fixture
 def old(request):
-    """A node, not started, with the data of this name."""
+    """A node, not yet started, with the named data directory."""
     with tempfile.TemporaryDirectory() as directory:
         with tarfile.open(os.path.join(DATA, f"{request.param}.tar.xz")) as archive:
             archive.extractall(directory)
@@ -23,7 +23,7 @@ def old(request):
 
 
 def expect_kept(client):
-    """What keep_data.py has put there."""
+    """Checks what keep_data.py wrote."""
     assert client.prefix(b"key/").count == 190
     assert client.get(b"key/010") is None
     assert client.get(b"key/100") == b"second 100"
@@ -36,7 +36,7 @@ def expect_kept(client):
 
 
 @pytest.mark.parametrize("old", ["0.9", "0.9-encrypted"], indirect=True)
-def test_data_of_a_version(old):
+def test_data_of_an_earlier_version_is_readable(old):
     old.start().wait_ready()
     with Client(old.endpoint) as client:
         expect_kept(client)

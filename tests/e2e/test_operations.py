@@ -1,4 +1,4 @@
-"""What operators do with holdfastctl beyond etcdctl's verbs, as docs/operations.md tells them."""
+"""The holdfastctl commands that etcdctl does not have, as described in docs/operations.md."""
 
 import os
 import re
@@ -26,51 +26,51 @@ def ctl(cluster, *arguments, check=True):
     return out.stdout.decode() + out.stderr.decode()
 
 
-def test_survive_says_what_may_fail(trio):
+def test_survive_reports_which_failures_are_tolerated(trio):
     wait_until(lambda: "3 of 3 voters are healthy; quorum is 2" in ctl(trio, "survive", check=False),
-               "somebody is not well")
+               "not all voters are healthy")
 
     def rows_now():
         lines = [line.rsplit("  ", 1) for line in ctl(trio, "survive").splitlines() if "  " in line]
         return {what.strip(): then.strip() for what, then in lines}
     wait_until(lambda: "UNAVAILABLE" in rows_now().get("zone a", "") and "zone b" in rows_now(),
-               "the zones are not known")
+               "the zones are not reported")
     rows = rows_now()
     stops = "UNAVAILABLE: 1 of 3 voters would remain; quorum is 2"
     assert rows["n1"] == rows["n2"] == rows["n3"] == rows["zone b"] == "available"
     assert rows["zone a"] == rows["n1 and n2"] == stops
     trio.nodes[2].kill()
-    wait_until(lambda: "n3 is down" in ctl(trio, "survive", check=False), "n3 is not missed")
+    wait_until(lambda: "n3 is down" in ctl(trio, "survive", check=False), "n3 is not reported as down")
     short = holdfastctl(trio.endpoints, "survive", check=False)
     assert short.returncode == 1 and b"n1" in short.stdout
 
 
-def test_without_a_quorum_the_next_step_is_named(trio):
+def test_without_a_quorum_the_error_has_a_hint(trio):
     alone, *others = trio.nodes
     for n in others:
         n.kill()
 
-    def is_named():
+    def has_hint():
         late = holdfastctl(alone.endpoint, "--command-timeout=1s", "survive", check=False)
         return b"run `holdfastctl top --once` to see which members are up" in late.stderr
-    wait_until(is_named, "the next step is not named")  # a leader leads on for a moment
+    wait_until(has_hint, "no hint was printed")  # a leader does not step down immediately
     assert b"Unavailable: quorum is lost" in holdfastctl(alone.endpoint, "top", "--once").stdout
 
 
-def test_a_refusal_says_what_would_have_happened(trio):
-    wait_until(lambda: sorted(members(trio)) == ["n1", "n2", "n3"], "they have no names")
+def test_a_refused_removal_explains_the_consequence(trio):
+    wait_until(lambda: sorted(members(trio)) == ["n1", "n2", "n3"], "the members did not publish their names")
     ids = {name: f"{m['ID']:x}" for name, m in members(trio).items()}
     trio.nodes.pop().kill()
-    ctl(trio, "put", "key", "value")  # there is a leader again
+    ctl(trio, "put", "key", "value")  # wait until there is a leader again
     said = ctl(trio, "member", "remove", ids["n2"], check=False)
     assert "Error: etcdserver: unhealthy cluster" in said
     assert ("removing n2 would leave 1 of 2 voters healthy; quorum is 2; start or repair n3 first"
             in said)
-    assert ctl(trio, "member", "remove", "n2", check=False) == said, "by its name"
+    assert ctl(trio, "member", "remove", "n2", check=False) == said, "removal by name gives a different error"
 
 
-def test_members_have_names(trio):
-    wait_until(lambda: sorted(members(trio)) == ["n1", "n2", "n3"], "they have no names")
+def test_members_can_be_specified_by_name(trio):
+    wait_until(lambda: sorted(members(trio)) == ["n1", "n2", "n3"], "the members did not publish their names")
     found = members(trio)["n3"]
     said = ctl(trio, "member", "update", "n3", f"--peer-urls={found['peerURLs'][0]}")
     assert f"{found['ID']:x} updated in cluster" in said
@@ -81,7 +81,7 @@ def test_members_have_names(trio):
     assert leader_of(trio) is follower
 
 
-def test_each_member_is_named_alone(trio):
+def test_defrag_reports_each_member_separately(trio):
     said = ctl(trio, "defrag").splitlines()
     assert [line.partition("]")[0] for line in said] == [
         f"Finished defragmenting etcd member[{n.endpoint}" for n in trio.nodes]
@@ -100,15 +100,15 @@ def test_replace_with_one_command(trio):
     wait_until(lambda: sorted(members(trio)) == ["n2", "n3", "n4"], "n1 is still a member")
     assert get(new, "k") == "v"
     assert old.start().wait_exit() == EXIT_REMOVED
-    nobody = ctl(trio, "member", "replace", "n9", "http://a:1", check=False)
-    assert "no member has the name or ID n9" in nobody
+    unknown = ctl(trio, "member", "replace", "n9", "http://a:1", check=False)
+    assert "no member has the name or ID n9" in unknown
 
 
-def test_a_member_without_its_disk_begins_anew(trio):
-    """At the same address."""
+def test_a_member_that_lost_its_disk_is_replaced(trio):
+    """The replacement has the same address."""
     put(trio, "k", "v")
     lost, other = trio.nodes[0], trio.nodes[1]
-    wait_until(lambda: sorted(members(trio)) == ["n1", "n2", "n3"], "they have no names")
+    wait_until(lambda: sorted(members(trio)) == ["n1", "n2", "n3"], "the members did not publish their names")
     assert "n1 is still running: stop it first" in ctl(trio, "member", "replace", "n1", check=False)
     lost.kill()
     shutil.rmtree(lost.data_dir)
@@ -118,15 +118,15 @@ def test_a_member_without_its_disk_begins_anew(trio):
     join = re.search(r"--join (\S+)", said)[1]
     assert join in (other.peer_url, trio.nodes[2].peer_url)
     lost.flags += ["--join", join]
-    assert lost.start().wait_exit() == EXIT_REMOVED, "the first try has left something behind"
+    assert lost.start().wait_exit() == EXIT_REMOVED, "the first attempt must have left a data directory"
     shutil.rmtree(lost.data_dir)
     lost.start().wait_ready()
     assert get(lost, "k") == "v"
-    wait_until(lambda: "3 of 3 voters are healthy" in ctl(trio, "survive", check=False), "it gets no vote")
+    wait_until(lambda: "3 of 3 voters are healthy" in ctl(trio, "survive", check=False), "the member was not promoted")
 
 
 def test_rolling_restart(trio, tmp_path):
-    """The command tells us whom to restart, and waits until we have."""
+    """holdfastctl runs our script for each member, and waits until the member has restarted."""
     order = tmp_path / "order"
     script = tmp_path / "restart"
     pids = {n.name: n.process.pid for n in trio.nodes}
@@ -138,7 +138,7 @@ name = sys.argv[1]
 open({str(order)!r}, "a").write(name + "\\n")
 process = os.pidfd_open(pids[name])
 os.kill(pids[name], 15)
-select.select([process], [], [])  # until it has ended
+select.select([process], [], [])  # wait until it exits
 log = open({str(tmp_path)!r} + "/" + name + ".log", "w")
 new = subprocess.Popen(commands[name], stdout=log, stderr=log, start_new_session=True)
 open({str(tmp_path)!r} + "/" + name + ".pid", "w").write(str(new.pid))
@@ -159,47 +159,47 @@ open({str(tmp_path)!r} + "/" + name + ".pid", "w").write(str(new.pid))
                 os.kill(int(pid.read_text()), 9)
 
 
-def test_rolling_restart_stops_where_something_is_wrong(trio):
+def test_rolling_restart_stops_at_the_first_problem(trio):
     said = ctl(trio, "rolling-restart", "false", check=False)
     assert "the command failed for" in said and said.count("false") == 1
     trio.nodes[0].kill()
-    wait_until(lambda: "n1 is down" in ctl(trio, "survive", check=False), "n1 is not missed")
+    wait_until(lambda: "n1 is down" in ctl(trio, "survive", check=False), "n1 is not reported as down")
     said = ctl(trio, "rolling-restart", "true", check=False)
     assert "n1 is down; waiting for it" in said and "Error: n1 is down; repair it first" in said
 
 
 def test_rolling_restart_of_a_systemd_unit(trio, tmp_path):
     ssh = tmp_path / "ssh"
-    ssh.write_text(f'#!/bin/sh\necho "$@" >>{tmp_path}/told\nexit 1\n')
+    ssh.write_text(f'#!/bin/sh\necho "$@" >>{tmp_path}/calls\nexit 1\n')
     ssh.chmod(0o755)
-    wait_until(lambda: "3 of 3 voters are healthy" in ctl(trio, "survive", check=False), "somebody is not well")
+    wait_until(lambda: "3 of 3 voters are healthy" in ctl(trio, "survive", check=False), "not all voters are healthy")
     done = run([HOLDFASTCTL, f"--endpoints={trio.endpoints}", "rolling-restart", "--unit", "holdfast"],
                check=False, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
     assert done.returncode == 1 and b"the command failed for" in done.stderr
-    assert (tmp_path / "told").read_text() == "127.0.0.1 sudo systemctl restart holdfast\n"
+    assert (tmp_path / "calls").read_text() == "127.0.0.1 sudo systemctl restart holdfast\n"
     assert "or --unit holdfast" in ctl(trio, "rolling-restart", check=False)
 
 
 def test_rolling_restart_waits_for_the_restart(trio):
-    """A command may end before the member does. Ctrl-C then leaves nobody in maintenance."""
+    """The command may exit before the member does. Ctrl-C must then leave no member in maintenance."""
     def is_shown(text):
         return text in ctl(trio, "survive", check=False)
-    wait_until(lambda: is_shown("3 of 3 voters are healthy"), "somebody is not well")
+    wait_until(lambda: is_shown("3 of 3 voters are healthy"), "not all voters are healthy")
     with subprocess.Popen([HOLDFASTCTL, f"--endpoints={trio.endpoints}", "rolling-restart", "true"],
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE) as restart:
-        wait_until(lambda: is_shown("is in maintenance"), "nobody is restarted")
+        wait_until(lambda: is_shown("is in maintenance"), "no member entered maintenance")
 
         def has_ended():
             restart.send_signal(signal.SIGINT)
             return restart.poll() is not None
-        wait_until(has_ended, "it goes on")
+        wait_until(has_ended, "rolling-restart did not exit")
         assert restart.returncode == 1
         assert b"the command did not restart the member" in restart.stderr.read()
         assert restart.stdout.read().count(b": true") == 1
     assert not is_shown("is in maintenance")
 
 
-def test_recover_plan_and_what_it_says(trio):
+def test_recover_plan_selects_the_newest_data_directory(trio):
     put(trio, "first", "1")
     trio.nodes[1].stop()
     put(trio, "last", "2")

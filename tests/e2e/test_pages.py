@@ -1,4 +1,4 @@
-"""The commands in docs/ do what the page says, when they are typed in the order of the page."""
+"""The commands in docs/, run in page order, behave as the page describes."""
 
 import os
 import pathlib
@@ -19,18 +19,18 @@ MEMBER = re.compile(r"(n\d)  http://(\S+)  process (\d+)")
 
 
 class Step:
-    """What the reader types into a terminal at once, and what the page says it prints, if it does."""
+    """One block of commands, and the output that the page shows for it, if any."""
 
     def __init__(self, command):
         self.command = command
         self.expected = None
-        self.goes_on = command.startswith("# third terminal")
+        self.keeps_running = command.startswith("# third terminal")
 
     def check(self, output):
-        """`…` in the page stands for anything within a line."""
+        """`…` in the page matches anything within a line."""
         pattern = ".*".join(map(re.escape, (self.expected or "").strip().split("…")))
         assert self.expected is None or re.fullmatch(pattern, output.strip()), \
-            f"{self.command}\nprints\n{output}\nand not\n{self.expected}"
+            f"{self.command}\nprinted\n{output}\ninstead of\n{self.expected}"
 
 
 def steps_of(page, fill_in=str):
@@ -40,8 +40,8 @@ def steps_of(page, fill_in=str):
             steps.append(Step(text))
         elif steps[-1].expected is None:
             steps[-1].expected = text
-        else:  # the terminal in which something goes on shows more
-            next(step for step in steps if step.goes_on).expected = text
+        else:  # further output of the long-running command
+            next(step for step in steps if step.keeps_running).expected = text
     return steps
 
 
@@ -52,16 +52,16 @@ class Demo:
         self.log = log
         with open(log, "w") as out:
             self.process = subprocess.Popen([f"{BUILD}/holdfast-demo", "--cluster"], stdout=out)
-        wait_until(lambda: "Ctrl-C" in log.read_text(), "the cluster does not start")
+        wait_until(lambda: "Ctrl-C" in log.read_text(), "the cluster did not start")
 
     def members(self):
-        """Name, address and process of each."""
+        """Returns the name, address and PID of each member."""
         return MEMBER.findall(self.log.read_text())
 
     def fill_in(self, text):
-        """Puts in what the page tells the reader to take from the first terminal."""
+        """Substitutes the values that the page tells the reader to copy from the first terminal."""
         members = self.members()
-        ports = {usual: address.split(":")[1] for usual, (_, address, _) in
+        ports = {default: address.split(":")[1] for default, (_, address, _) in
                  zip(("2379", "22379", "32379"), members)}
         text = re.sub(r"\b[23]?2379\b", lambda port: ports[port[0]], text)
         leader = re.search(r"(n\d) is the leader", self.log.read_text())[1]
@@ -81,8 +81,8 @@ def demo(tmp_path):
 
 
 def shell(command, directory):
-    """Its output goes to a file, so that a command that goes on can be looked at. A reader types the
-    next line when a killed process has ended, so that is waited for."""
+    """Starts the command with its output in a file, so that a long-running command can be inspected. Waits
+    for a killed process to exit, as a reader would before typing the next line."""
     command = KILL.sub(r"\g<0>; tail --pid=\1 -f /dev/null", command)
     out = directory / f"output-{len(list(directory.iterdir()))}"
     with open(out, "w") as stream:
@@ -100,21 +100,21 @@ def is_watched(demo):
 
 
 def follow(steps, demo, directory):
-    """Types the steps one after the other, and compares what they print with the page."""
+    """Runs the steps in order, and compares their output with the page."""
     directory.mkdir()
-    settings, going_on = "", []
+    settings, running = "", []
     for step in steps:
         process, out = shell(settings + step.command, directory)
         settings += "".join(re.findall(r"^export .*\n", step.command, re.M))
-        if step.goes_on:
-            going_on.append((step, process, out))
-            wait_until(lambda: is_watched(demo), "nobody watches")
+        if step.keeps_running:
+            running.append((step, process, out))
+            wait_until(lambda: is_watched(demo), "no watch was created")
         else:
             code = process.wait()
             step.check(out.read_text())
-            assert code == 0 or step.expected, f"{step.command} ends with {code}"
-    for step, process, out in going_on:
-        wait_until(lambda: out.read_text() == step.expected, f"{step.command} does not print that")
+            assert code == 0 or step.expected, f"{step.command} exited with {code}"
+    for step, process, out in running:
+        wait_until(lambda: out.read_text() == step.expected, f"{step.command} did not print the expected output")
         process.terminate()
         process.wait()
 

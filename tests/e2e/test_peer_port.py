@@ -1,4 +1,4 @@
-"""Processes other than members at the peer port: what is audited, and what a flood can do."""
+"""Non-members at the peer port: what is audited, and what a flood can do."""
 
 import concurrent.futures
 import contextlib
@@ -20,8 +20,8 @@ class Member(Node):
         return f"https://127.0.0.1:{self.peer_port}"
 
 
-class MemberOfFewFiles(Member):
-    """Its pool of strangers is small enough for `flood` to overflow."""
+class LowFileLimitMember(Member):
+    """Its pool of unauthenticated connections is small enough for `flood` to overflow."""
 
     def command(self):
         return ["prlimit", "--nofile=1024"] + super().command()
@@ -82,10 +82,10 @@ def client_hello():
     return sent.read()
 
 
-def flood(nodes, is_over):
-    """Begins TLS handshakes from 200 loopback addresses, and finishes none."""
+def flood(nodes, stop_flood):
+    """Starts TLS handshakes from 200 loopback addresses, and completes none."""
     hello = client_hello()
-    while not is_over.is_set():
+    while not stop_flood.is_set():
         with contextlib.ExitStack() as stack:
             for i in range(200):
                 for node in nodes:
@@ -96,17 +96,17 @@ def flood(nodes, is_over):
 
 def test_a_member_reconnects_during_a_flood(tmp_path):
     flags = peer_flags(Authority(str(tmp_path)), "member")
-    is_over = threading.Event()
-    with Cluster(flags=flags, node_class=MemberOfFewFiles) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+    stop_flood = threading.Event()
+    with Cluster(flags=flags, node_class=LowFileLimitMember) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
         leader = leader_of(cluster.start())
         follower = next(node for node in cluster.nodes if node is not leader)
         follower.stop()
-        flooding = pool.submit(flood, cluster.nodes, is_over)
+        flooding = pool.submit(flood, cluster.nodes, stop_flood)
         try:
             wait_until(lambda: b"holdfast_peer_accepts_refused_total 0\n" not in
                        run(["curl", "-sf", f"{leader.client_url}/metrics"]).stdout)
             follower.start().wait_ready()
             etcdctl(follower.endpoint, "put", "a", "b")
         finally:
-            is_over.set()
+            stop_flood.set()
         flooding.result()

@@ -1,4 +1,4 @@
-"""Programs on Python's clients of etcd; `make conformance SUITE=clients` has those in other languages."""
+"""Programs that use Python's etcd clients. `make conformance SUITE=clients` covers other languages."""
 
 import os
 import sys

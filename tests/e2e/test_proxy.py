@@ -9,7 +9,7 @@ from harness.cluster import Etcd, etcdctl, free_ports, wait_until
 
 @pytest.fixture
 def proxy(cluster):
-    """Its endpoint. It shows clients only the keys under p/."""
+    """Yields the endpoint of a proxy that exposes only the keys under p/."""
     endpoint = f"127.0.0.1:{free_ports(1)[0]}"
     process = subprocess.Popen(
         [Etcd.program, "grpc-proxy", "start", "--endpoints", cluster.endpoints,

@@ -18,7 +18,7 @@ def is_refused(client, request, text):
     return False
 
 
-def test_puts_end_at_the_quota_until_there_is_room():
+def test_puts_are_rejected_at_the_quota_until_space_is_freed():
     with Cluster(1, ["--quota-backend-bytes", str(4 * MIB)]) as cluster, \
             Client(cluster.start().endpoints) as client:
         node = cluster.nodes[0]
@@ -34,8 +34,8 @@ def test_puts_end_at_the_quota_until_there_is_room():
         client.put(b"k", b"v")
 
 
-def test_history_goes_after_its_time():
-    """The mode `revision` looks every five minutes, so its test is a scenario of the simulator."""
+def test_periodic_compaction_discards_old_history():
+    """The `revision` mode checks only every five minutes, so it is tested by a simulator scenario."""
     with Cluster(1, ["--auto-compaction-mode=periodic", "--auto-compaction-retention=1s"]) as cluster, \
             Client(cluster.start().endpoints) as client:
         old = client.put(b"k", b"old").header.revision

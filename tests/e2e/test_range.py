@@ -1,4 +1,4 @@
-"""Every option of Range, alone; test_against_etcd.py mixes them."""
+"""Each option of Range in isolation. test_against_etcd.py combines them."""
 
 import pytest
 
@@ -11,13 +11,13 @@ FUTURE = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision is a future revis
 
 @pytest.fixture(scope="module")
 def base(cluster, client):
-    """Five keys; returns the revision before them. Sorted by anything, the order differs:
+    """Writes five keys whose order depends on the sort target, and returns the preceding revision.
 
         key      a  b  c  d  e
         value    5  3  4  1  2
         create  +1 +2 +3 +4 +5
-        mod     +7 +2 +8 +4 +6
-        version  2  1  3  1  1     (c is put twice more: +8 and, at first, +3; see below)
+        mod     +7 +2 +9 +4 +6
+        version  2  1  3  1  2
     """
     before = client.revision()
     for key, value in [(b"a", b"0"), (b"b", b"3"), (b"c", b"0"), (b"d", b"1"), (b"e", b"0")]:
@@ -58,7 +58,7 @@ def test_filters(client, base, options, found):
     options = {name: base + offset for name, offset in options.items()}
     reply = client.prefix(b"range/", **options)
     assert b"".join(kv.key[-1:] for kv in reply.kvs) == found
-    assert reply.count == 5  # of all in the range, as etcd counts
+    assert reply.count == 5  # counts all keys in the range, as etcd does
     assert not reply.more
 
 
@@ -87,7 +87,7 @@ def test_count_only(client, base):
     assert (list(reply.kvs), reply.count, reply.more) == ([], 5, False)
 
 
-def test_which_keys(client, base):
+def test_range_bounds(client, base):
     def found(key, range_end):
         reply = client.range(key, range_end=range_end)
         return b"".join(kv.key[-1:] for kv in reply.kvs if kv.key.startswith(b"range/"))
@@ -95,8 +95,8 @@ def test_which_keys(client, base):
     assert found(b"range/b", b"range/d") == b"bc"
     assert found(b"range/b", b"range/b") == b""
     assert found(b"range/d", b"range/b") == b""
-    assert found(b"range/d", b"\0") == b"de"  # to the very end
-    assert found(b"\0", b"\0") == b"abcde"  # all there is
+    assert found(b"range/d", b"\0") == b"de"  # to the end of the keyspace
+    assert found(b"\0", b"\0") == b"abcde"  # all keys
     assert found(b"range/", prefix_end(b"range/")) == b"abcde"
     assert found(b"range/bb", b"\0") == b"cde"
 
@@ -112,7 +112,7 @@ def test_history(client, base):
     assert at(9) == [(b"a", b"5"), (b"b", b"3"), (b"c", b"4"), (b"d", b"1"), (b"e", b"2")]
     old = client.range(b"range/c", revision=base + 8)
     assert old.kvs[0].version == 2 and old.kvs[0].mod_revision == base + 8
-    assert old.header.revision >= base + 9  # the header tells the newest all the same
+    assert old.header.revision >= base + 9  # the header still has the latest revision
     assert client.get(b"range/c", revision=-1) == b"4"
     assert client.refused(Range(key=b"range/c", revision=old.header.revision + 100)) == FUTURE
 
@@ -138,8 +138,8 @@ def test_unknown_order(client, options):
     assert client.refused(txn(success=[Put(key=b"k"), Range(key=b"k", **options)])) == refusal
 
 
-def test_more_long_reads_than_run_at_once_wait(client, prefix):
-    """Each walks 600 keys, so each is a job; none is refused, and a short read gets through."""
+def test_excess_long_reads_are_queued(client, prefix):
+    """Each read scans 600 keys, so it runs as a job. None is rejected, and a short read gets through."""
     for first in range(0, 600, 100):
         client.send(txn(success=[Put(key=prefix + b"%04d" % i, value=b"v")
                                  for i in range(first, first + 100)]))
@@ -149,7 +149,7 @@ def test_more_long_reads_than_run_at_once_wait(client, prefix):
     assert all(len(reply.result().kvs) == 600 for reply in replies)
 
 
-def test_large_answers_beside_short_ones_on_one_connection(client, prefix):
+def test_large_and_small_responses_share_a_connection(client, prefix):
     value = bytes(range(256)) * 256
     for first in range(0, 120, 20):
         client.send(txn(success=[Put(key=prefix + b"%04d" % i, value=value)
@@ -160,8 +160,8 @@ def test_large_answers_beside_short_ones_on_one_connection(client, prefix):
     assert all(len(reply.result().kvs) == 120 for reply in replies)
 
 
-def test_many_keys_in_pages(client, prefix):
-    """More than one transaction or one piece of work holds."""
+def test_pagination_of_many_keys(client, prefix):
+    """More keys than fit in one transaction or one slice of work."""
     for first in range(0, 1200, 100):
         client.send(txn(success=[Put(key=prefix + b"%05d" % i, value=b"%d" % i)
                                  for i in range(first, first + 100)]))
@@ -186,7 +186,7 @@ def test_many_keys_in_pages(client, prefix):
 
 @pytest.mark.sanitized
 def test_long_ranges_in_a_transaction_that_writes(client):
-    """The member that answers reads them after the transaction, at its revision."""
+    """The responding member reads the ranges after the transaction, at its revision."""
     key = b"long/%04d"
     for first in range(0, 1200, 100):
         client.send(txn(success=[Put(key=key % i, value=b"old") for i in range(first, first + 100)]))

@@ -1,4 +1,4 @@
-"""RangeStream of etcd 3.7, which python3-etcd3's stubs do not know: kube-apiserver lists with it."""
+"""etcd 3.7's RangeStream, which kube-apiserver uses for lists. python3-etcd3 has no stub for it."""
 
 import grpc
 import pytest
@@ -14,13 +14,13 @@ def chunks(client, **request):
 
 
 def whole(client, **request):
-    """All chunks merged, as a client does it."""
+    """Merges all chunks, as a client does."""
     return pb.RangeResponse.FromString(b"".join(chunks(client, **request)))
 
 
 @pytest.fixture(scope="module")
 def filled(client):
-    """3,000 keys of 1 KiB, from 64 KiB ones on."""
+    """3,000 keys with 1 KB values, except that the first 20 have 64 KiB."""
     for i in range(3000 // 100):
         client.send(txn(success=[Put(key=b"s/%06d" % (i * 100 + n), value=b"v" * 1000)
                                  for n in range(100)]))
@@ -44,15 +44,15 @@ def test_equals_range(filled):
         assert whole(filled, key=key).kvs == filled.send(Range(key=key)).kvs
 
 
-def test_in_chunks(filled):
-    """Of about half a MiB each, however large the range is."""
+def test_a_large_range_is_split_into_chunks(filled):
+    """Chunks are about half a MiB each, however large the range is."""
     found = chunks(filled, key=b"s/", range_end=prefix_end(b"s/"))
     assert len(found) > 5
     assert max(map(len, found)) < 4 << 20
 
 
-def test_one_revision(filled):
-    """What is written meanwhile is not seen."""
+def test_all_chunks_are_from_one_revision(filled):
+    """Concurrent writes are not visible."""
     stream = filled.channel.unary_stream("/etcdserverpb.KV/RangeStream")
     answers = stream(Range(key=b"s/", range_end=prefix_end(b"s/")).SerializeToString(),
                      timeout=DEADLINE_S)
@@ -66,7 +66,7 @@ def test_one_revision(filled):
 
 
 @pytest.mark.sanitized
-def test_refusals(client):
+def test_invalid_requests_are_rejected(client):
     for request, error in [
             (dict(), ("INVALID_ARGUMENT", "etcdserver: key is not provided")),
             (dict(key=b"k", sort_order=2),

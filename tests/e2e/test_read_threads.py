@@ -1,5 +1,5 @@
-"""Long reads leave threads to other callers, and stop when nobody may have their results (docs/limits.md,
-"Threads"). The attackers' reads would run for minutes, so no test depends on how fast they are."""
+"""Long reads leave threads for other callers, and stop when their caller loses access (docs/limits.md,
+"Threads"). The attackers' reads would run for minutes, so no test depends on their speed."""
 
 import contextlib
 import queue
@@ -28,7 +28,7 @@ class Member(contextlib.ExitStack):
         self.root = self.login("root", "root's")
 
     def login(self, name, password="1"):
-        """On a connection of its own."""
+        """Logs in on a new connection."""
         return self.enter_context(User(self.node.endpoint, name, password, [("grpc.use_local_subchannel_pool", 1)]))
 
     def add_user(self, name):
@@ -100,7 +100,7 @@ def test_users_cannot_occupy_all_read_threads(member):
     ("reader", ENDLESS_READ, DENIED),
     ("writer", ENDLESS_WRITE, ("UNAVAILABLE", "etcdserver: request timed out")),
 ], ids=["read", "write"])
-def test_a_running_read_ends_with_its_permission(member, name, txn, error):
+def test_a_running_read_is_canceled_when_its_permission_is_revoked(member, name, txn, error):
     call = member.start(member.add_user(name), txn)
     member.wait_for_jobs(1)
     member.root.call(member.root.auth.UserRevokeRole, pb.AuthUserRevokeRoleRequest(name=name, role="m"))
@@ -109,7 +109,7 @@ def test_a_running_read_ends_with_its_permission(member, name, txn, error):
 
 
 @pytest.mark.parametrize("end_login", [Member.delete_user, Member.change_password])
-def test_the_end_of_a_login_ends_reads_and_idle_watches(member, end_login):
+def test_revoking_a_login_cancels_reads_and_idle_watches(member, end_login):
     name = f"leaver-{end_login.__name__}"
     user = member.add_user(name)
     requests = queue.Queue()
@@ -128,7 +128,7 @@ def test_the_end_of_a_login_ends_reads_and_idle_watches(member, end_login):
     wait_until(lambda: metric(member.node, "etcd_debugging_mvcc_watcher_total") == 0)
 
 
-def test_changing_the_own_password_is_answered_before_the_connection_closes(member):
+def test_a_self_password_change_responds_before_the_connection_closes(member):
     """Root's watch stays on the connection, which therefore does not fit into the anonymous pool."""
     user = member.add_user("admin")
     member.root.call(member.root.auth.UserGrantRole, pb.AuthUserGrantRoleRequest(user="admin", role="root"))
@@ -144,7 +144,7 @@ def test_changing_the_own_password_is_answered_before_the_connection_closes(memb
 
 
 @pytest.mark.parametrize("end_login", [Member.delete_user, Member.change_password])
-def test_the_end_of_a_login_releases_unread_responses(member, end_login):
+def test_revoking_a_login_releases_unread_responses(member, end_login):
     name = f"hoarder-{end_login.__name__}"
     token = member.add_user(name).metadata[0][1]
     member.root.put(b"m-large", bytes(MB))

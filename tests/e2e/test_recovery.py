@@ -1,5 +1,4 @@
-"""The archive of the log: whatever was deleted comes back, and so does a cluster that lost all of its
-members."""
+"""Point-in-time recovery from the archive: of deleted keys, and of a cluster that lost all its members."""
 
 import base64
 import datetime
@@ -15,7 +14,7 @@ from harness.cluster import (HOLDFASTCTL, Cluster, Node, ctl, free_ports, holdfa
 from harness.metrics import metric
 
 
-def test_a_cluster_that_lost_all_members(archived, repository):
+def test_a_cluster_that_lost_all_members_is_restored(archived, repository):
     fill(archived.nodes[0], "key", 20)
     holdfastctl(archived.endpoints, "del", "key007")
     holdfastctl(archived.endpoints, "put", "key008", "changed")
@@ -32,7 +31,7 @@ def test_a_cluster_that_lost_all_members(archived, repository):
     assert keys_of(archived.endpoints) == keys
     assert revision_of(archived.endpoints) == revision + BUMP
 
-    # It goes on in the same repository, in a line of its own. What was before is still there.
+    # The cluster continues in the same repository, on a new timeline. The earlier history is still there.
     holdfastctl(archived.endpoints, "put", "key008", "changed again")
     wait_archived(archived)
     changes = json.loads(run([HOLDFASTCTL, "history", "key008", "--values", "--repository", repository,
@@ -44,13 +43,13 @@ def test_a_cluster_that_lost_all_members(archived, repository):
                "key007", "--into", archived.endpoints)
     assert "Restored  1 of 1 keys\n" in said
 
-    # A second restore does not give out the revisions of the first one again.
+    # A second restore does not reuse the revisions of the first.
     for name, flags, bump in [("again", [], 2 * BUMP), ("late", [f"--bump-revision={BUMP}"], BUMP)]:
         said = ctl("restore", "--repository", repository, "--revision", "9", *flags, "--data-dir",
                    f"{archived.directory}/{name}")
         assert f"The cluster starts at revision {9 + bump}\n" in said
 
-    # A damaged file costs only what it holds.
+    # A damaged file loses only its own entries.
     first = min(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))
     first.write_bytes(first.read_bytes()[:-1])
     out = run([HOLDFASTCTL, "history", "key008", "--repository", repository])
@@ -58,7 +57,7 @@ def test_a_cluster_that_lost_all_members(archived, repository):
 
 
 @pytest.mark.tsan
-def test_a_prefix_that_was_deleted_by_mistake(archived, repository):
+def test_a_prefix_that_was_deleted_by_mistake_is_restored(archived, repository):
     endpoints = archived.endpoints
     fill(archived.nodes[0], "board/", 250)
     lease = json.loads(holdfastctl(endpoints, "lease", "grant", "600", "-w", "json").stdout)["ID"]
@@ -92,16 +91,16 @@ def test_a_prefix_that_was_deleted_by_mistake(archived, repository):
     assert "Restored  0 of 251 keys\n" in ctl(*back)
 
 
-def test_a_fork_shows_a_past_moment(archived, repository):
+def test_a_fork_serves_a_point_in_time(archived, repository):
     fill(archived.nodes[0], "key", 20)
     keys, revision = keys_of(archived.endpoints), revision_of(archived.endpoints)
-    wait_archived(archived)  # without an archive there is nothing to mark
+    wait_archived(archived)  # a restore point needs an archive
     ctl("backup", "mark", "before", "--endpoints", archived.endpoints, "--repository", repository)
     holdfastctl(archived.endpoints, "del", "key", "--prefix")
     wait_archived(archived)
-    for moment in ["before", str(revision)]:
+    for target in ["before", str(revision)]:
         fork = Node("fork", archived.directory, *free_ports(2),
-                    ["--fork-of", repository, "--fork-at", moment])
+                    ["--fork-of", repository, "--fork-at", target])
         fork.start().wait_ready()
         assert keys_of(fork.endpoint) == keys
         assert revision_of(fork.endpoint) == revision
@@ -113,7 +112,7 @@ def test_a_fork_shows_a_past_moment(archived, repository):
 
 
 def test_members_restored_to_different_entries_form_no_cluster(archived, repository):
-    """The old cluster still runs. Its new entries change no key."""
+    """The old cluster is still running. Its new entries change no key."""
     with Cluster(2, token="new") as new:
         for node in new.nodes:
             holdfastctl(archived.endpoints, "del", "nothing")
@@ -124,8 +123,8 @@ def test_members_restored_to_different_entries_form_no_cluster(archived, reposit
         assert "has formed" not in node.log
 
 
-def test_a_new_line_without_a_complete_state(archived, repository):
-    """As right after a promotion: what the archive has is not what the cluster has."""
+def test_a_new_timeline_without_a_base_backup(archived, repository):
+    """As right after a promotion, when the restorable timeline is no longer the cluster's."""
     root = pathlib.Path(repository[7:])
     holdfastctl(archived.endpoints, "put", "key", "before")
     wait_archived(archived)
@@ -135,17 +134,17 @@ def test_a_new_line_without_a_complete_state(archived, repository):
     for node in archived.nodes:
         restore_member(node, repository)
     archived.start()
-    wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 2, "no complete state")
+    wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 2, "no base backup")
     max(root.glob("*/*/base/*/manifest"), key=lambda path: path.parts[-4]).unlink()
     target = ["--data-dir", str(root / "new")]
     refused = ctl("restore", "--repository", repository, *target, check=False)
     assert "the cluster started a new timeline" in refused
-    line = refused.split("--timeline ")[1].split()[0]
-    assert "Restored" in ctl("restore", "--repository", repository, *target, "--timeline", line)
+    timeline = refused.split("--timeline ")[1].split()[0]
+    assert "Restored" in ctl("restore", "--repository", repository, *target, "--timeline", timeline)
 
 
-def test_the_log_waits_for_the_archive(tmp_path):
-    """While the repository is away, the log keeps what it would otherwise drop."""
+def test_the_log_is_retained_until_it_is_archived(tmp_path):
+    """While the repository is unreachable, the log retains entries that it would otherwise drop."""
     away = tmp_path / "away"
     repository = f"exec:test ! -e {away} || exit 44; exec examples/backup/store {tmp_path}"
     flags = ["--backup-repository", repository, "--snapshot-count=10",
@@ -158,7 +157,7 @@ def test_the_log_waits_for_the_archive(tmp_path):
             fill(node, part, 100)
             holdfastctl(node.endpoint, "snapshot", "save", str(away))  # a flush trims the log
         node.wait_for("backup repository operation failed; retrying")
-        node.kill()  # what it had in memory is gone
+        node.kill()  # discard the in-memory log
         node.start().wait_ready()
         away.unlink()
         wait_archived(cluster)
@@ -166,7 +165,7 @@ def test_the_log_waits_for_the_archive(tmp_path):
         assert ctl("blame", "", "--repository", repository).count("put ") == 300
 
 
-def test_a_drill(archived, repository, monkeypatch):
+def test_a_drill_passes_and_detects_damage(archived, repository, monkeypatch):
     monkeypatch.setenv("ETCD_BACKUP_KEYS", "/another/server's")
     holdfastctl(archived.endpoints, "put", "key", "value")
     wait_archived(archived)
@@ -178,7 +177,7 @@ def test_a_drill(archived, repository, monkeypatch):
 
 
 def test_two_repositories(tmp_path):
-    """One that is away does not hold up the other, and gets the rest later."""
+    """An unreachable repository does not hold up the other, and catches up later."""
     roots = [tmp_path / "here", tmp_path / "there"]
     flags = []
     for root in roots:
@@ -191,7 +190,7 @@ def test_two_repositories(tmp_path):
         roots[1].rename(tmp_path / "away")
         node.start().wait_ready()
         holdfastctl(made.endpoints, "put", "key", "value")
-        wait_until(lambda: " put " in ctl("history", "key", "--repository", flags[1]), "it waits")
+        wait_until(lambda: " put " in ctl("history", "key", "--repository", flags[1]), "the reachable repository was held up")
         assert metric(node, "holdfast_archive_behind_seconds") > 0
         (tmp_path / "away").rename(roots[1])
         wait_archived(made)

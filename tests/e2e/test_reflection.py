@@ -1,4 +1,4 @@
-"""grpc.reflection, as grpcurl uses it: the files that it gives are whole, and describe the API."""
+"""grpc.reflection, as grpcurl uses it: the descriptors are complete, and describe the API."""
 
 import pytest
 from google.protobuf import descriptor_pool
@@ -37,6 +37,6 @@ def test_all_services_are_described(client, version):
     assert compare.enum_types_by_name["CompareTarget"].values_by_name["LEASE"].number == 4
 
 
-def test_unknown(client):
+def test_unknown_names_return_errors(client):
     answers = ask(client, "v1", bytes_field(4, b"no.Such"), bytes_field(3, b"no.proto"), bytes_field(6, b"x"))
     assert [number for number, _ in answers] == [7, 7, 7]

@@ -1,5 +1,5 @@
-"""A member whose durable data was damaged gets it back from the others, by itself; and one that was
-away for longer than the log is kept gets a snapshot."""
+"""A member whose durable data is damaged is repaired automatically from the others, and a member that was
+down for longer than the log is retained gets a snapshot."""
 
 import os
 import re
@@ -14,11 +14,11 @@ REPAIRED = "repaired: the lost data has been restored"
 DAMAGED = "this member's data is damaged"
 INSTALLED = "installed a snapshot"
 
-PATIENCE_S = 2 * WAIT_S  # a snapshot of some hundred megabytes, on a busy disk
+SNAPSHOT_WAIT_S = 2 * WAIT_S  # for a snapshot of several hundred megabytes on a busy disk
 
 
 def loaded(cluster, writes=600):
-    """Of 16 KiB each. The stores have them, and the writers go on."""
+    """Writes 16 KiB values and flushes them to the stores. Returns the writers, still running."""
     cluster.start()
     writers = Writers(cluster.nodes, count=16, value_bytes=16384)
     writers.run().wait(writes)
@@ -28,7 +28,7 @@ def loaded(cluster, writes=600):
 
 
 def writes_for_a_while(writers):
-    """Who comes back meets new writes. Without an end a slow machine would never be through with them."""
+    """The returning member sees new writes. They must stop, or a slow machine would never catch up."""
     writers.wait(300)
     writers.stop()
 
@@ -39,7 +39,7 @@ def victim_of(cluster):
 
 
 def damage_journal(node):
-    """The newest batch but two: what is older may be in the store already, and needed no more."""
+    """Damages the third-newest batch, because older ones may already be flushed and no longer needed."""
     batches = []
     journal = os.path.join(node.data_dir, "journal")
     for name in os.listdir(journal):
@@ -55,7 +55,7 @@ def damage_journal(node):
 
 
 @pytest.mark.parametrize("place", ["meta pages", "everything", "truncated", "empty", "journal"])
-def test_what_shows_at_the_start(place):
+def test_damage_found_at_startup_is_repaired(place):
     with Cluster(3, FAST) as cluster, loaded(cluster) as writers:
         node = victim_of(cluster)
         node.kill()
@@ -66,7 +66,7 @@ def test_what_shows_at_the_start(place):
             damage_store(os.path.join(node.data_dir, "store", "data.mdb"), place)
         node.start().wait_for(DAMAGED)
         writes_for_a_while(writers)
-        node.wait_for(REPAIRED, PATIENCE_S).wait_ready()
+        node.wait_for(REPAIRED, SNAPSHOT_WAIT_S).wait_ready()
         writers.run().wait(300)
         writers.stop()
         verify_all(cluster, writers)
@@ -79,15 +79,15 @@ def test_what_shows_at_the_start(place):
 
 
 @pytest.mark.parametrize("place", ["first half", "second half"])
-def test_what_shows_when_it_is_read(place):
-    """The process starts itself anew: its pid stays. What an interrupted flush left at the end of
-    the store nobody reads, so several come before that."""
+def test_damage_found_by_a_read_is_repaired(place):
+    """The process re-executes itself, so its PID is unchanged. Pages that an interrupted flush left at the
+    end of the store are never read, so several flushes precede the kill."""
     with Cluster(3, FAST) as cluster, loaded(cluster) as writers:
         node = victim_of(cluster)
         for _ in range(4):
             writers.wait(600)
             flush(node)
-        writers.stop()  # else there is ever more to read, and to repair
+        writers.stop()  # or the data to read and repair would keep growing
         node.kill()
         damage_store(os.path.join(node.data_dir, "store", "data.mdb"), place)
         node.start().wait_ready()
@@ -95,9 +95,9 @@ def test_what_shows_when_it_is_read(place):
         for _ in range(20):
             if REPAIRED in node.log or reads_everything(node):
                 break
-        writers.run().wait(4000)  # a flush meets what no read has met
+        writers.run().wait(4000)  # a flush hits damage that no read has
         writers.stop()
-        node.wait_for(REPAIRED, PATIENCE_S)
+        node.wait_for(REPAIRED, SNAPSHOT_WAIT_S)
         assert node.process.pid == pid and node.process.poll() is None
         writers.run().wait(300)
         writers.stop()
@@ -105,7 +105,7 @@ def test_what_shows_when_it_is_read(place):
 
 
 def inherited(node):
-    """What a process hands on with execve."""
+    """Returns the process state that survives execve."""
     pid = node.process.pid
     with open(f"/proc/{pid}/status", encoding="ascii") as status, \
             open(f"/proc/{pid}/limits", encoding="ascii") as limits:
@@ -113,9 +113,9 @@ def inherited(node):
         return os.getpriority(os.PRIO_PROCESS, pid), signals, limits.read()
 
 
-def test_a_process_that_a_flush_starts_anew_is_like_a_fresh_one():
-    """The thread of a flush has a low priority, and blocks signals. The only key is in memory,
-    so that thread is the first to meet the missing pages."""
+def test_a_process_reexecuted_by_a_flush_matches_a_fresh_one():
+    """The flush thread has a low priority and blocks signals. The only key is in memory, so that thread is
+    the first to hit the missing pages."""
     with Cluster(3) as cluster:
         node = victim_of(cluster.start())
         fresh = inherited(node)
@@ -126,13 +126,13 @@ def test_a_process_that_a_flush_starts_anew_is_like_a_fresh_one():
             os.truncate(os.path.join(node.data_dir, "store", "data.mdb"), 8192)
             for _ in range(34):
                 rpc.put(b"k", bytes(1 << 20))
-        node.wait_for(REPAIRED, PATIENCE_S)
+        node.wait_for(REPAIRED, SNAPSHOT_WAIT_S)
         wait_until(lambda: inherited(node) == fresh, f"{inherited(node)} is not {fresh}")
         node.stop()
 
 
-def test_a_member_that_was_away_for_long_gets_a_snapshot():
-    """100 entries are kept, and 1,000 for who is away. Writes of the others go on meanwhile."""
+def test_a_member_that_was_down_for_long_gets_a_snapshot():
+    """100 entries are retained, or 1,000 for an unreachable member. The others keep writing."""
     with Cluster(3, ["--snapshot-count", "100",
                      "--snapshot-catchup-entries", "100"]) as cluster, loaded(cluster) as writers:
         node = victim_of(cluster)
@@ -140,7 +140,7 @@ def test_a_member_that_was_away_for_long_gets_a_snapshot():
         writers.wait(4000)
         node.start().wait_for("receiving a snapshot")
         writes_for_a_while(writers)
-        node.wait_for(INSTALLED, PATIENCE_S).wait_ready()
+        node.wait_for(INSTALLED, SNAPSHOT_WAIT_S).wait_ready()
         writers.run().wait(300)
         writers.stop()
         verify_all(cluster, writers)
@@ -151,20 +151,20 @@ def test_a_member_that_was_away_for_long_gets_a_snapshot():
         verify_all(cluster, writers)
 
 
-@pytest.mark.parametrize("hurt", [2, 3])
-def test_a_majority_that_was_set_aside_wrongly_comes_back(hurt):
-    """Nobody is left to repair them, but nothing is gone: without the file `repair` each goes on with
-    what it had."""
+@pytest.mark.parametrize("victim_count", [2, 3])
+def test_a_majority_whose_data_was_wrongly_set_aside_recovers(victim_count):
+    """No member is left to repair them, but nothing is lost: once the `repair` file is removed, each resumes
+    with its old data."""
     with Cluster(3, FAST) as cluster, loaded(cluster, writes=300) as writers:
         writers.stop()
         for node in cluster.nodes:
-            node.stop()  # what was written is in the stores
-        victims = cluster.nodes[:hurt]
-        sound = {}
+            node.stop()  # flushes everything to the stores
+        victims = cluster.nodes[:victim_count]
+        intact = {}
         for node in victims:
             path = os.path.join(node.data_dir, "store", "data.mdb")
             with open(path, "rb") as file:
-                sound[node] = file.read()
+                intact[node] = file.read()
             damage_store(path, "meta pages")
         for node in cluster.nodes:
             node.start()
@@ -173,7 +173,7 @@ def test_a_majority_that_was_set_aside_wrongly_comes_back(hurt):
         for node in victims:
             node.kill()
             with open(os.path.join(node.data_dir, "store.lost", "data.mdb"), "wb") as file:
-                file.write(sound[node])
+                file.write(intact[node])
             os.remove(os.path.join(node.data_dir, "repair"))
             node.start()
         for node in cluster.nodes:

@@ -1,4 +1,4 @@
-"""Members behind links of 10 Mbit/s and 100 ms: large entries take their time, and nobody calls an election."""
+"""Members behind links of 10 Mbit/s and 100 ms: large entries are slow, but cause no election."""
 
 import contextlib
 
@@ -7,10 +7,10 @@ from harness.faults import FarNode, SlowLink, Writers, verify_all
 
 BYTES_PER_S = 10_000_000 // 8
 DELAY_S = 0.1  # in each direction
-WRITERS, VALUE_BYTES = 6, 1_000_000  # what waits for a link takes several election time-outs
+WRITERS, VALUE_BYTES = 6, 1_000_000  # a link's backlog takes several election timeouts to send
 
 
-def test_large_entries_on_slow_links_cost_no_election():
+def test_large_entries_on_slow_links_cause_no_election():
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(Cluster(3, node_class=FarNode))
         for n in cluster.nodes:

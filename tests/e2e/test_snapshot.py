@@ -1,5 +1,5 @@
-"""Snapshots: from etcd to Holdfast and back, into clusters of other sizes, and files that are
-damaged. The etcd here is Debian's."""
+"""Snapshots: from etcd to Holdfast and back, into clusters of other sizes, and from damaged files. Uses
+           Debian's etcd."""
 
 import base64
 import contextlib
@@ -20,7 +20,7 @@ from harness.rpc import Client
 
 
 def restore(node, source, *flags, check=True):
-    """With the flags that the node starts with, as people do."""
+    """Restores with the flags that the node starts with, as operators do."""
     return run([HOLDFASTCTL, "snapshot", "restore", source, "--name", node.name,
                 "--data-dir", node.data_dir, "--initial-advertise-peer-urls", node.peer_url,
                 *node.flags, *flags], check=check)
@@ -36,7 +36,7 @@ def fill(endpoint):
 
 @pytest.fixture(scope="module")
 def etcd_snapshot(tmp_path_factory):
-    """A snapshot of an etcd, its stopped data directory, and what was in it."""
+    """Returns a snapshot of an etcd, its data directory after shutdown, and its keys and revision."""
     directory = tmp_path_factory.mktemp("etcd")
     path = str(directory / "etcd.db")
     with Cluster(1, node_class=Etcd) as etcd:
@@ -47,7 +47,7 @@ def etcd_snapshot(tmp_path_factory):
         keys, revision = keys_of(endpoint), revision_of(endpoint)
         running = run([HOLDFASTCTL, "snapshot", "restore", etcd.nodes[0].data_dir, "--data-dir",
                        str(directory / "never")], check=False)
-        etcd.nodes[0].signal(signal.SIGTERM)  # which it then dies of
+        etcd.nodes[0].signal(signal.SIGTERM)  # etcd re-raises the signal, so stop() would fail
         etcd.nodes[0].wait_exit()
         shutil.copytree(etcd.nodes[0].data_dir, directory / "data")
     assert "in use by a running etcd" in running.stderr.decode()
@@ -88,7 +88,7 @@ def restore_to_etcd(node, saved):
 
 @pytest.mark.parametrize("etcd_class", [Etcd, NewEtcd])
 def test_back_to_etcd(etcd_snapshot, tmp_path, etcd_class):
-    """The same keys, with their history, in an etcd again, and what was written in between."""
+    """etcd gets back the same keys with their history, plus what was written in between."""
     if not os.path.exists(etcd_class.program):
         pytest.skip("`make peers` builds it")
     path, _, _, revision = etcd_snapshot
@@ -113,7 +113,7 @@ def test_back_to_etcd(etcd_snapshot, tmp_path, etcd_class):
 
 @pytest.mark.tsan
 def test_a_snapshot_has_what_was_acknowledged_before(tmp_path):
-    """Also what is in memory alone; and a member that is left alone still gives one."""
+    """Includes unflushed writes. A member without a quorum can still save a snapshot."""
     saved = str(tmp_path / "db")
     with Cluster(3) as cluster:
         cluster.start()
@@ -121,8 +121,8 @@ def test_a_snapshot_has_what_was_acknowledged_before(tmp_path):
         for i in range(3):
             etcdctl(node.endpoint, "put", "count", str(i))
             etcdctl(node.endpoint, "snapshot", "save", saved)
-            told = json.loads(holdfastctl("", "snapshot", "status", saved, "-w", "json").stdout)
-            assert told["revision"] == i + 2 and told["totalKey"] == 1
+            info = json.loads(holdfastctl("", "snapshot", "status", saved, "-w", "json").stdout)
+            assert info["revision"] == i + 2 and info["totalKey"] == 1
         for other in cluster.nodes[1:]:
             other.kill()
         etcdctl(node.endpoint, "snapshot", "save", saved)
@@ -131,7 +131,7 @@ def test_a_snapshot_has_what_was_acknowledged_before(tmp_path):
 
 
 class CuttingProxy:
-    """Passes bytes on, and cuts its connections after so many from the server, as often as told."""
+    """A proxy that drops each of its first `cuts` connections after `cut_after` bytes from the server."""
 
     def __init__(self, to_port, cut_after, cuts):
         self.to_port = to_port
@@ -145,12 +145,12 @@ class CuttingProxy:
         while True:
             client, _ = self.listener.accept()
             server = socket.create_connection(("127.0.0.1", self.to_port))
-            threading.Thread(target=self.pass_on, args=(client, server, None), daemon=True).start()
+            threading.Thread(target=self.forward, args=(client, server, None), daemon=True).start()
             limit = self.cut_after if self.cuts > 0 else None
             self.cuts -= 1
-            threading.Thread(target=self.pass_on, args=(server, client, limit), daemon=True).start()
+            threading.Thread(target=self.forward, args=(server, client, limit), daemon=True).start()
 
-    def pass_on(self, source, target, limit):
+    def forward(self, source, target, limit):
         passed = 0
         try:
             while limit is None or passed < limit:
@@ -167,7 +167,7 @@ class CuttingProxy:
 
 
 @pytest.mark.sanitized
-def test_save_goes_on_after_lost_connections(tmp_path):
+def test_save_resumes_after_lost_connections(tmp_path):
     saved = tmp_path / "db"
     with Cluster(1) as cluster:
         cluster.start()
@@ -177,9 +177,9 @@ def test_save_goes_on_after_lost_connections(tmp_path):
         proxy = CuttingProxy(cluster.nodes[0].client_port, cut_after=3_000_000, cuts=3)
         said = holdfastctl(proxy.endpoint, "snapshot", "save", str(saved)).stdout.decode()
         assert said == f"Snapshot saved at {saved}\nServer version 3.7.0\n"
-        assert proxy.cuts == -1  # each time it went on: four connections, ten megabytes
-        told = json.loads(holdfastctl("", "snapshot", "status", str(saved), "-w", "json").stdout)
-        assert told["totalKey"] == 100 and told["revision"] == 101
+        assert proxy.cuts == -1  # resumed each time: four connections for ten megabytes
+        info = json.loads(holdfastctl("", "snapshot", "status", str(saved), "-w", "json").stdout)
+        assert info["totalKey"] == 100 and info["revision"] == 101
         assert not os.path.exists(f"{saved}.part")
         refused = holdfastctl("127.0.0.1:1,127.0.0.1:2", "snapshot", "save", str(saved), check=False)
         assert b"not multiple" in refused.stderr
@@ -192,14 +192,14 @@ def test_a_snapshot_as_json(tmp_path):
         etcdctl(cluster.endpoints, "put", "a", "b")
         url = cluster.nodes[0].client_url + "/v3/maintenance/snapshot"
         with urllib.request.urlopen(url, data=b"{}") as response:
-            pieces = [json.loads(line)["result"] for line in response.read().splitlines()]
-    saved.write_bytes(b"".join(base64.b64decode(piece.get("blob", "")) for piece in pieces))
-    assert all(set(p) <= {"remaining_bytes", "blob", "version"} for p in pieces)
-    told = json.loads(holdfastctl("", "snapshot", "status", str(saved), "-w", "json").stdout)
-    assert told["totalKey"] == 1 and told["revision"] == 2
+            chunks = [json.loads(line)["result"] for line in response.read().splitlines()]
+    saved.write_bytes(b"".join(base64.b64decode(piece.get("blob", "")) for piece in chunks))
+    assert all(set(p) <= {"remaining_bytes", "blob", "version"} for p in chunks)
+    info = json.loads(holdfastctl("", "snapshot", "status", str(saved), "-w", "json").stdout)
+    assert info["totalKey"] == 1 and info["revision"] == 2
 
 
-def test_a_data_directory_of_etcd_with_its_revisions(etcd_snapshot):
+def test_an_etcd_data_directory_is_restored_with_its_revisions(etcd_snapshot):
     _, data, keys, revision = etcd_snapshot
     with Cluster(1) as cluster:
         restore(cluster.nodes[0], data, "--keep-revisions")
@@ -210,8 +210,8 @@ def test_a_data_directory_of_etcd_with_its_revisions(etcd_snapshot):
         assert old == b"key007\nvalue7\n"
 
 
-def test_what_only_etcds_log_has_is_not_lost(tmp_path):
-    """kill -9 before etcd has written its database."""
+def test_writes_that_are_only_in_the_etcd_wal_are_not_lost(tmp_path):
+    """Kills etcd before it has written its database."""
     with Cluster(1, ["--backend-batch-interval=1h"], node_class=Etcd) as etcd:
         node = etcd.nodes[0]
         etcd.start()
@@ -222,7 +222,7 @@ def test_what_only_etcds_log_has_is_not_lost(tmp_path):
             result = restore(cluster.nodes[0], node.data_dir, check=False)
             assert b"2 writes are not in the database yet" in result.stderr
             node.start().wait_ready()
-            keys_of(node.endpoint)  # it says so before it handles signals
+            keys_of(node.endpoint)  # etcd logs readiness before it handles signals
             node.signal(signal.SIGTERM)
             node.wait_exit()
             restore(cluster.nodes[0], node.data_dir, "--keep-revisions")
@@ -230,9 +230,9 @@ def test_what_only_etcds_log_has_is_not_lost(tmp_path):
             assert revision_of(cluster.endpoints) == 3
 
 
-def test_members_that_begin_with_different_states_form_no_cluster(etcd_snapshot):
-    """One from the snapshot, one with its revisions kept, one blank: any two of them could
-    otherwise outvote the third, and lose what it has."""
+def test_members_that_start_with_different_states_form_no_cluster(etcd_snapshot):
+    """One member is restored from the snapshot, one with --keep-revisions, and one is empty. Any two of them
+    could otherwise outvote the third, and lose its data."""
     path = etcd_snapshot[0]
     with Cluster(3) as cluster:
         restore(cluster.nodes[0], path)
@@ -277,7 +277,7 @@ def test_damaged_and_unsuitable_files_are_refused(etcd_snapshot, tmp_path):
         assert "not empty or could not be read" in again.stderr.decode()
 
 
-def test_etcdutl_by_another_name(etcd_snapshot, tmp_path):
+def test_runs_as_etcdutl_through_a_symlink(etcd_snapshot, tmp_path):
     path, data, _, revision = etcd_snapshot
     etcdutl = tmp_path / "etcdutl"
     etcdutl.symlink_to(HOLDFASTCTL)
@@ -297,7 +297,7 @@ def test_etcdutl_by_another_name(etcd_snapshot, tmp_path):
     assert "an etcd data directory" in call("defrag", "--data-dir", data)[2]
 
 
-def test_status_is_what_etcdctl_says(etcd_snapshot):
+def test_status_matches_etcdctl(etcd_snapshot):
     path = etcd_snapshot[0]
     theirs = json.loads(etcdctl("", "snapshot", "status", path, "-w", "json").stdout)
     ours = json.loads(holdfastctl("", "snapshot", "status", path, "-w", "json").stdout)
@@ -307,7 +307,7 @@ def test_status_is_what_etcdctl_says(etcd_snapshot):
 
 
 def leases_of(endpoint):
-    """Each with its seconds and its keys, which etcd gives in any order."""
+    """Returns each lease's TTL and its keys, sorted because etcd returns them in any order."""
     found = {}
     for line in etcdctl(endpoint, "lease", "list").stdout.decode().splitlines()[1:]:
         reply = json.loads(etcdctl(endpoint, "lease", "timetolive", line, "--keys",
@@ -316,8 +316,8 @@ def leases_of(endpoint):
     return found
 
 
-def test_leases_come_along(tmp_path):
-    """From etcd and back, with their keys; revoked on the way they take those with them."""
+def test_leases_are_preserved(tmp_path):
+    """Leases move from etcd and back with their keys. Revoking one in between deletes its keys."""
     files = [str(tmp_path / name) for name in ("etcd.db", "holdfast.db")]
     long_key = "k" * 600
     with Cluster(1, node_class=Etcd) as etcd:

@@ -83,7 +83,7 @@ static void key_format(char *ret_key, uint32_t writer, uint32_t number)
     ASSERT(made > 0 && made < KEY_BYTES_MAX);
 }
 
-/* Its beginning names the write; the rest is filler. */
+/* The value starts with the key; the rest is filler. */
 static void value_format(char *ret_value, uint32_t writer, uint32_t number)
 {
     memset(ret_value, 'v', load.value_bytes);
@@ -144,11 +144,11 @@ static enum outcome create_one(struct client *client, Etcdserverpb__PutRequest *
         return OUTCOME_UNKNOWN;
     bool created = ((const Etcdserverpb__TxnResponse *)response)->succeeded;
     protobuf_c_message_free_unpacked(response, NULL);
-    /* Nobody else writes this key: it was there because this very request ran before. */
+    /* No other writer uses this key, so if it exists, this request was executed twice. */
     return created ? OUTCOME_ACKNOWLEDGED : OUTCOME_DUPLICATE;
 }
 
-/* Counts one outcome; false when it is time to stop. */
+/* Counts one outcome. Returns false when it is time to stop. */
 static bool outcome_count(enum outcome outcome, const struct client_error *error)
 {
     pthread_mutex_lock(&load.lock);
@@ -164,9 +164,9 @@ static bool outcome_count(enum outcome outcome, const struct client_error *error
         load.acknowledged++;
         pthread_cond_broadcast(&load.grew);
     }
-    bool goes_on = !load.stops;
+    bool continues = !load.stops;
     pthread_mutex_unlock(&load.lock);
-    return goes_on;
+    return continues;
 }
 
 static void *writer_run(void *argument)
@@ -175,8 +175,8 @@ static void *writer_run(void *argument)
     struct client *client = client_for(w->id, NULL, load.timeout_ms);
     if (!client)
         return NULL;
-    bool goes_on = true;
-    while (goes_on && w->count < WRITES_MAX) {
+    bool continues = true;
+    while (continues && w->count < WRITES_MAX) {
         char key[KEY_BYTES_MAX];
         struct client_error error;
         uint32_t number = w->count++;
@@ -185,11 +185,11 @@ static void *writer_run(void *argument)
         Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
         put.key = pb_of(key, strlen(key));
         put.value = pb_of(w->value, load.value_bytes);
-        /* A failed write gets no second try: whether it happened is not known. */
+        /* A failed write is not retried: its outcome is unknown. */
         enum outcome outcome =
             load.creates ? create_one(client, &put, &error) : put_one(client, &put, &error);
         w->outcomes[number] = (uint8_t)outcome;
-        goes_on = outcome_count(outcome, &error);
+        continues = outcome_count(outcome, &error);
     }
     client_close(client);
     return NULL;
@@ -211,7 +211,8 @@ static void load_run(void)
 
 static void counts_print(void)
 {
-    /* The texts are the server's or the client's own: no quotes of others inside. */
+    /* Messages come from the server or the client library, so this is all the escaping they
+     * need. */
     for (char *c = load.error; *c != '\0'; c++) {
         if (*c == '"' || *c == '\\')
             *c = '\'';
@@ -250,7 +251,7 @@ static void load_stop(void)
 struct found {
     uint8_t *present[WRITERS_MAX];
     uint64_t count;
-    uint64_t strange; /* a key nobody wrote, or another value */
+    uint64_t strange; /* an unknown key, or a wrong value */
     uint64_t again;   /* written more than once */
     int64_t revision;
 };
@@ -293,7 +294,7 @@ static Etcdserverpb__RangeResponse *range(struct client *client, const char *fro
     return NULL;
 }
 
-/* All pages of the writers' keys; each begins after the last key of the one before. */
+/* Reads all of the writers' keys, one page at a time. */
 static bool found_read(struct found *found, struct client *client)
 {
     char from[KEY_BYTES_MAX + 1];
@@ -338,7 +339,7 @@ static void found_print(const struct found *found)
            found->count, missing, found->strange, found->again, extra, found->revision);
 }
 
-static void load_verify(const char *endpoint, bool asks_quorum)
+static void load_verify(const char *endpoint, bool is_linearizable)
 {
     struct found found = { 0 };
     struct client *client = client_for(0, endpoint, READ_TIMEOUT_MS);
@@ -347,7 +348,7 @@ static void load_verify(const char *endpoint, bool asks_quorum)
         found.present[i] = calloc(load.writers[i].count + 1, 1);
         ASSERT(found.present[i]);
     }
-    if (ok && asks_quorum) {
+    if (ok && is_linearizable) {
         Etcdserverpb__RangeResponse *confirmed =
             range(client, key_first, sizeof key_first - 1, false, 0, 1);
         ok = confirmed != NULL;
@@ -405,7 +406,7 @@ static bool load_open(char **argv)
     for (size_t i = 0; i < load.writer_count; i++) {
         struct writer *w = &load.writers[i];
         w->id = (uint32_t)i;
-        w->outcomes = calloc(WRITES_MAX, 1); /* untouched pages cost nothing */
+        w->outcomes = calloc(WRITES_MAX, 1); /* untouched pages use no memory */
         w->value = malloc(load.value_bytes);
         if (!w->outcomes || !w->value)
             return false;

@@ -41,7 +41,7 @@ class User(Client):
         return refused.value.code().name, refused.value.details()
 
     def watch_reason(self, **create):
-        """Why the watch is refused; empty if it is not."""
+        """Returns the reason why the watch is rejected, or "" if it is created."""
         request = pb.WatchRequest(create_request=pb.WatchCreateRequest(**create))
         stream = self.watch.Watch(iter([request]), timeout=DEADLINE_S, metadata=self.metadata)
         answer = next(stream)
@@ -57,7 +57,7 @@ def permit(root, role, kind, key, range_end=b""):
 
 
 def users_make(endpoint):
-    """root; ann, who reads r* and writes w*, and both for the key "both"."""
+    """Creates root and ann, and enables authentication. ann may read r*, write w*, and do both on "both"."""
     nobody = User(endpoint)
     for name in ("root", "ann"):
         nobody.call(nobody.auth.UserAdd, pb.AuthUserAddRequest(name=name, password=name + "'s"))
@@ -72,5 +72,5 @@ def users_make(endpoint):
 
 def events(path, method):
     with open(path, encoding="utf-8") as log:
-        lines = [json.loads(line) for line in log if line.endswith("\n")]  # the last is being written
+        lines = [json.loads(line) for line in log if line.endswith("\n")]  # skip a partly written line
     return [line for line in lines if line.get("method", "").endswith(method)]

@@ -12,7 +12,7 @@ RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 
 
 class Backup:
-    """A folder, and the keys that `backup init` makes for it."""
+    """A repository directory, and the keys that `backup init` generates for it."""
 
     def __init__(self, folder):
         self.root = folder / "repository"
@@ -22,20 +22,20 @@ class Backup:
         self.recovery = folder / "recovery.key"
         self.recovery.touch(0o600)
 
-    def init(self, answer=lambda key: key, flags=()):
-        """Types in what `answer` makes of the recovery key."""
+    def init(self, confirm=lambda key: key, flags=()):
+        """Runs `backup init`, and types `confirm(key)` when it prompts for the recovery key."""
         with subprocess.Popen(
                 [HOLDFASTCTL, "backup", "init", "--repository", self.url, "--keys", self.members,
                  *flags],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                text=True) as asked:
-            lines = [asked.stdout.readline()]
+                text=True) as process:
+            lines = [process.stdout.readline()]
             while not lines[-1].startswith("AGE-SECRET-KEY-1"):
                 assert lines[-1], lines
-                lines.append(asked.stdout.readline())
+                lines.append(process.stdout.readline())
             self.recovery.write_text("".join(lines[-3:]))
-            said, _ = asked.communicate(answer(lines[-1]))
-        return asked.returncode, said
+            said, _ = process.communicate(confirm(lines[-1]))
+        return process.returncode, said
 
     def ctl(self, *words, keys=None, check=True):
         out = run([HOLDFASTCTL, *words, "--repository", self.url, "--keys", keys or self.recovery],
@@ -53,19 +53,19 @@ class Backup:
 
 
 def wait_archived(cluster):
-    """Until the archive has every change that was made before."""
+    """Waits until the archive has every change made before this call."""
     leader = leader_of(cluster)
-    asked = time.monotonic()
+    started = time.monotonic()
 
     def has_all():
-        passed_s = time.monotonic() - asked
+        passed_s = time.monotonic() - started
         return metric(leader, "holdfast_archive_behind_seconds") <= passed_s
-    wait_until(has_all, "the archive stays behind")
+    wait_until(has_all, "the archive did not catch up")
 
 
-def restore_member(node, repository, *moment):
-    """Makes the data directory of a new cluster's member."""
-    return ctl("restore", "--repository", repository, *moment, "--name", node.name, "--data-dir",
+def restore_member(node, repository, *target):
+    """Restores the data directory for a member of a new cluster."""
+    return ctl("restore", "--repository", repository, *target, "--name", node.name, "--data-dir",
                node.data_dir, "--initial-advertise-peer-urls", node.peer_url, "--initial-cluster",
                node.flags[1], "--initial-cluster-token", node.flags[3])
 

@@ -1,4 +1,4 @@
-"""holdfast-bench beside a scene that is measured."""
+"""Runs holdfast-bench alongside a scenario that is being measured."""
 
 import json
 import os
@@ -11,7 +11,7 @@ BENCH = os.path.join(BUILD, "holdfast-bench")
 
 
 class Bench:
-    """Runs until its result is asked for. As a context, it ends with the context at the latest."""
+    """A running holdfast-bench. As a context manager, it kills the process on exit."""
 
     def __init__(self, endpoint, workload, *flags):
         self.process = subprocess.Popen(
@@ -27,7 +27,7 @@ class Bench:
         return found
 
     def stop(self):
-        """The result until now."""
+        """Stops the run and returns the result so far."""
         self.process.send_signal(signal.SIGINT)
         return self.result()
 

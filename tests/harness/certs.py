@@ -1,9 +1,9 @@
-"""A small authority and what it signs, by the openssl program."""
+"""A test CA and its certificates, created with openssl."""
 
 import os
 import subprocess
 
-BOOKS = """[ca]
+CA_CONFIG = """[ca]
 default_ca = ours
 [ours]
 dir = {}
@@ -26,7 +26,7 @@ def openssl(*arguments):
 
 
 class Authority:
-    """`above` signs it; without, it signs itself."""
+    """A CA that is signed by `above`, or self-signed if there is none."""
 
     def __init__(self, directory, name="ca", above=None):
         self.directory = directory
@@ -41,7 +41,7 @@ class Authority:
 
     def sign(self, name, common_name="", hosts="IP:127.0.0.1,DNS:localhost", days=30,
              into=None):
-        """The paths of certificate and key; the files of `into` are replaced if it is given."""
+        """Returns the paths of the certificate and the key. Replaces the files in `into`, if given."""
         cert, key = self.paths(name)
         request = os.path.join(self.directory, f"{name}.csr")
         extensions = os.path.join(self.directory, f"{name}.ext")
@@ -58,18 +58,18 @@ class Authority:
         return cert, key
 
     def keep_books(self, *arguments):
-        """`openssl ca`, which knows what it has signed."""
-        books = os.path.join(self.directory, "books")
-        if not os.path.isdir(books):
-            os.mkdir(books)
-            for name, text in ("index", ""), ("crlnumber", "01\n"), ("config", BOOKS.format(books)):
-                with open(os.path.join(books, name), "w", encoding="ascii") as out:
+        """Runs `openssl ca`, which keeps a database of the certificates that it has signed."""
+        state = os.path.join(self.directory, "books")
+        if not os.path.isdir(state):
+            os.mkdir(state)
+            for name, text in ("index", ""), ("crlnumber", "01\n"), ("config", CA_CONFIG.format(state)):
+                with open(os.path.join(state, name), "w", encoding="ascii") as out:
                     out.write(text)
-        openssl("ca", "-batch", "-config", os.path.join(books, "config"), "-cert", self.cert,
+        openssl("ca", "-batch", "-config", os.path.join(state, "config"), "-cert", self.cert,
                 "-keyfile", self.key, *arguments)
 
     def sign_for_the_past(self, name):
-        """A certificate that has expired."""
+        """Returns an expired certificate and its key."""
         cert, key = self.sign(name)
         self.keep_books("-in", os.path.join(self.directory, f"{name}.csr"), "-out", cert, "-notext",
                         "-startdate", "20200101000000Z", "-enddate", "20200102000000Z", "-extfile",
@@ -77,7 +77,7 @@ class Authority:
         return cert, key
 
     def revoke(self, *names):
-        """The path of the list of all that is revoked, which is replaced as a whole."""
+        """Revokes the certificates, atomically replaces the CRL, and returns its path."""
         path = os.path.join(self.directory, "revoked")
         for name in names:
             self.keep_books("-revoke", self.paths(name)[0])

@@ -1,8 +1,7 @@
-"""Real holdfastd processes on loopback: start, wait for what they say, kill, restart, stop.
+"""Real holdfastd processes on loopback: start them, wait for log messages, kill, restart and stop them.
 
-Ports are ephemeral. Nothing sleeps: a node is waited for by its log, which a thread of its own
-reads all the time (a node that says much must never stand still on a full pipe), a process by its
-exit.
+Ports are ephemeral. There are no fixed sleeps: tests wait for a log message or for the process to exit. A
+thread per node drains its log, so that a verbose node never blocks on a full pipe.
 """
 
 import codecs
@@ -24,31 +23,31 @@ BUILD = os.path.abspath(os.environ.get("HOLDFAST_BUILD", "build"))
 HOLDFASTD = os.path.join(BUILD, "holdfastd")
 HOLDFASTCTL = os.path.join(BUILD, "holdfastctl")
 READY = "ready to serve client requests"
-WAIT_S = 180  # for an event that must come; no test asserts on how soon
-# etcdctl gives up after 5 s, and on a connection after 2 s: too early on a busy machine.
+WAIT_S = 180  # for an event that must happen; no test asserts on how soon
+# etcdctl's default timeouts (5 s per command, 2 s to connect) are too short on a busy machine.
 PATIENT = {"ETCDCTL_COMMAND_TIMEOUT": "60s", "ETCDCTL_DIAL_TIMEOUT": "20s"}
-given_ports = set()
+assigned_ports = set()
 
 
 def is_ours(port):
-    """tests/run-e2e has two processes, each with ports of its own: a member that is down for a while
-    finds its port free."""
+    """Partitions the ports among the workers of tests/run-e2e, so that no other worker takes the port of a
+    member that is temporarily down."""
     worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:])
     count = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-    return port // 2 % count == worker  # Linux gives out odd ones
+    return port // 2 % count == worker  # Linux assigns odd ports
 
 
 def free_ports(count):
-    """Ports that were free a moment ago, kept apart by holding all of them at once. None is given
-    twice: the member that had it first may be down, and come back."""
+    """Returns distinct ports that were just free. No port is returned twice, because the member that got it
+    first may be down and restart later."""
     sockets, ports = [], []
     try:
         while len(ports) < count:
             sockets.append(socket.socket())
             sockets[-1].bind(("127.0.0.1", 0))
             port = sockets[-1].getsockname()[1]
-            ports += [port] if is_ours(port) and port not in given_ports else []
-        given_ports.update(ports)
+            ports += [port] if is_ours(port) and port not in assigned_ports else []
+        assigned_ports.update(ports)
         return ports
     finally:
         for s in sockets:
@@ -68,7 +67,7 @@ class Node:
         self.peer_port = peer_port
         self.flags = flags
         self.process = None
-        self.log = ""  # of the process started last; grows while it runs
+        self.log = ""  # of the most recently started process
         self.log_grew = threading.Condition()
         self.log_ended = False
         self.reader = None
@@ -123,32 +122,32 @@ class Node:
         self.log += more
 
     def wait_for(self, text, timeout_s=WAIT_S, count=1):
-        """Until the log has the text that many times."""
+        """Waits until `text` occurs `count` times in the log."""
         with self.log_grew:
-            said = self.log_grew.wait_for(
+            in_time = self.log_grew.wait_for(
                 lambda: self.log.count(text) >= count or self.log_ended, timeout_s)
-            assert said, f"{self.name} did not say {text!r} in time:\n{self.log}"
+            assert in_time, f"{self.name} did not log {text!r} in time:\n{self.log}"
             if self.log.count(text) >= count:
                 return self
         code = self.process.wait()
-        raise AssertionError(f"{self.name} ended ({code}) before {text!r}:\n{self.log}")
+        raise AssertionError(f"{self.name} exited ({code}) before {text!r}:\n{self.log}")
 
     def wait_ready(self):
         return self.wait_for(READY)
 
     def serves_or_ends(self, timeout_s=WAIT_S):
-        """True: it serves."""
+        """Waits until the node is ready or exits. Returns true if it is ready."""
         with self.log_grew:
-            said = self.log_grew.wait_for(lambda: READY in self.log or self.log_ended, timeout_s)
-            assert said, f"{self.name} neither serves nor ends:\n{self.log}"
+            in_time = self.log_grew.wait_for(lambda: READY in self.log or self.log_ended, timeout_s)
+            assert in_time, f"{self.name} neither became ready nor exited:\n{self.log}"
             return READY in self.log
 
     def wait_exit(self, timeout_s=WAIT_S):
-        """The exit code; the whole log is in self.log then."""
+        """Returns the exit code. Afterwards, self.log is complete."""
         try:
             code = self.process.wait(timeout=timeout_s)
         except subprocess.TimeoutExpired:
-            raise AssertionError(f"{self.name} goes on:\n{self.log}") from None
+            raise AssertionError(f"{self.name} did not exit:\n{self.log}") from None
         self.reader.join()
         self.process.stderr.close()
         self.process = None
@@ -158,24 +157,24 @@ class Node:
         self.process.send_signal(number)
 
     def kill(self):
-        """kill -9, and gone when this returns."""
+        """Sends SIGKILL and waits for the process to exit."""
         if self.process is None:
             return
         self.signal(signal.SIGKILL)
         self.wait_exit()
 
     def stop(self):
-        """SIGTERM; must end by itself with 0."""
+        """Sends SIGTERM and asserts that the process exits with 0."""
         self.signal(signal.SIGTERM)
         code = self.wait_exit()
-        assert code == 0, f"{self.name} ended with {code}:\n{self.log}"
+        assert code == 0, f"{self.name} exited with {code}:\n{self.log}"
 
     def log_lines(self):
         return [json.loads(line) for line in self.log.splitlines() if line.startswith("{")]
 
 
 class Etcd(Node):
-    """Debian's etcd, which has the same flags and says the same when it is ready."""
+    """Debian's etcd, which has the same flags and logs the same readiness message."""
     program = os.path.abspath(os.path.join("build", "debian", "usr", "bin", "etcd"))
 
 
@@ -234,14 +233,14 @@ def run(command, check=True, stdin=b"", env=None, timeout_s=WAIT_S):
         command, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=timeout_s,
         env={**os.environ, **PATIENT, **(env or {})})
     if check and result.returncode != 0:
-        raise AssertionError(f"{command} ended with {result.returncode}:\n"
+        raise AssertionError(f"{command} exited with {result.returncode}:\n"
                              f"{result.stdout.decode(errors='replace')}\n"
                              f"{result.stderr.decode(errors='replace')}")
     return result
 
 
 def etcdctl(endpoints, *arguments, check=True, stdin=b""):
-    """Debian's etcdctl."""
+    """Runs Debian's etcdctl."""
     return run(["etcdctl", f"--endpoints={endpoints}", *arguments], check=check, stdin=stdin,
                env={"ETCDCTL_API": "3"})
 
@@ -251,13 +250,13 @@ def holdfastctl(endpoints, *arguments, check=True, stdin=b""):
 
 
 def status(node):
-    """One node's Status, by etcdctl."""
+    """Returns the node's Status, as reported by etcdctl."""
     out = etcdctl(node.endpoint, "endpoint", "status", "-w", "json")
     return json.loads(out.stdout)[0]["Status"]
 
 
-def wait_until(condition, what="it has not come to pass", timeout_s=WAIT_S):
-    """For what nobody logs. `what` says what is wrong if the condition never holds."""
+def wait_until(condition, what="timed out waiting for the condition", timeout_s=WAIT_S):
+    """Polls for a condition that is not logged. `what` is the failure message."""
     deadline = time.monotonic() + timeout_s
     while not condition():
         assert time.monotonic() < deadline, what
@@ -265,7 +264,7 @@ def wait_until(condition, what="it has not come to pass", timeout_s=WAIT_S):
 
 
 def wait_for_version(node):
-    """Until etcd has agreed on the cluster's version: some seconds, and an entry of the log."""
+    """Waits until etcd has agreed on the cluster version, which takes a few seconds and a log entry."""
     def is_known():
         with urllib.request.urlopen(f"{node.client_url}/version", timeout=WAIT_S) as answer:
             version = json.load(answer)
@@ -274,7 +273,7 @@ def wait_for_version(node):
 
 
 def leader_of(cluster):
-    """The node that all running nodes name as leader; asks until they agree."""
+    """Polls until all running nodes agree on a leader, and returns it."""
     deadline = time.monotonic() + WAIT_S
     while time.monotonic() < deadline:
         running = [n for n in cluster.nodes if n.process is not None]
@@ -285,7 +284,7 @@ def leader_of(cluster):
             for n, s in zip(running, seen):
                 if s["header"]["member_id"] == leader:
                     return n
-    raise AssertionError("no leader that all nodes agree on")
+    raise AssertionError("the nodes do not agree on a leader")
 
 
 def ctl(*arguments, check=True):
@@ -308,5 +307,5 @@ def revision_of(endpoint):
 
 
 class NewEtcd(Etcd):
-    """3.7, where `make peers` has built it."""
+    """etcd 3.7, if `make peers` has built it."""
     program = os.path.join("build", "peers", "etcd")

@@ -1,12 +1,12 @@
-"""Whether two servers gave the same reply to the same request, field by field."""
+"""Compares two servers' responses to the same request, field by field."""
 
 from harness.rpc import Range, Txn
 
-# Go's sort keeps the order of equal elements up to this many; past it, ties may come in any order.
+# Go's sort is stable up to this many elements. Beyond that, ties may come in any order.
 STABLE_SORT_MAX = 12
 SORTED_BY = {1: "version", 2: "create_revision", 3: "mod_revision", 4: "value"}
-# What refuses a transaction when several of these do: etcd 3.4 looks at all puts before all ranges
-# and at the lease last, 3.7 and Holdfast go in order.
+# If several of these errors apply to a transaction, servers differ in which they return: etcd 3.4 checks all
+# puts before all ranges and the lease last, while 3.7 and Holdfast go in request order.
 CHECKED_BY_STATE = ["etcdserver: key not found", "etcdserver: requested lease not found",
                     "etcdserver: mvcc: required revision has been compacted",
                     "etcdserver: mvcc: required revision is a future revision"]
@@ -14,7 +14,7 @@ NOT_COMPARED = ["cluster_id", "member_id", "raft_term"]
 
 
 def headers_cleared(message):
-    """A copy without what names the server, in nested replies too."""
+    """Returns a copy without the header fields that identify the server, in nested responses too."""
     copy = type(message)()
     copy.CopyFrom(message)
     clear_headers(copy)
@@ -35,8 +35,8 @@ def ties_may_differ(request, reply):
     return request.sort_target in SORTED_BY and reply.count > STABLE_SORT_MAX
 
 
-def settle_ties(request, reply):
-    """Puts the ties of a sorted range into one order; cut off ones cannot be told apart."""
+def normalize_ties(request, reply):
+    """Normalizes the order of ties in a sorted range. If it is truncated, keeps only the sort field."""
     if isinstance(request, Range):
         if not ties_may_differ(request, reply):
             return
@@ -55,16 +55,16 @@ def settle_ties(request, reply):
     elif hasattr(reply, "responses"):
         ops = request.success if reply.succeeded else request.failure
         for inner, answer in zip(ops, reply.responses):
-            settle_ties(getattr(inner, inner.WhichOneof("request")),
+            normalize_ties(getattr(inner, inner.WhichOneof("request")),
                         getattr(answer, answer.WhichOneof("response")))
 
 
 def settled(request, outcome):
-    """A reply, or an error as (code, text), in the form in which it must be equal."""
+    """Normalizes a response, or an error given as (code, text), for comparison."""
     if isinstance(outcome, tuple):
         if isinstance(request, Txn) and outcome[1] in CHECKED_BY_STATE:
-            return "refused for what its operations meet"
+            return "rejected by a state-dependent check"
         return outcome
     copy = headers_cleared(outcome)
-    settle_ties(request, copy)
+    normalize_ties(request, copy)
     return copy

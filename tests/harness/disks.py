@@ -41,7 +41,7 @@ def damage_store(path, place):
 
 
 def reads_everything(node):
-    """False: it refused, as it should when it cannot vouch for what it has."""
+    """Returns false if the node rejects a read, as it must when it cannot verify its data."""
     with Rpc(node) as rpc:
         key = b"w/"
         try:
@@ -58,14 +58,14 @@ def reads_everything(node):
 
 @contextlib.contextmanager
 def on_small_disks(sizes_mib, flags=()):
-    """A cluster with each member on a disk of its own; 0: on the machine's."""
+    """Yields a cluster with each member on its own disk. Size 0 means the host's disk."""
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(Cluster(len(sizes_mib), [*FAST, *flags]))
         disks = [stack.enter_context(small_disk(size)) if size else None for size in sizes_mib]
         for node, disk in zip(cluster.nodes, disks):
             if disk:
                 node.data_dir = os.path.join(disk, "data")
-        stack.callback(cluster.close)  # before the disks go
+        stack.callback(cluster.close)  # before the disks are unmounted
         yield cluster.start(), disks
 
 

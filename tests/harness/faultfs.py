@@ -1,4 +1,4 @@
-"""A directory whose disk can fail: tests/faultfs, mounted. Nodes whose data is there run as ever.
+"""Mounts tests/faultfs, a file system that injects disk faults. Nodes run on it unmodified.
 
     with FaultFs() as disk, Cluster(3, FAST, directory=disk.mount) as cluster:
         disk.tell("fail read n1/store/data.mdb EIO 3s")
@@ -17,7 +17,7 @@ PROGRAM = os.path.join(BUILD, "tests", "faultfs", "faultfs")
 
 
 def why_not():
-    """None where a process may mount a FUSE file system."""
+    """Returns the reason why FUSE cannot be mounted here, or None if it can."""
     try:
         os.close(os.open("/dev/fuse", os.O_RDWR))
     except OSError as error:
@@ -42,7 +42,7 @@ class FaultFs:
         assert self.process.stdout.readline() == b"mounted\n", "faultfs cannot mount"
 
     def tell(self, *commands):
-        """Each is done when this returns; see tests/faultfs/rules.h."""
+        """Sends commands to faultfs, which are in effect on return. See tests/faultfs/rules.h."""
         for command in commands:
             fd = os.open(os.path.join(self.mount, ".faults"), os.O_WRONLY)
             try:
@@ -51,12 +51,12 @@ class FaultFs:
                 os.close(fd)
 
     def met(self):
-        """How many calls each rule has met."""
+        """Returns the number of calls that each rule has matched."""
         with open(os.path.join(self.mount, ".faults"), encoding="ascii") as rules:
             return [int(line.rpartition("met=")[2]) for line in rules]
 
     def close(self, kept_as=None):
-        """The files are gone then, unless they are to be kept under another name."""
+        """Unmounts and deletes the files, or moves them to `kept_as`."""
         self.tell("clear")
         self.process.terminate()
         self.process.wait()

@@ -1,4 +1,4 @@
-"""What the fault tests share: writers that remember, RPCs to one node, starts that must fail."""
+"""Helpers for fault tests: writers that track acknowledgments, slow links, small disks, RPCs to one node."""
 
 import contextlib
 import json
@@ -18,13 +18,13 @@ from harness.cluster import BUILD, WAIT_S, Node, free_ports
 
 WRITERS = os.path.join(BUILD, "tests", "e2e", "writers")
 
-# Elections in half of the usual time; requests give up after 5 s and twice this. With less, a busy
-# machine loses its leader again and again.
+# Half the default election timeout. Requests time out after 5 s plus twice this value. With a shorter
+# timeout, a busy machine keeps losing its leader.
 FAST = ["--heartbeat-interval", "50", "--election-timeout", "500"]
 
 
 class Writers:
-    """tests/e2e/writers: puts unique keys and knows which of them must be there."""
+    """Drives tests/e2e/writers, which puts unique keys and tracks which of them were acknowledged."""
 
     def __init__(self, nodes, count=8, value_bytes=100, timeout_ms=2000, mode="put"):
         self.process = subprocess.Popen(
@@ -36,7 +36,7 @@ class Writers:
         self.process.stdin.write(command.encode() + b"\n")
         self.process.stdin.flush()
         answer = self.process.stdout.readline()
-        assert answer, f"writers ended at {command!r} with {self.process.wait()}"
+        assert answer, f"writers exited with {self.process.wait()} during {command!r}"
         return json.loads(answer)
 
     def run(self):
@@ -50,8 +50,9 @@ class Writers:
         return self.ask("stop")
 
     def verify(self, node, command="verify"):
-        """All that was acknowledged is on that node, as it was written, once. A member with a low disk
-        aborts long reads at each flush, so the read is repeated if, and only if, it has logged that."""
+        """Asserts that the node has every acknowledged write, intact and exactly once. A member that is low
+        on disk space aborts long reads at each flush, so the read is retried if, and only if, it logged
+        that."""
         aborted = "aborted long reads"
         while True:
             aborts = node.log.count(aborted)
@@ -79,7 +80,7 @@ class Writers:
 
 
 class Wire:
-    """One direction of a link. Its pace is part of the fault: nothing here waits for an event."""
+    """One direction of a link. Its sleeps simulate bandwidth and latency; they do not wait for events."""
 
     def __init__(self, bytes_per_s, delay_s):
         self.bytes_per_s = bytes_per_s
@@ -88,7 +89,7 @@ class Wire:
         self.lock = threading.Lock()
 
     def take(self, size):
-        """Returns when so many bytes have left, with the time at which they arrive."""
+        """Blocks until `size` bytes have been transmitted, and returns their arrival time."""
         with self.lock:
             left_at = self.free_at = max(self.free_at, time.monotonic()) + size / self.bytes_per_s
         time.sleep(max(0, left_at - time.monotonic()))
@@ -96,7 +97,7 @@ class Wire:
 
 
 class SlowLink:
-    """A way to one port. All its connections share one wire in each direction."""
+    """A slow TCP proxy to one port. All its connections share one wire in each direction."""
 
     CHUNK_BYTES = 16 << 10
 
@@ -119,19 +120,19 @@ class SlowLink:
                 continue
             for source, sink, wire in ((near, far, self.there), (far, near, self.back)):
                 sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                under_way = queue.SimpleQueue()
-                threading.Thread(target=self.carry, args=(source, wire, under_way), daemon=True).start()
-                threading.Thread(target=self.deliver, args=(source, sink, under_way), daemon=True).start()
+                in_flight = queue.SimpleQueue()
+                threading.Thread(target=self.carry, args=(source, wire, in_flight), daemon=True).start()
+                threading.Thread(target=self.deliver, args=(source, sink, in_flight), daemon=True).start()
 
-    def carry(self, source, wire, under_way):
+    def carry(self, source, wire, in_flight):
         with contextlib.suppress(OSError):
             while piece := source.recv(self.CHUNK_BYTES):
-                under_way.put((wire.take(len(piece)), piece))
-        under_way.put(None)
+                in_flight.put((wire.take(len(piece)), piece))
+        in_flight.put(None)
 
-    def deliver(self, source, sink, under_way):
+    def deliver(self, source, sink, in_flight):
         with contextlib.suppress(OSError):
-            for arrives_at, piece in iter(under_way.get, None):
+            for arrives_at, piece in iter(in_flight.get, None):
                 time.sleep(max(0, arrives_at - time.monotonic()))
                 sink.sendall(piece)
         for end in (source, sink):
@@ -158,7 +159,7 @@ def small_disk(size_mib):
 
 
 def flush(node):
-    """Brings what was written to the store, which otherwise begins at 32 MiB: giving back free room does it."""
+    """Forces a flush, which otherwise starts at 32 MiB, by way of Defragment."""
     with Rpc(node) as rpc:
         rpc.maintenance.Defragment(etcdrpc.DefragmentRequest(), timeout=WAIT_S)
 
@@ -171,7 +172,7 @@ def fill(path):
 
 
 class Rpc:
-    """One node's services, on a connection of their own."""
+    """One node's services, on a dedicated connection."""
 
     def __init__(self, node, options=()):
         self.channel = grpc.insecure_channel(node.endpoint, options=[
@@ -205,7 +206,7 @@ class Rpc:
 
 
 def error_of(call, *arguments, **options):
-    """Code and text of a call that must fail."""
+    """Returns the code and message of a call that must fail."""
     try:
         call(*arguments, **options)
     except grpc.RpcError as error:
@@ -214,20 +215,20 @@ def error_of(call, *arguments, **options):
 
 
 def verify_all(cluster, writers):
-    """Every acknowledged write on every node, and one hash."""
+    """Asserts that every node has every acknowledged write, and that their hashes match."""
     found = [writers.verify(n) for n in cluster.nodes]
     revision = max(f["revision"] for f in found)
     hashes = set()
     for n in cluster.nodes:
         with Rpc(n) as rpc:
-            rpc.get(b"x")  # up to what a quorum has: not behind that revision
+            rpc.get(b"x")  # linearizable, so the node reaches that revision
             hashes.add(rpc.hash_kv(revision).hash)
     assert len(hashes) == 1, hashes
     return found
 
 
 def text_lines(node):
-    """What the node said for people: its log on stderr without the log's JSON lines."""
+    """Returns the node's plain-text output: stderr without the JSON log lines."""
     return [line for line in node.log.splitlines() if not line.startswith("{")]
 
 
@@ -237,7 +238,7 @@ def resident_bytes(node):
 
 
 def status_bytes(node, name):
-    """A size that the kernel tells of the process, such as VmHWM or RssAnon."""
+    """Returns a size from /proc/PID/status, such as VmHWM or RssAnon."""
     with open(f"/proc/{node.process.pid}/status", encoding="ascii") as status:
         return next(int(line.split()[1]) * 1024 for line in status if line.startswith(name))
 
@@ -249,7 +250,7 @@ def cpu_seconds(node):
 
 
 class FarNode(Node):
-    """Others reach it by a slow link."""
+    """A node that its peers reach over a slow link."""
 
     def __init__(self, *arguments):
         super().__init__(*arguments)

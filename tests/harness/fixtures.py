@@ -19,14 +19,14 @@ def cluster(request):
 
 @pytest.fixture(scope="module")
 def client(cluster):
-    """Talks to the node that was started last: in a cluster, not always the leader."""
+    """Connects to the last node, which in a cluster is not necessarily the leader."""
     with Client(cluster.nodes[-1].endpoint) as made:
         yield made
 
 
 @pytest.fixture
 def prefix(request):
-    """Keys of this test alone, so that tests can share a cluster."""
+    """A key prefix unique to this test, so that tests can share a cluster."""
     return request.node.name.encode() + b"/"
 
 
@@ -49,7 +49,7 @@ def backup(tmp_path):
 
 @pytest.fixture
 def saved(backup):
-    """A cluster that is archived with keys."""
+    """A cluster whose archive is encrypted and signed."""
     assert backup.init()[0] == 0
     with Cluster(1, flags=["--backup-repository", backup.url, "--backup-keys",
                            str(backup.members)]) as made:
@@ -61,7 +61,7 @@ def saved(backup):
 
 @pytest.fixture
 def standby(archived, repository):
-    """A copy of the archived cluster, with some keys in it."""
+    """A standby, not yet started, of the archived cluster, which holds some keys."""
     fill(archived.nodes[0], "key", 20)
     node = standby_of(archived, repository, "standby")
     yield node

@@ -1,4 +1,4 @@
-"""HTTP/1.1 requests, each on a connection of its own."""
+"""HTTP/1.1 requests, each on a new connection."""
 
 import base64
 import http.client
@@ -8,7 +8,7 @@ from harness.cluster import WAIT_S
 
 
 def ask(port, path, method="GET", body=None, headers=None):
-    """Status, headers and body of one request."""
+    """Sends one request, and returns the status, headers and body."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S)
     try:
         connection.request(method, path, body, headers or {})

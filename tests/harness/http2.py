@@ -22,7 +22,7 @@ def raw(node):
 
 
 def read_all(s):
-    """Until the node closes; a reset counts as a close."""
+    """Reads until the node closes or resets the connection."""
     data = b""
     with contextlib.suppress(ConnectionResetError):
         while piece := s.recv(65536):
@@ -64,17 +64,17 @@ def message(request):
 
 
 class Attacker:
-    """One connection. It never opens its windows, so it takes 64 KiB of answers and no more."""
+    """One connection that never opens its flow-control windows, so it accepts only 64 KiB of responses."""
 
     def __init__(self, socket):
         self.socket = socket
-        self.stream = -1  # the newest
+        self.stream = -1  # the most recent stream ID
         self.resets = {}
-        self.data = b""  # of all streams
+        self.data = b""  # from all streams
         self.send(PREFACE)
 
     def send(self, frames):
-        """Returns when the node has handled them."""
+        """Sends the frames, and waits until the node has processed them."""
         self.socket.sendall(frames + frame(SETTINGS))
         while True:
             head = read_exactly(self.socket, 9)
@@ -87,7 +87,7 @@ class Attacker:
                 return
 
     def frames(self, headers, body=None):
-        """Of one more call. Without a body its request does not end."""
+        """Returns the frames of a new call. Without a body, the request stays open."""
         self.stream += 2
         end = b"" if body is None else frame(DATA, body, END_STREAM, self.stream)
         return frame(HEADERS, headers, END_HEADERS, self.stream) + end
@@ -104,7 +104,7 @@ class Attacker:
 
 
 class Scene(contextlib.ExitStack):
-    """The attackers' connections stay open until it ends."""
+    """Keeps the attackers' connections open until the context exits."""
 
     def __init__(self, node):
         super().__init__()

@@ -14,7 +14,7 @@ def lock_request(name, lease):
 
 
 class Service:
-    """Calls with messages as they stand on the wire: python3-etcd3 has no stubs for them."""
+    """Calls the services with hand-encoded messages, because python3-etcd3 has no stubs for them."""
 
     def __init__(self, client):
         self.client = client
@@ -37,7 +37,7 @@ class Service:
         self.call("/etcdserverpb.Lease/LeaseRevoke", number_field(1, lease))
 
     def lock(self, name, lease=0, **how):
-        """The key that holds it."""
+        """Acquires the lock, and returns its key."""
         return self.call("/v3lockpb.Lock/Lock", bytes_field(1, name) + number_field(2, lease),
                          **how)[2]
 
@@ -45,6 +45,6 @@ class Service:
         self.call("/v3lockpb.Lock/Unlock", bytes_field(1, key))
 
     def campaign(self, name, value, lease):
-        """The LeaderKey, as it is to be sent back."""
+        """Returns the serialized LeaderKey, for use in later requests."""
         return self.call("/v3electionpb.Election/Campaign",
                          bytes_field(1, name) + number_field(2, lease) + bytes_field(3, value))[2]

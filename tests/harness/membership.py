@@ -1,4 +1,4 @@
-"""What the tests of membership changes share."""
+"""Helpers for the tests of membership changes."""
 
 import json
 
@@ -8,7 +8,7 @@ EXIT_USAGE, EXIT_BLANK_DISK, EXIT_REMOVED = 2, 9, 12
 
 
 def members(cluster):
-    """{name or peer URL: member} of the whole list."""
+    """Returns the member list as {name or peer URL: member}."""
     out = etcdctl(cluster.endpoints, "member", "list", "-w", "json").stdout
     return {m.get("name") or m["peerURLs"][0]: m for m in json.loads(out)["members"]}
 
@@ -18,5 +18,5 @@ def put(cluster, key, value):
 
 
 def get(node, key):
-    """By this node alone, linearizable."""
+    """Reads the key linearizably through this node."""
     return etcdctl(node.endpoint, "get", key, "--print-value-only").stdout.decode().strip()

@@ -9,7 +9,7 @@ MB = 1 << 20
 
 
 def own_bytes(node):
-    """Without mapped files, whose pages the system takes back when it needs them."""
+    """Returns the resident size without mapped files, whose pages the kernel can reclaim."""
     with open(f"/proc/{node.process.pid}/status", encoding="ascii") as status:
         return next(int(line.split()[1]) * 1024 for line in status if line.startswith("RssAnon"))
 

@@ -15,7 +15,7 @@ def number_field(number, value):
 
 
 def numbers(message):
-    """(number, value) of each varint field."""
+    """Yields (number, value) for each varint field."""
     at = 0
 
     def varint():
@@ -36,7 +36,7 @@ def numbers(message):
 
 
 def read_fields(message):
-    """(number, payload) of each length-delimited field; numbers are left out."""
+    """Yields (number, payload) for each length-delimited field, and skips varints."""
     at = 0
 
     def varint():
@@ -56,7 +56,7 @@ def read_fields(message):
 
 
 def chunk_of(message):
-    """The RangeResponse in a RangeStreamResponse, which has nothing else."""
+    """Extracts the RangeResponse, which is the only field of a RangeStreamResponse."""
     assert message[0] == 0x0a
     at, size, shift = 1, 0, 0
     while True:

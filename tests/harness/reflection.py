@@ -7,7 +7,7 @@ from harness.protobuf import read_fields
 
 
 def ask(client, version, *requests):
-    """For each request the answer: (number, payload) of its field."""
+    """Returns the response to each request, as (number, payload) of its result field."""
     stream = client.channel.stream_stream(
         f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo")
     return [next(f for f in read_fields(answer) if f[0] > 2)

@@ -1,25 +1,24 @@
-"""gRPC with python3-etcd3's generated stubs: what etcd's API can say, not only what a client
-library makes of it."""
+"""gRPC with python3-etcd3's generated stubs, which expose all of etcd's API, unlike a client library."""
 
 import grpc
 from etcd3 import etcdrpc as pb
 
 from harness.cluster import WAIT_S
 
-DEADLINE_S = WAIT_S  # for a reply that must come
+DEADLINE_S = WAIT_S  # for a response that must arrive
 Range, Put, Delete = pb.RangeRequest, pb.PutRequest, pb.DeleteRangeRequest
 Txn, Compaction, Compare, Op = pb.TxnRequest, pb.CompactionRequest, pb.Compare, pb.RequestOp
 METHODS = {Range: "Range", Put: "Put", Delete: "DeleteRange", Txn: "Txn", Compaction: "Compact"}
 
 
 def prefix_end(prefix):
-    """The range_end that makes a prefix of a key."""
+    """Returns the range_end that selects all keys with this prefix."""
     stripped = prefix.rstrip(b"\xff")
     return stripped[:-1] + bytes([stripped[-1] + 1]) if stripped else b"\0"
 
 
 def op(request):
-    """A request as one operation of a transaction."""
+    """Wraps a request as an operation of a transaction."""
     if isinstance(request, Range):
         return Op(request_range=request)
     if isinstance(request, Put):
@@ -52,7 +51,7 @@ class Client:
         return method(request, timeout=timeout_s, metadata=metadata)
 
     def refused(self, request, **how):
-        """(code, text) of the error that the request must get."""
+        """Sends a request that must fail, and returns (code, message)."""
         try:
             reply = self.send(request, **how)
         except grpc.RpcError as e:
@@ -66,7 +65,7 @@ class Client:
         return self.send(Range(key=key, **options))
 
     def get(self, key, **options):
-        """The value, None without one."""
+        """Returns the value, or None if the key does not exist."""
         kvs = self.range(key, **options).kvs
         return kvs[0].value if kvs else None
 
@@ -74,7 +73,7 @@ class Client:
         return self.range(prefix, range_end=prefix_end(prefix), **options)
 
     def keys(self, prefix, **options):
-        """What follows the prefix, of each key found, as it is ordered."""
+        """Returns the keys under the prefix, without the prefix, in response order."""
         return [kv.key[len(prefix):] for kv in self.prefix(prefix, **options).kvs]
 
     def delete(self, key, **options):

@@ -1,4 +1,4 @@
-"""The memory of a member in `make small`: a control group of its own, below that of tools/make/small."""
+"""Limits a member's memory in `make small`, with its own cgroup under that of tools/make/small."""
 
 import os
 import pathlib
@@ -9,17 +9,17 @@ MEMORY_BYTES = 256 << 20
 
 
 def disk_in_memory_bytes(data_dir):
-    """The kernel counts a tmpfs as memory of whoever writes to it, but it stands for a disk."""
+    """The kernel charges tmpfs pages to the writer's cgroup, but here the tmpfs simulates a disk."""
     parent = os.path.dirname(data_dir)
     kind = subprocess.run(["findmnt", "-no", "FSTYPE", parent], capture_output=True, check=False).stdout
     return shutil.disk_usage(parent).total if kind == b"tmpfs\n" else 0
 
 
 def confined(command, node):
-    above = os.environ.get("HOLDFAST_SMALL_GROUP")
-    if not above:
+    parent = os.environ.get("HOLDFAST_SMALL_GROUP")
+    if not parent:
         return command
-    group = pathlib.Path(above, f"{node.name}-{node.client_port}")
+    group = pathlib.Path(parent, f"{node.name}-{node.client_port}")
     group.mkdir(exist_ok=True)
     limit = next(p for p in (group / "memory.max", group / "memory.limit_in_bytes") if p.exists())
     limit.write_text(str(MEMORY_BYTES + disk_in_memory_bytes(node.data_dir)))

@@ -11,7 +11,7 @@ ALLOW = "--standby-allow-no-auth"
 
 
 class Site:
-    """A cluster of one with a signed repository, and a standby that has not started yet."""
+    """A single-member cluster with a signed repository, and a standby that has not started yet."""
 
     def __init__(self, cluster, root, keys):
         self.cluster, self.root, self.keys, self.url = cluster, root, keys, f"file://{root}"
@@ -19,12 +19,12 @@ class Site:
             "--standby-of", self.url, "--backup-repository", self.url, ALLOW, "--backup-keys", str(keys)])
 
     def strict(self):
-        """The standby, without the operator's word that authentication may be disabled."""
+        """Returns the standby, without --standby-allow-no-auth."""
         self.standby.flags.remove(ALLOW)
         return self.standby
 
     def put(self, value):
-        """Each value ends up in a segment of its own."""
+        """Each value ends up in its own segment."""
         holdfastctl(self.cluster.endpoints, "put", "key", value)
         wait_archived(self.cluster)
 
@@ -111,18 +111,18 @@ def state(node):
 
 def wait_linked(group):
     for node in group.nodes:
-        wait_until(lambda n=node: "replicating from the member at" in state(n), "it follows no member")
+        wait_until(lambda n=node: "replicating from the member at" in state(n), "the standby is not connected to a member")
 
 
 def wait_value(group, value):
     for node in group.nodes:
-        wait_until(lambda n=node: has_value(n, "key", value), "it does not follow")
+        wait_until(lambda n=node: has_value(n, "key", value), "the value was not replicated")
 
 
 @contextlib.contextmanager
 def away(folder):
     folder.rename(folder.with_suffix(".away"))
-    folder.touch()  # so that nothing can be made there
+    folder.touch()  # so that the directory cannot be recreated
     yield
     folder.unlink()
     folder.with_suffix(".away").rename(folder)

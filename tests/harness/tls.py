@@ -4,7 +4,7 @@ from harness.cluster import Node
 
 
 class TlsNode(Node):
-    """Its clients speak TLS."""
+    """Uses TLS for clients."""
 
     @property
     def client_url(self):
@@ -12,7 +12,7 @@ class TlsNode(Node):
 
 
 class TlsMember(TlsNode):
-    """So do the other members."""
+    """Uses TLS for peers as well."""
 
     @property
     def peer_url(self):
@@ -20,7 +20,7 @@ class TlsMember(TlsNode):
 
 
 class MixedNode(TlsNode):
-    """One address for both schemes."""
+    """Serves HTTP and HTTPS on the same port."""
 
     def command(self):
         urls = f"http://{self.endpoint},{self.client_url}"

@@ -1,11 +1,11 @@
-"""Random requests of etcd's KV service, from a seed: mostly sensible ones over few keys, so that
-they meet each other, and every kind of bad one now and then."""
+"""Generates random KV requests from a seed. Most are valid and use few keys, so that they interact; every
+kind of invalid request occurs occasionally."""
 
 import random
 
 from harness.rpc import Compaction, Compare, Delete, Op, Put, Range, Txn, op
 
-# Short, binary, with NULs, and longer than LMDB's own keys can be, with the difference at the end.
+# Short keys, binary keys, keys with NULs, and keys over LMDB's size limit that differ only at the end.
 KEYS = [b"a", b"a\0", b"a\0\0", b"a\0b", b"aa", b"ab", b"b", b"b\xff", b"b\xff\xff", b"c", b"\0",
         b"\0\0", b"\xff", b"\xff\xff", b"l" * 511, b"l" * 511 + b"\0", b"l" * 512,
         b"l" * 700 + b"x", b"l" * 700 + b"y", b"l" * 3000, b"m"]
@@ -14,8 +14,8 @@ OUTSIDE_ENUM = 9
 
 
 def changes_of(ops, nested):
-    """(is a put, key, range_end) of each change in a list of operations, or of those inside its
-    nested transactions."""
+    """Returns (is a put, key, range_end) for each change in the operations or, if `nested`, in their nested
+    transactions."""
     found = []
     for each in ops:
         kind = each.WhichOneof("request")
@@ -30,22 +30,22 @@ def changes_of(ops, nested):
     return found
 
 
-def delete_meets(delete, changes):
+def delete_overlaps(delete, changes):
     _, start, end = delete
     return any(is_put and (key == start or start < key and (end == b"\0" or key < end))
                for is_put, key, _ in changes)
 
 
 def escapes_etcd(ops):
-    """Whether a key is changed twice, but etcd's check may not see it: a delete to the very end,
-    or one in a nested transaction behind another that puts. Holdfast refuses these."""
+    """Returns true if a key is changed twice in a way that etcd's check may miss: by an open-ended delete, or
+    by a delete in a nested transaction after another one that puts. Holdfast rejects these."""
     every = changes_of(ops, False) + changes_of(ops, True)
-    if any(c[2] == b"\0" and delete_meets(c, every) for c in every if not c[0]):
+    if any(c[2] == b"\0" and delete_overlaps(c, every) for c in every if not c[0]):
         return True
     before = []
     for each in ops:
         inside = changes_of([each], True)
-        if any(delete_meets(c, before) for c in inside if not c[0]):
+        if any(delete_overlaps(c, before) for c in inside if not c[0]):
             return True
         before += inside
     return False
@@ -54,11 +54,11 @@ def escapes_etcd(ops):
 class Workload:
     def __init__(self, seed):
         self.rng = random.Random(seed)
-        self.revision = 1  # the newest one that a reply named
+        self.revision = 1  # the latest seen in a response
         self.compacted = 0
 
-    def chance(self, share):
-        return self.rng.random() < share
+    def chance(self, probability):
+        return self.rng.random() < probability
 
     def key(self):
         return b"" if self.chance(0.01) else self.rng.choice(KEYS)
@@ -72,7 +72,7 @@ class Workload:
         return self.rng.choice(KEYS) + self.rng.choice([b"", b"", b"\0", b"\xff"])
 
     def any_revision(self):
-        """Mostly one that exists."""
+        """Returns a revision that usually exists."""
         if self.chance(0.1):
             return self.rng.choice([-1, self.compacted - 1, self.revision + 1, self.revision + 99,
                                     2**63 - 1])
@@ -167,7 +167,7 @@ class Workload:
         return getattr(self, kind)()
 
     def on_reply(self, request, reply):
-        """What the next requests can aim at."""
+        """Tracks the revisions that later requests can refer to."""
         self.revision = reply.header.revision
         if isinstance(request, Compaction):
             self.compacted = request.revision

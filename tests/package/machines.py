@@ -1,7 +1,7 @@
-"""Machines with a fresh Debian 12 and systemd as process 1, at 10.0.0.1, 10.0.0.2 and so on.
+"""Machines with a fresh Debian 12 and systemd as PID 1, at 10.0.0.1, 10.0.0.2 and so on.
 
-Each is a container of systemd-nspawn, with an overlay above one root from debootstrap. Their network and their
-mounts are in namespaces of their own, so the host sees none of them. /srv/backup is the same folder on all.
+Each is a systemd-nspawn container with an overlay on a shared debootstrap root. Their networks and mounts are
+in separate namespaces, invisible to the host. All of them share the directory /srv/backup.
 """
 
 import contextlib
@@ -14,13 +14,13 @@ import subprocess
 from harness.cluster import BUILD, WAIT_S, run, wait_until
 
 ROOT = pathlib.Path(BUILD, "debian")
-# What a server has before Holdfast comes.
+# What a server has before Holdfast is installed.
 PACKAGES = "systemd,systemd-sysv,dbus,sudo,openssh-server,openssl"
 NSPAWN_REBOOT = 133
 
 
 def make_root():
-    """Once, in some minutes. root can log in from each machine to the others."""
+    """Builds the root once, which takes a few minutes. root can SSH from each machine to the others."""
     if ROOT.exists():
         return
     new = ROOT.with_suffix(".new")
@@ -69,7 +69,7 @@ class Machine:
         return self.init() and self.succeeds("systemctl is-active ssh")
 
     def init(self):
-        """The host's number for process 1, or None."""
+        """Returns the host PID of the container's init, or None."""
         processes = self.group / "payload/init.scope/cgroup.procs"
         for pid in processes.read_text().split() if processes.exists() else []:
             with contextlib.suppress(OSError):
@@ -97,14 +97,14 @@ class Machine:
                     "PATH=/usr/sbin:/usr/bin", "bash", "-ec", script], check=check)
 
     def sh(self, script, online=False):
-        """As root, in /root. online: in the host's network, for apt."""
+        """Runs a script as root in /root. `online` uses the host's network, for apt."""
         return self.call(script, True, online).stdout.decode().strip()
 
     def succeeds(self, script):
         return self.call(script, False).returncode == 0
 
     def path(self, path):
-        """Where the host finds a file of this machine."""
+        """Returns the host path of a file on this machine."""
         return pathlib.Path(f"/proc/{self.init()}/root{path}")
 
 

@@ -1,8 +1,8 @@
 """A root directory with just enough of this system for dpkg to install the package into it.
 
-Programs that the maintainer scripts call are copied with their libraries. systemctl and
-deb-systemd-invoke are stand-ins that write down how they were called. The list of installed
-packages is this system's, so the package's dependencies are checked.
+Programs that the maintainer scripts call are copied with their libraries. systemctl and deb-systemd-invoke
+are stubs that record their arguments. The list of installed packages is the host's, so the package's
+dependencies are checked.
 """
 
 import os
@@ -30,9 +30,9 @@ class ScratchRoot:
         for program in PROGRAMS:
             self.copy_program(program)
         for name in RECORDED:
-            stand_in = self.path / "usr/bin" / name
-            stand_in.write_text(f'#!/bin/sh\necho "{name} $*" >>/var/log/calls\n')
-            stand_in.chmod(0o755)
+            stub = self.path / "usr/bin" / name
+            stub.write_text(f'#!/bin/sh\necho "{name} $*" >>/var/log/calls\n')
+            stub.chmod(0o755)
         self.copy_package_list()
 
     def copy_program(self, program):
@@ -50,7 +50,7 @@ class ScratchRoot:
         shutil.copy2(path, target)
 
     def copy_package_list(self):
-        """Which packages there are, without their files. Holdfast itself is none of them."""
+        """Copies the list of installed packages, without their files and without Holdfast itself."""
         listed = pathlib.Path("/var/lib/dpkg/status").read_text(encoding="utf-8").split("\n\n")
         others = [p for p in listed if not re.match(r"Package: holdfast(-dbg)?\n", p)]
         (self.path / "var/lib/dpkg/status").write_text("\n\n".join(others), encoding="utf-8")
@@ -58,7 +58,7 @@ class ScratchRoot:
             (self.path / "var/lib/dpkg/info" / files.name).touch()
 
     def dpkg(self, *arguments):
-        """As an unattended upgrade calls it: an edited configuration stays."""
+        """Runs dpkg as an unattended upgrade does, which keeps an edited configuration."""
         done = subprocess.run(
             ["dpkg", f"--root={self.path}", "--force-confdef", "--force-confold", *arguments],
             env={**os.environ, "DEBIAN_FRONTEND": "noninteractive", "LC_ALL": "C"},
@@ -67,7 +67,7 @@ class ScratchRoot:
         return done.stdout
 
     def calls(self):
-        """What the stand-ins were called with since the last question."""
+        """Returns and clears the calls that the stubs have recorded."""
         log = self.path / "var/log/calls"
         lines = log.read_text().splitlines() if log.exists() else []
         log.unlink(missing_ok=True)

@@ -1,5 +1,5 @@
-"""The Debian package in the life that it will have: installed, configured, started, upgraded while it
-runs, removed, purged. `make test-package` builds it first."""
+"""The lifecycle of the Debian package: install, configure, start, upgrade while running, remove and purge.
+`make test-package` builds the package first."""
 
 import glob
 import os
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="dpkg and chroot need r
 
 
 class InstalledNode(Node):
-    """The service as the unit starts it, but for systemd."""
+    """The service as the unit starts it, but without systemd."""
 
     def __init__(self, root, client_port, peer_port):
         super().__init__("default", str(root.path), client_port, peer_port, [])
@@ -34,7 +34,7 @@ class InstalledNode(Node):
 
 
 def configure(root, client_port, peer_port):
-    """An operator's edit: other ports."""
+    """Changes the ports, as an operator might."""
     file = root.path / CONFIGURATION
     text = file.read_text().replace("localhost:2379", f"127.0.0.1:{client_port}")
     text = text.replace("localhost:2380", f"127.0.0.1:{peer_port}")
@@ -51,14 +51,14 @@ def make_state_directory(root):
     return state
 
 
-def test_life_of_an_installation(tmp_path):
+def test_installation_lifecycle(tmp_path):
     tmp_path.chmod(0o755)
     root = ScratchRoot(tmp_path / "root")
     for program in glob.glob(f"{BUILD}/deb/holdfast*"):
         if os.access(program, os.X_OK):
             root.copy_libraries(program)
 
-    # Installed: there is a user and a unit, and nothing starts by itself.
+    # Install: creates the user and the unit, and starts nothing.
     root.dpkg("-i", older(tmp_path))
     assert root.calls() == ["systemctl --system daemon-reload"]
     state = make_state_directory(root)
@@ -71,9 +71,9 @@ def test_life_of_an_installation(tmp_path):
         node.start().wait_ready()
         run([*ctl, "put", "kept", "yes"])
 
-        # Upgraded: the old process goes on, and the edited configuration stays.
-        told = root.dpkg("-i", package())
-        assert "one member at a time" in told
+        # Upgrade: the old process keeps running, and the edited configuration is kept.
+        output = root.dpkg("-i", package())
+        assert "one member at a time" in output
         assert root.calls() == ["systemctl --system daemon-reload"]
         assert (root.path / CONFIGURATION).read_text() == edited
         assert run([*ctl, "get", "kept"]).stdout == b"kept\nyes\n"
@@ -84,7 +84,7 @@ def test_life_of_an_installation(tmp_path):
     finally:
         node.kill()
 
-    # Under etcd's names, for those who want that (docs/install.md).
+    # Optionally, register the programs under etcd's names (docs/install.md).
     for name, program in ALTERNATIVES.items():
         run(["chroot", str(root.path), "/usr/bin/update-alternatives", "--install", f"/usr/bin/{name}", name,
              f"/usr/bin/{program}", "10"])
@@ -92,7 +92,7 @@ def test_life_of_an_installation(tmp_path):
                 for name, argument in (("etcd", "--version"), ("etcdctl", "version"), ("etcdutl", "version"))]
     assert [v.split()[0] for v in versions] == [b"etcd", b"etcdctl", b"etcdutl"]
 
-    # Removed: the service is stopped, the configuration stays. Purged: only the data stays.
+    # Remove: stops the service and keeps the configuration. Purge: keeps only the data.
     root.dpkg("--remove", "holdfast")
     assert root.calls() == ["deb-systemd-invoke stop holdfast.service",
                             "deb-systemd-invoke stop holdfast-backup@*",
@@ -118,8 +118,8 @@ def test_unit(tmp_path, unit):
              f"{tmp_path}/{UNITS}/{unit}"])
 
 
-def test_authorities_for_s3_come_with_it():
-    """Also where nothing is installed that is only recommended, as in the container's image."""
+def test_package_depends_on_ca_certificates_for_s3():
+    """They must be present even if recommended packages are not installed, as in the container image."""
     assert b"ca-certificates" in run(["dpkg-deb", "--field", package(), "Depends"]).stdout
 
 
@@ -131,17 +131,17 @@ def test_manual_pages_are_well_formed():
         assert formatted.stderr == b""
 
 
-def test_two_builds_are_equal(tmp_path):
-    """The second one in another directory, from the same sources."""
+def test_the_build_is_reproducible(tmp_path):
+    """The second build uses the same sources in another directory."""
     listed = run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]).stdout
     for name in filter(None, listed.decode().split("\0")):
         target = tmp_path / name
         target.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy2(name, target)
     when = run(["git", "log", "-1", "--format=%ct"]).stdout.decode().strip()
-    made = subprocess.run(["make", "deb", f"SOURCE_DATE_EPOCH={when}"], cwd=tmp_path,
+    result = subprocess.run(["make", "deb", f"SOURCE_DATE_EPOCH={when}"], cwd=tmp_path,
                           capture_output=True, text=True)
-    assert made.returncode == 0, made.stderr
+    assert result.returncode == 0, result.stderr
     for name in ("holdfast", "holdfast-dbg"):
         first = pathlib.Path(package(name))
         assert (tmp_path / "build" / first.name).read_bytes() == first.read_bytes(), name

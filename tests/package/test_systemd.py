@@ -1,5 +1,6 @@
-"""The package on three machines with a real systemd: the commands of docs/install.md, and what members and timers
-must be able to do within the restrictions of their units. `make test-systemd` builds the package first."""
+"""The package on three machines with a real systemd. Runs the commands in docs/install.md, and checks that
+members and timers work within the restrictions of their units. `make test-systemd` builds the package
+first."""
 
 import pathlib
 import re
@@ -19,7 +20,7 @@ WATCHDOG_S = 3
 
 
 def commands_after(text, page="install.md"):
-    """The first block of commands that follows this text of the page."""
+    """Returns the first block of commands after `text` in the page."""
     whole = (DOCS / page).read_text(encoding="utf-8")
     return re.search(r"\n\n((?:    .*\n)+)", whole[whole.index(text):])[1]
 
@@ -29,7 +30,7 @@ def show(machine, name):
 
 
 def log(machine):
-    """Since the last start of the service."""
+    """Returns the service's log since its last start."""
     return machine.sh(f"journalctl --sync; journalctl -o cat _SYSTEMD_INVOCATION_ID={show(machine, 'InvocationID')}")
 
 
@@ -67,7 +68,7 @@ def debian(tmp_path_factory):
 
 @pytest.fixture
 def machines(debian):
-    """Configured, and not yet started."""
+    """The machines, configured but not yet started."""
     for machine in debian:
         machine.sh(commands_after("**3. Configure it**").replace(
             "NAME=n1 IP=10.0.0.1", f"NAME={machine.name} IP={machine.address}"))
@@ -81,7 +82,7 @@ def machines(debian):
             systemctl reset-failed""")
 
 
-def test_a_cluster_by_the_page(machines):
+def test_the_install_guide_produces_a_working_cluster(machines):
     first = machines[0]
     first.sh(commands_after("**4. Start it**"))
     wait_until(lambda: show(first, "StatusText") == "Waiting for a leader and a quorum")
@@ -102,16 +103,16 @@ def test_the_unit_allows_io_uring_and_the_sandbox(machines):
 
 
 @pytest.mark.parametrize("signal", ["KILL", "STOP"])
-def test_a_member_that_dies_or_hangs_is_started_again(machines, signal):
+def test_a_member_that_dies_or_hangs_is_restarted(machines, signal):
     edit_unit(machines[0], f"WatchdogSec={WATCHDOG_S}")
     start(machines)
     machines[0].sh(f"systemctl kill --signal={signal} holdfast")
     wait_serving(machines[0], restarts=1)
 
 
-def test_the_watchdog_leaves_a_spare_alone(machines):
-    """It waits before its loop runs, as does a standby that fetches its copy. First in the process that was a
-    member, then in a new one."""
+def test_the_watchdog_does_not_kill_a_waiting_spare(machines):
+    """A spare waits before its event loop runs, as does a standby that is fetching its copy. Tested first in
+    the process that was a member, then in a new one."""
     first, _, spare = machines
     edit_unit(spare, f"WatchdogSec={WATCHDOG_S}")
     start(machines)
@@ -126,7 +127,7 @@ def test_the_watchdog_leaves_a_spare_alone(machines):
         spare.sh("systemctl stop holdfast; systemctl start --no-block holdfast")
 
 
-def test_no_new_start_where_it_cannot_help(machines):
+def test_no_restart_after_a_permanent_failure(machines):
     lost = machines[2]
     start(machines)
 
@@ -145,7 +146,7 @@ def test_a_member_is_replaced_by_the_runbook(machines):
     start(machines)
     before = first.sh("holdfastctl put a b >/dev/null; holdfastctl member list | grep n3")
     last.sh(commands_after("For n3 with the package", "runbook.md"))
-    wait_until(lambda: first.succeeds("holdfastctl member list | grep 'n3.*false'"), "it stays a learner")
+    wait_until(lambda: first.succeeds("holdfastctl member list | grep 'n3.*false'"), "the learner was not promoted")
     assert before not in first.sh("holdfastctl member list")
     assert last.sh("systemctl restart holdfast; holdfastctl get a") == "a\nb"
 
@@ -187,7 +188,7 @@ def test_tls_audit_logs_and_a_key_as_credential(machines):
 
 
 def test_a_backup_and_its_timers(machines):
-    """root sets it up, and works on it in between."""
+    """root sets up the backup, and runs commands on it between the timers' runs."""
     first = machines[0]
     backup = "holdfastctl backup --repository file:///srv/backup"
     first.sh(f"""chown holdfast: /srv/backup
