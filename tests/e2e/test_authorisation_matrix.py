@@ -303,7 +303,7 @@ def joining(world):
     node = world.another("new", "--join", first.peer_url)
     control(first, "member", "add", "new", "--learner", "--peer-urls", node.peer_url)
     second.kill()
-    wait_until(lambda: not metric(first, "etcd_server_has_leader"), "it still has a leader")
+    wait_until(lambda: not metric(first, "etcd_server_has_leader"), "the member still has a leader")
     return listening(node)
 
 

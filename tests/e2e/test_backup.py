@@ -84,7 +84,7 @@ def test_a_standby_has_its_own_key(backup, tmp_path):
 
 def test_check_detects_missing_files(saved, backup):
     assert "Nothing is missing from " in backup.ctl("backup", "check")
-    # this sample is not due until tomorrow
+    # new files are first sampled tomorrow
     assert "Read      0 files" in backup.ctl("backup", "verify", "--days", "7")
     assert "must be between 1 and 365" in backup.ctl("backup", "verify", "--days", "0", check=False)
     assert "Latest restore point: " in backup.ctl("backup", "status")

@@ -38,7 +38,7 @@ def test_the_socket_serves_local_state_without_a_quorum():
         wait_until(lambda: control(node, "get", "a", "--consistency", "s").stdout == b"a\nb\n")
         for other in cluster.nodes[1:]:
             other.kill()
-        wait_until(lambda: status(node).get("leader", 0) == 0, "it still has a leader")
+        wait_until(lambda: status(node).get("leader", 0) == 0, "the member still has a leader")
         assert control(node, "get", "a", "--consistency", "s").stdout == b"a\nb\n"
         assert control(node, "member", "list").stdout.count(b"\n") == 3
         assert control(node, "alarm", "list").stdout == b""

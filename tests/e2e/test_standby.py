@@ -1,4 +1,4 @@
-"""A standby follows a cluster through its archive, and takes its place when the cluster is lost."""
+"""A standby follows a cluster through its archive, and is promoted when the cluster is lost."""
 
 import json
 import pathlib
@@ -20,19 +20,19 @@ from harness.standby import claim_folder, has_value, stale, standby_of, takes_wr
 
 @pytest.fixture
 def other(archived, repository):
-    """A second one, in yet another place."""
+    """A second standby, in another region."""
     node = standby_of(archived, repository, "other")
     yield node
     node.kill()
 
 
 @pytest.mark.tsan
-def test_a_standby_takes_over(archived, standby):
+def test_a_standby_is_promoted(archived, standby):
     standby.start().wait_ready()
     holdfastctl(archived.endpoints, "put", "key001", "newer")
     lease = holdfastctl(archived.endpoints, "lease", "grant", "3600").stdout.split()[1].decode()
     holdfastctl(archived.endpoints, "put", "key002", "leased", f"--lease={lease}")
-    wait_until(lambda: has_value(standby, "key002", "leased"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key002", "leased"), "the write was not replicated")
     assert has_value(standby, "key001", "newer")
     assert b"caught up with" in holdfastctl(standby.endpoint, "standby", "status").stdout
 
@@ -48,73 +48,73 @@ def test_a_standby_takes_over(archived, standby):
     holdfastctl(standby.endpoint, "standby", "promote")
     standby.wait_for("this member is now the only member")
     wait_until(lambda: holdfastctl(standby.endpoint, "put", "key001", "here", check=False)
-               .returncode == 0, "it takes no writes")
+               .returncode == 0, "the new cluster does not accept writes")
     assert revision_of(standby.endpoint) == revision + BUMP + 1
     assert stale(standby, "", "--from-key") == keys.replace(b"newer", b"here")
     assert lease.encode() in holdfastctl(standby.endpoint, "lease", "list").stdout
 
     standby.wait_for("base backup complete")
-    standby.stop()  # the flag --standby-of has no effect any more
+    standby.stop()  # --standby-of has no effect from now on
     standby.start().wait_ready()
-    # Only a member answers this. A serializable read could come before the log is applied again.
+    # Only a member serves a linearizable read. A serializable one could precede the log replay.
     assert holdfastctl(standby.endpoint, "get", "key001", "--print-value-only").stdout == b"here\n"
 
-    # The archive goes on, so the lost region comes back as the standby of this one.
+    # The archive continues, so the lost region can return as a standby of the new cluster.
     old = archived.nodes[0]
     shutil.rmtree(old.data_dir)
     old.flags = ["--standby-of", standby.flags[1], "--initial-cluster", f"n1={old.peer_url}"]
     old.start().wait_ready()
     holdfastctl(standby.endpoint, "put", "key003", "back")
-    wait_until(lambda: has_value(old, "key003", "back"), "it does not follow")
+    wait_until(lambda: has_value(old, "key003", "back"), "the write was not replicated")
 
 
 @pytest.fixture
 def standbys(archived, repository):
-    """Three that become a cluster together."""
+    """A group of three standbys, which are promoted together."""
     fill(archived.nodes[0], "key", 20)
     with Cluster(3, token="standbys",
                  flags=["--standby-of", repository, "--backup-repository", repository]) as group:
         yield group.start()
 
 
-def test_a_standby_of_three_takes_over(archived, standbys):
-    """One of them is away meanwhile, and becomes a member when it is back."""
+def test_a_group_of_three_standbys_is_promoted(archived, standbys):
+    """One of them is down during the promotion, and becomes a member when it returns."""
     for node in standbys.nodes:
-        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "it does not follow")
+        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")
     first, second, late = standbys.nodes
     late.kill()
     for node in archived.nodes:
         node.kill()
     holdfastctl(first.endpoint, "standby", "promote")
-    wait_until(lambda: takes_writes(second.endpoint), "it takes no writes")
+    wait_until(lambda: takes_writes(second.endpoint), "the new cluster does not accept writes")
     assert has_value(first, "key019", "text 19")
     late.start().wait_ready()
     holdfastctl(late.endpoint, "standby", "promote", "--force", check=False)  # changes nothing
-    wait_until(lambda: takes_writes(late.endpoint), "it is no member")
+    wait_until(lambda: takes_writes(late.endpoint), "the standby did not join")
     assert len({status(node)["header"]["member_id"] for node in standbys.nodes}) == 3
     assert holdfastctl(late.endpoint, "member", "list").stdout.count(b"started") == 3
 
-    for node in standbys.nodes:  # a restart is no reason to leave the cluster
+    for node in standbys.nodes:  # a restart must not demote a member
         node.kill()
         node.start().wait_ready()
-        wait_until(lambda n=node: takes_writes(n.endpoint), "it takes no writes")
+        wait_until(lambda n=node: takes_writes(n.endpoint), "the new cluster does not accept writes")
         assert "restarting as a standby" not in node.log
 
 
 def promote(*nodes):
-    """All at the same time. Returns what each command says, once it has ended."""
+    """Promotes all nodes concurrently, and returns each command's output."""
     commands = [subprocess.Popen([HOLDFASTCTL, "--endpoints", node.endpoint, "standby", "promote"],
                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT) for node in nodes]
     return [command.communicate()[0].decode() for command in commands]
 
 
-def test_all_are_told_to_take_over(archived, standbys):
-    """There is still one cluster."""
+def test_all_standbys_of_a_group_are_promoted_concurrently(archived, standbys):
+    """The result is still a single cluster."""
     for node in archived.nodes:
         node.kill()
     promote(*standbys.nodes)
     for node in standbys.nodes:
-        wait_until(lambda n=node: takes_writes(n.endpoint), "it takes no writes")
+        wait_until(lambda n=node: takes_writes(n.endpoint), "the new cluster does not accept writes")
     assert len({status(node)["leader"] for node in standbys.nodes}) == 1
 
 
@@ -123,28 +123,28 @@ def test_a_planned_switch_loses_nothing(archived, standby):
     with Writers(archived.nodes, count=4) as writers:
         writers.run()
         writers.wait(500)
-        said = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints)
-        assert b"Switched at revision" in said.stdout
+        result = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints)
+        assert b"Switched at revision" in result.stdout
         writers.stop()
         writers.verify(standby)
     for late in [["put", "key001", "late"], ["del", "key001"], ["lease", "grant", "60"]]:
         refused = holdfastctl(archived.endpoints, *late, check=False)
         assert b"this cluster has been superseded" in refused.stderr
     with Rpc(archived.nodes[0]) as old:
-        old.get(b"key001")  # it has the alarm then
+        old.get(b"key001")  # makes sure that it has applied the alarm
         index = old.status().raftIndex
         for _ in range(100):
             error_of(old.put, b"key001", b"late")
-        assert old.status().raftIndex < index + 100, "refused writes are in the log"
+        assert old.status().raftIndex < index + 100, "rejected writes were appended to the log"
     before = revision_of(standby.endpoint)
     holdfastctl(standby.endpoint, "put", "key001", "here")
     assert revision_of(standby.endpoint) == before + 1
 
 
 def failed_switch(archived, standby):
-    said = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
-    assert said.returncode != 0
-    return (said.stdout + said.stderr).decode()
+    result = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
+    assert result.returncode != 0
+    return (result.stdout + result.stderr).decode()
 
 
 def test_a_switch_checks_the_claim_before_it_stops_writes(archived, standby, repository):
@@ -157,7 +157,7 @@ def test_a_switch_checks_the_claim_before_it_stops_writes(archived, standby, rep
 
 
 def test_a_switch_that_cannot_store_its_claim_is_rolled_back(archived, standby, repository):
-    """Only a write notices the directory. Removing it must not revive the promotion."""
+    """Only a write detects the directory. Removing it must not revive the promotion."""
     standby.start().wait_ready()
     obstacle = claim_folder(repository) / "0001"
     obstacle.mkdir(parents=True)
@@ -165,7 +165,7 @@ def test_a_switch_that_cannot_store_its_claim_is_rolled_back(archived, standby, 
     assert "rolled back" in said and "claim/0001" in said
     obstacle.rmdir()
     assert takes_writes(archived.endpoints)
-    wait_until(lambda: has_value(standby, "key001", "here"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key001", "here"), "the write was not replicated")
     assert not takes_writes(standby.endpoint)
     holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints)
     assert takes_writes(standby.endpoint) and not takes_writes(archived.endpoints)
@@ -187,54 +187,54 @@ def test_a_rollback_keeps_the_alarm_of_an_earlier_switch(archived, standby, repo
 
 
 def test_a_promotion_does_not_wait_until_the_old_cluster_pauses(archived, standby):
-    """Nobody reaches the old cluster to stop it, and each poll finds a new segment."""
+    """The old cluster cannot be reached to fence it, and each poll finds a new segment."""
     standby.start().wait_ready()
     with Bench(archived.endpoints, "put-one", "--rate", 30, "--value-bytes", 256 << 10, "--seconds", 3600,
                "--connections", 1):
-        wait_until(lambda: status(standby)["header"]["revision"] > 40, "it does not follow")
+        wait_until(lambda: status(standby)["header"]["revision"] > 40, "the write was not replicated")
         urllib.request.urlopen(f"{standby.client_url}/v3/holdfast/standby", b'{"promotes": true}').close()
         standby.wait_for("restarting to form a cluster")
 
 
-def test_another_standby_goes_on(archived, standby, other):
-    """It follows the cluster that has taken over, with the data that it has. If it has followed the old
-    one for longer, it lets go of what the new one lacks."""
+def test_another_standby_follows_the_promoted_cluster(archived, standby, other):
+    """It follows the promoted cluster with its existing data. If it got further in the old cluster's log, it
+    discards the entries that the new cluster lacks."""
     standby.start().wait_ready()
     other.start().wait_ready()
-    wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     said = holdfastctl(standby.endpoint, "standby", "promote", "--force").stdout
     assert b"The old cluster is fenced" in said
     assert not takes_writes(archived.endpoints)
     standby.wait_for("this member is now the only member")
     wait_until(lambda: holdfastctl(standby.endpoint, "put", "key001", "new", check=False)
-               .returncode == 0, "it takes no writes")
-    wait_until(lambda: has_value(other, "key001", "new"), "it does not follow the new cluster")
+               .returncode == 0, "the new cluster does not accept writes")
+    wait_until(lambda: has_value(other, "key001", "new"), "the new cluster is not followed")
     assert status(other)["header"]["revision"] == revision_of(standby.endpoint)
     assert "with a new copy" not in other.log
 
 
 def test_a_planted_segment_does_not_block_a_group(archived, standbys, repository):
     for node in standbys.nodes:
-        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "it does not follow")
+        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
     log = max(pathlib.Path(repository[7:]).glob("*/*/log"))
     (log / f"{10**6:020}.seg").touch()
     first = standbys.nodes[0]
     holdfastctl(first.endpoint, "standby", "promote", "--without-archive")
-    wait_until(lambda: takes_writes(first.endpoint), "it takes no writes")
+    wait_until(lambda: takes_writes(first.endpoint), "the new cluster does not accept writes")
 
 
-def test_one_of_the_group_is_ahead(archived, standbys, repository):
-    """It has more of the old cluster's changes on its disk than the others, who found the new cluster
-    without it. The archive is lost, so it cannot have a copy from there."""
+def test_a_standby_that_is_ahead_of_its_group_still_joins(archived, standbys, repository):
+    """One standby has more of the old cluster's changes on disk than the others, which form the new cluster
+    without it. The archive is lost, so it cannot get a new copy from there."""
     first, second, ahead = standbys.nodes
     for node in standbys.nodes:
-        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "it does not follow")
+        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")
     first.stop()
     second.stop()
     holdfastctl(archived.endpoints, "put", "key001", "lost")
-    wait_until(lambda: has_value(ahead, "key001", "lost"), "it does not follow")
+    wait_until(lambda: has_value(ahead, "key001", "lost"), "the write was not replicated")
     ahead.stop()
     for node in archived.nodes:
         node.kill()
@@ -245,25 +245,25 @@ def test_one_of_the_group_is_ahead(archived, standbys, repository):
                                 "--without-archive"])
     ahead.wait_for("joining the cluster that another promoted standby")
     ahead.signal(signal.SIGSTOP)
-    wait_until(lambda: takes_writes(second.endpoint), "it takes no writes")
+    wait_until(lambda: takes_writes(second.endpoint), "the new cluster does not accept writes")
     ahead.signal(signal.SIGCONT)
-    wait_until(lambda: takes_writes(ahead.endpoint), "it is no member")
+    wait_until(lambda: takes_writes(ahead.endpoint), "the standby did not join")
     assert command.wait() == 0
     assert holdfastctl(ahead.endpoint, "member", "list").stdout.count(b"started") == 3
 
 
-def test_the_first_one_is_lost_right_after_its_promotion(archived, standbys):
-    """The operator puts another one in its place. When it is back, it comes in by itself."""
+def test_the_promoted_standby_is_lost_right_after_its_promotion(archived, standbys):
+    """The operator promotes another standby in its place. When it returns, it rejoins automatically."""
     first, second, third = standbys.nodes
     for node in standbys.nodes:
-        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "it does not follow")
+        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")
     for node in [*archived.nodes, second, third]:
         node.kill()
     command = subprocess.Popen([HOLDFASTCTL, "--endpoints", first.endpoint, "standby", "promote"])
     first.wait_for("restarting to form a cluster")
     wait_until(lambda: b"is waiting for a majority of its group" in holdfastctl(
         f"unix://{first.data_dir}/control.sock", "standby", "status", check=False).stdout,
-        "it does not say what it waits for")
+        "the status does not say what the promotion is waiting for")
     first.kill()
     command.kill()
     second.start().wait_ready()
@@ -272,15 +272,15 @@ def test_the_first_one_is_lost_right_after_its_promotion(archived, standbys):
     holdfastctl(second.endpoint, "standby", "promote", "--instead-of=n1")
     holdfastctl(second.endpoint, "put", "key001", "here")
     first.start()
-    wait_until(lambda: takes_writes(first.endpoint), "it is no member")
+    wait_until(lambda: takes_writes(first.endpoint), "the standby did not join")
     assert holdfastctl(first.endpoint, "member", "list").stdout.count(b"started") == 3
 
 
-def test_two_places_are_told_to_take_over(archived, standby, other):
-    """They do not know of each other. One takes over, and the other one says so, and follows it."""
+def test_only_one_of_two_concurrent_promotions_wins(archived, standby, other):
+    """They do not know of each other. One wins; the other reports that and follows it."""
     for node in [standby, other]:
         node.start().wait_ready()
-        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "it does not follow")
+        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
     said = promote(standby, other)
@@ -288,15 +288,15 @@ def test_two_places_are_told_to_take_over(archived, standby, other):
     assert "Promotion complete" in said[winner is other]
     assert f"{winner.name} ({winner.peer_url}) was promoted first" in said[winner is standby]
     holdfastctl(winner.endpoint, "put", "key001", "new")
-    wait_until(lambda: has_value(loser, "key001", "new"), "it does not follow the new cluster")
+    wait_until(lambda: has_value(loser, "key001", "new"), "the new cluster is not followed")
     assert b"was promoted first" in holdfastctl(loser.endpoint, "standby", "status").stdout
 
 
-def test_one_that_took_over_without_the_archive(archived, standby, other, repository):
-    """It could not know that another one had. So it gives way when it hears of that."""
+def test_a_promotion_without_the_archive_yields_to_a_rival(archived, standby, other, repository):
+    """It could not know about the other promotion, so it yields when it learns of it."""
     for node in [standby, other]:
         node.start().wait_ready()
-        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "it does not follow")
+        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
     standby.stop()
@@ -314,35 +314,35 @@ def test_one_that_took_over_without_the_archive(archived, standby, other, reposi
     standby.flags = standby.flags[2:]
     standby.start().wait_for("was also promoted and takes precedence")
     wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
-        standby.endpoint, "put", "key001", "late", check=False).stderr, "it takes writes")
+        standby.endpoint, "put", "key001", "late", check=False).stderr, "the superseded cluster still accepts writes")
 
     standby.stop()
     standby.flags += follows
     standby.start()
-    wait_until(lambda: has_value(standby, "key002", "new"), "it does not follow the new cluster")
+    wait_until(lambda: has_value(standby, "key002", "new"), "the new cluster is not followed")
     assert has_value(standby, "key001", "text 1")
 
 
-def test_a_restart_before_it_takes_over(archived, standby, repository):
-    """The operator hears that it has to be promoted again."""
+def test_a_restart_cancels_a_pending_promotion(archived, standby, repository):
+    """The operator is told to promote it again."""
     standby.start().wait_ready()
-    wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
     root = pathlib.Path(repository[7:])
     away = root.rename(root.with_name("away"))
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as asked:
-        while b"Applying the rest" not in asked.stdout.readline():
-            assert asked.poll() is None
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        while b"Applying the rest" not in process.stdout.readline():
+            assert process.poll() is None
         standby.kill()
         standby.start()
-        assert b"promote it again" in asked.communicate()[1]
+        assert b"promote it again" in process.communicate()[1]
     away.rename(root)
 
 
 def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_path):
-    """No writes are stopped for it. A promotion names what it has got in the end."""
+    """A switchover to it stops no writes. A promotion reports how far it eventually got."""
     link = tmp_path_factory.mktemp("standby") / "repository"
     link.symlink_to(tmp_path)
     standby.flags[1] = f"file://{link}"
@@ -350,29 +350,29 @@ def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_p
     standby.stop()
     link.unlink()
     standby.start().wait_for("cannot follow the archive; retrying")
-    wait_until(lambda: metric(standby, "holdfast_standby_behind_seconds") > 0, "it shows no lag")
-    said = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
-    assert b"switchover not started" in said.stderr and takes_writes(archived.endpoints)
+    wait_until(lambda: metric(standby, "holdfast_standby_behind_seconds") > 0, "the standby reports no lag")
+    result = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
+    assert b"switchover not started" in result.stderr and takes_writes(archived.endpoints)
 
     revision = revision_of(archived.endpoints)
     wait_archived(archived)
     for node in archived.nodes:
         node.kill()
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as asked:
-        while "Applying the rest" not in asked.stdout.readline():
-            assert asked.poll() is None
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        while "Applying the rest" not in process.stdout.readline():
+            assert process.poll() is None
         link.symlink_to(tmp_path)
-        said = asked.stdout.read()
+        said = process.stdout.read()
     assert f"up to revision {revision}, written at " in said or "up to at least revision" in said
 
 
-def test_both_took_over_without_the_archive(archived, standby, other, repository):
-    """Neither could know of the other one. When the archive is back, only one of them goes on."""
+def test_only_one_of_two_promotions_without_the_archive_survives(archived, standby, other, repository):
+    """Neither could know of the other. When the archive is back, only one of them continues."""
     both = [standby, other]
     for node in both:
         node.start().wait_ready()
-        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "it does not follow")
+        wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")
         node.stop()
     for node in archived.nodes:
         node.kill()
@@ -384,38 +384,37 @@ def test_both_took_over_without_the_archive(archived, standby, other, repository
         holdfastctl(node.endpoint, "put", "key001", node.name)
     away.rename(root)
 
-    ends = ["was also promoted and takes precedence", "restarting as a standby"]
-    wait_until(lambda: any(end in node.log for node in both for end in ends), "both go on")
-    [loser] = [node for node in both if any(end in node.log for end in ends)]
+    messages = ["was also promoted and takes precedence", "restarting as a standby"]
+    wait_until(lambda: any(message in node.log for node in both for message in messages), "neither cluster yielded")
+    [loser] = [node for node in both if any(message in node.log for message in messages)]
     [winner] = [node for node in both if node is not loser]
     wait_until(lambda: holdfastctl(loser.endpoint, "put", "key002", "late",
-                                   check=False).returncode != 0, "both take writes")
+                                   check=False).returncode != 0, "both clusters accept writes")
     holdfastctl(winner.endpoint, "put", "key002", "new")
 
 
-def test_roles_change_and_change_back(archived, standby, repository):
-    """All members have --standby-of. So whoever has lost its place follows the cluster that has taken
-    it, with the data that it has."""
+def test_failover_and_failback(archived, standby, repository):
+    """All members have --standby-of, so a superseded cluster follows its successor with its existing data."""
     standby.start().wait_ready()
-    wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
     holdfastctl(standby.endpoint, "standby", "promote")
-    wait_until(lambda: takes_writes(standby.endpoint), "it takes no writes")
+    wait_until(lambda: takes_writes(standby.endpoint), "the new cluster does not accept writes")
 
     for node in archived.nodes:
         node.flags += ["--standby-of", repository]
         node.start()
     for node in archived.nodes:
-        wait_until(lambda n=node: has_value(n, "key001", "here"), "it does not follow")
+        wait_until(lambda n=node: has_value(n, "key001", "here"), "the write was not replicated")
         assert "this member's cluster has been superseded; restarting as a standby" in node.log
         assert "with a new copy" not in node.log
 
     revision = revision_of(standby.endpoint)
-    said = holdfastctl(archived.endpoints, "standby", "switch", "--from", standby.endpoint)
-    assert f"Switched at revision {revision}".encode() in said.stdout
+    result = holdfastctl(archived.endpoints, "standby", "switch", "--from", standby.endpoint)
+    assert f"Switched at revision {revision}".encode() in result.stdout
     holdfastctl(archived.endpoints, "put", "key002", "back again")
-    wait_until(lambda: has_value(standby, "key002", "back again"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key002", "back again"), "the write was not replicated")
     assert "with a new copy" not in standby.log
 
 
@@ -425,18 +424,18 @@ def test_the_old_cluster_does_not_hide_the_new_one(archived, standby):
     holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints)
     holdfastctl(standby.endpoint, "put", "key001", "after the switch")
     standby.wait_for("base backup complete")
-    wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "it stays behind")
+    wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "the archive did not catch up")
     holdfastctl(archived.endpoints, "alarm", "disarm")
-    holdfastctl(archived.endpoints, "del", "key002", check=False)  # the alarm is back within seconds
+    holdfastctl(archived.endpoints, "del", "key002", check=False)  # the alarm is raised again within seconds
     wait_archived(archived)
     assert "16 bytes" in ctl("history", "key001", "--repository", standby.flags[1])
 
 
-def test_an_old_cluster_that_comes_back(archived, standby, repository):
-    """While its region is cut off, clients there write to it. Then it hears from the repository that
-    another cluster has taken over."""
+def test_a_returning_old_cluster_is_fenced_and_its_lost_writes_are_reported(archived, standby, repository):
+    """Local clients keep writing to it while its region is partitioned. Then it learns from the repository
+    that it has been superseded."""
     standby.start().wait_ready()
-    wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
     holdfastctl(standby.endpoint, "standby", "promote")
@@ -450,7 +449,7 @@ def test_an_old_cluster_that_comes_back(archived, standby, repository):
     holdfastctl(archived.endpoints, "put", "key001", "unheard")
     away.rename(root)
     wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
-        archived.endpoints, "del", "key002", check=False).stderr, "it takes writes")
+        archived.endpoints, "del", "key002", check=False).stderr, "the superseded cluster still accepts writes")
     assert b"alarm:MOVED" in holdfastctl(archived.endpoints, "alarm", "list").stdout
     wait_archived(archived)
     lost = ctl("standby", "lost", "--repository", repository, "--values")
@@ -471,14 +470,14 @@ def test_an_old_cluster_that_comes_back(archived, standby, repository):
     promoted = max(root.glob("*/*/timeline")).parent
     obstruct_log(promoted, standby)
     holdfastctl(standby.endpoint, "put", "other", "1")
-    wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 3, "a new timeline")
+    wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 3, "no new timeline")
     assert "  key001\n" in ctl("standby", "lost", "--repository", repository)
 
 
-def test_a_restart_before_the_first_complete_state(archived, standby, repository):
-    """The repository is away just after a take-over. The new cluster still begins a line of its own."""
+def test_a_restart_before_the_first_base_backup(archived, standby, repository):
+    """The repository is unreachable just after a promotion. The new cluster still starts its own timeline."""
     standby.start().wait_ready()
-    wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
     command = subprocess.Popen([HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "promote"])
@@ -491,64 +490,65 @@ def test_a_restart_before_the_first_complete_state(archived, standby, repository
     away.rename(root)
     standby.start().wait_for("base backup complete")
     holdfastctl(standby.endpoint, "put", "key001", "here")
-    wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "it stays behind")
+    wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "the archive did not catch up")
     assert "Passed" in ctl("backup", "drill", "--repository", repository)
     archived.start()
     wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
-        archived.endpoints, "put", "key001", "there", check=False).stderr, "it takes writes")
+        archived.endpoints, "put", "key001", "there", check=False).stderr, "the superseded cluster still accepts writes")
 
 
-def test_a_standby_that_was_away_for_days(archived, standby, repository):
-    """By then `backup prune` has put the log into large files. It reads one after the other: if it took
-    the end of each for the end of the log, it would wait some seconds there."""
+def test_a_standby_that_was_down_for_days_reads_bundles(archived, standby, repository):
+    """By then, `backup prune` has packed the log into bundles. The standby must read them back to back:
+    mistaking the end of each for the end of the log would cost a few seconds per bundle."""
     standby.start().wait_ready()
     standby.stop()
     for i in range(17):
         holdfastctl(archived.endpoints, "put", "key001", stdin=b"%02d" % i + bytes(1 << 20))
         wait_archived(archived)
     segments = sorted(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))[-17:]
-    hours = segments[0].parent.with_name("bundles")
-    hours.mkdir()
-    for segment, behind in zip(segments[:-2], segments[1:]):  # the leader looks for the newest one
-        with tarfile.open(hours / f"{segment.stem}-{int(behind.stem) - 1:020}.tar", "w",
+    bundles = segments[0].parent.with_name("bundles")
+    bundles.mkdir()
+    for segment, following in zip(segments[:-2], segments[1:]):  # the leader looks for the newest segment
+        with tarfile.open(bundles / f"{segment.stem}-{int(following.stem) - 1:020}.tar", "w",
                           format=tarfile.USTAR_FORMAT) as file:
             file.add(segment, segment.name)
         segment.unlink()
     standby.start().wait_ready()
     wait_until(lambda: stale(standby, "key001", "--print-value-only").startswith(b"16"),
-               "it does not follow")
+               "the write was not replicated")
 
 
-def test_the_log_that_it_needs_is_gone(archived, standby, repository):
-    """Then it makes a new copy, and tells of the old one until somebody deletes it."""
+def test_a_standby_creates_a_new_copy_if_the_log_is_gone(archived, standby, repository):
+    """The standby creates a new copy, and reports the old one until the operator deletes it."""
     standby.start().wait_ready()
-    wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     standby.stop()
-    for value in ["new", "newer"]:  # in a segment each
+    for value in ["new", "newer"]:  # one segment each
         holdfastctl(archived.endpoints, "put", "key001", value)
         wait_archived(archived)
     ctl("backup", "roll", "--repository", repository)
     for segment in sorted(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))[:-1]:
         segment.unlink()
     standby.start()
-    wait_until(lambda: has_value(standby, "key001", "newer"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key001", "newer"), "the write was not replicated")
     assert "restarting with a new copy" in standby.log
-    wait_until(lambda: metric(standby, "holdfast_old_data_bytes") > 0, "it forgets the old data")
+    wait_until(lambda: metric(standby, "holdfast_old_data_bytes") > 0, "the old data is not reported")
     assert "old data is using disk space" in standby.log
 
 
-def test_its_own_data_is_damaged(archived, standby):
+def test_a_standby_replaces_its_damaged_data(archived, standby):
     standby.start().wait_ready()
     standby.stop()
     with open(pathlib.Path(standby.data_dir, "store", "data.mdb"), "r+b") as store:
         store.write(b"x" * 16384)
     standby.start().wait_for("the standby's data is damaged").wait_ready()
     assert "cannot open the standby's data" in standby.log
-    wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
 
 
-def test_the_newest_complete_state_is_damaged(archived, standby, repository):
-    """Everything that begins with a complete state uses the one before, and names the file."""
+def test_a_damaged_base_backup_falls_back_to_the_previous_one(archived, standby, repository):
+    """Everything that starts from a base backup falls back to the previous one, and names the damaged
+    file."""
     wait_archived(archived)
     ctl("backup", "roll", "--repository", repository)
     rows = max(pathlib.Path(repository[7:]).glob("*/*/base/*/rows-*"))
@@ -568,16 +568,16 @@ def test_the_newest_complete_state_is_damaged(archived, standby, repository):
 
 
 def test_other_clusters_in_the_repository(archived, standby, repository):
-    """As after a restore. A standby that has data follows the cluster that the data is of."""
+    """As after a restore. A standby that has data follows the cluster that the data belongs to."""
     standby.start().wait_ready()
     standby.stop()
     with Cluster(1, flags=["--backup-repository", repository], token="another") as other:
         other.start().nodes[0].wait_for("base backup complete")
     standby.start().wait_ready()
     holdfastctl(archived.endpoints, "put", "key001", "newer")
-    wait_until(lambda: has_value(standby, "key001", "newer"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key001", "newer"), "the write was not replicated")
 
-    # One that has none does not guess.
+    # A standby without data does not guess.
     standby.kill()
     shutil.rmtree(standby.data_dir)
     standby.start().wait_for("several clusters: choose one with --cluster")
@@ -585,11 +585,11 @@ def test_other_clusters_in_the_repository(archived, standby, repository):
     listed = json.loads(holdfastctl(archived.endpoints, "member", "list", "-w", "json").stdout)
     standby.flags += ["--archive-cluster", f"{listed['header']['cluster_id']:016x}"]
     standby.start().wait_ready()
-    wait_until(lambda: has_value(standby, "key001", "newer"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key001", "newer"), "the write was not replicated")
 
 
-def test_its_cluster_is_restored_under_another_id(archived, standby, repository):
-    """Its archive looks complete, since nobody writes there any more."""
+def test_the_cluster_is_restored_under_another_id(archived, standby, repository):
+    """The old archive looks complete, because no cluster writes to it any more."""
     standby.start().wait_ready()
     wait_archived(archived)
     for node in archived.nodes:
@@ -598,8 +598,8 @@ def test_its_cluster_is_restored_under_another_id(archived, standby, repository)
         restore_member(restored.nodes[0], repository)
         restored.start().nodes[0].wait_for("base backup complete")
         restored_id = f"{status(restored.nodes[0])['header']['cluster_id']:016x}"
-        said = holdfastctl(standby.endpoint, "standby", "switch", "--from", restored.endpoints, check=False)
-        assert b"switchover not started" in said.stderr and takes_writes(restored.endpoints)
+        result = holdfastctl(standby.endpoint, "standby", "switch", "--from", restored.endpoints, check=False)
+        assert b"switchover not started" in result.stderr and takes_writes(restored.endpoints)
         standby.wait_for(f"start with --archive-cluster {restored_id}")
         assert holdfastctl(standby.endpoint, "standby", "status", check=False).returncode == 1
 
@@ -608,19 +608,19 @@ def test_its_cluster_is_restored_under_another_id(archived, standby, repository)
         assert standby.start().wait_exit() == 4
         shutil.rmtree(standby.data_dir)
         standby.start().wait_ready()
-        wait_until(lambda: has_value(standby, "key001", "here"), "it does not follow")
+        wait_until(lambda: has_value(standby, "key001", "here"), "the write was not replicated")
 
 
 def test_the_repository_is_lost_too(archived, standby):
-    """Then the standby goes on with what it has. Nobody can log in at a standby, but its own machine
-    needs no password."""
+    """The standby continues with the data that it has. Clients cannot log in to a standby, but the control
+    socket needs no password."""
     for line in ["user add root:secret", "role add root", "user grant-role root root",
                  "auth enable", "--user root:secret put key001 last"]:
         holdfastctl(archived.endpoints, *line.split())
     socket = ["--socket", standby.data_dir]
     standby.start().wait_ready()
     wait_until(lambda: "last" in ctl(*socket, "get", "key001", "--consistency=s", check=False),
-               "it does not follow")
+               "the write was not replicated")
     for node in archived.nodes:
         node.kill()
     standby.stop()

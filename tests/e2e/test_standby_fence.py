@@ -1,4 +1,4 @@
-"""Users, roles and leases make no revision, so a switch and its tools go by log positions."""
+"""Changes to users, roles and leases create no revision, so switchover and its tools use log positions."""
 
 import pathlib
 import subprocess
@@ -32,7 +32,7 @@ def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository
     with subprocess.Popen(command, stdout=subprocess.PIPE) as second:
         wait_until(lambda: b"MOVED" in holdfastctl(archived.endpoints, "alarm", "list").stdout, "no fence")
         wait_archived(archived)
-        wait_until(lambda: mirror_of(repository, mirror) and second.poll() is not None, "it does not end")
+        wait_until(lambda: mirror_of(repository, mirror) and second.poll() is not None, "the switchover did not finish")
     assert second.returncode == 0 and users(standby) == []
 
 
@@ -67,7 +67,7 @@ def test_standbys_that_lack_the_fence_get_it_from_the_new_leader(archived, repos
 
 def test_lost_users_and_leases_are_reported(archived, standby, repository):
     standby.start().wait_ready()
-    wait_until(lambda: has_value(standby, "key019", "text 19"), "it does not follow")
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
     standby.stop()
     root = pathlib.Path(repository[7:])
     holdfastctl(archived.endpoints, "user", "add", "kept:secret")

@@ -1,4 +1,4 @@
-"""Nothing that the repository does keeps a standby from hearing the members that it names."""
+"""Nothing that the repository does may stop a standby from getting updates from its configured members."""
 
 import json
 import shutil
@@ -46,7 +46,7 @@ def follow(site, *nodes):
 
 
 def freeze(site, tmp_path):
-    """From its next start on, the standby sees the repository as it is now."""
+    """From its next start, the standby sees the repository as it is now."""
     wait_archived(site.cluster)
     shown = shutil.copytree(site.root, tmp_path / "shown", ignore=shutil.ignore_patterns(".unfinished"))
     site.standby.flags[3] = f"file://{shown}"
@@ -54,7 +54,7 @@ def freeze(site, tmp_path):
 
 
 def plant_junk(root):
-    """The end of the archive is unknown while it is there, so a promotion stays pending."""
+    """While the junk is there, the end of the archive is unknown, so a promotion stays pending."""
     last = max(root.glob("*/*/log/*.seg"))
     junk = last.with_name("9999".zfill(len(last.stem)) + ".seg")
     junk.write_text("junk")
@@ -78,7 +78,7 @@ def successor(site):
 
 
 @pytest.mark.parametrize("shows_record, writes", [(True, 1), (False, 1200)])
-def test_a_provoked_timeline_does_not_stop_it_from_following(site, tmp_path, shows_record, writes):
+def test_a_provoked_timeline_does_not_stop_replication(site, tmp_path, shows_record, writes):
     """After 1,024 entries, the member has forgotten the state hash at the standby's position."""
     [first], [member] = timelines(site), site.cluster.nodes
     follow(site, member).stop()
@@ -100,10 +100,10 @@ def test_a_provoked_timeline_does_not_stop_it_from_following(site, tmp_path, sho
         writer.join()
     control(member, "put", "key", "current")
     site.standby.start()
-    wait_until(lambda: site.read() == "current", "it does not follow its member")
+    wait_until(lambda: site.read() == "current", "the member is not followed")
 
 
-def test_a_later_history_is_heard_before_its_fork(site, successor, tmp_path):
+def test_a_later_history_is_detected_before_its_fork_point(site, successor, tmp_path):
     [first], [member] = timelines(site), site.cluster.nodes
     follow(site, member, successor).stop()
     shown = freeze(site, tmp_path)
@@ -120,7 +120,7 @@ def test_a_later_history_is_heard_before_its_fork(site, successor, tmp_path):
 
 
 def test_a_stale_member_does_not_hide_a_current_one(site, successor, tmp_path):
-    """Neither the old cluster nor the standby is shown the promotion."""
+    """Neither the old cluster nor the standby sees the promotion in the repository."""
     [member] = site.cluster.nodes
     wait_archived(site.cluster)
     elsewhere = shutil.copytree(site.root, tmp_path / "elsewhere")
@@ -133,7 +133,7 @@ def test_a_stale_member_does_not_hide_a_current_one(site, successor, tmp_path):
 
 
 def test_a_standby_that_cannot_get_a_revocation_closes_durably(site, tmp_path):
-    """A pending promotion keeps it from applying the member's entries."""
+    """A pending promotion stops it from applying the member's entries."""
     [member] = site.cluster.nodes
     junk = plant_junk(freeze(site, tmp_path))
     token = add_eve(site)
@@ -141,7 +141,7 @@ def test_a_standby_that_cannot_get_a_revocation_closes_durably(site, tmp_path):
     with subprocess.Popen([HOLDFASTCTL, "--endpoints", f"unix://{standby.data_dir}/control.sock", "standby",
                            "promote", "--force"]) as promotion:
         try:
-            wait_until(lambda: metric(standby, "holdfast_standby_follows_member") == 0, "it is not promoted")
+            wait_until(lambda: metric(standby, "holdfast_standby_follows_member") == 0, "the promotion did not start")
             control(member, "user", "delete", "eve")
             standby.wait_for(NEWER_USERS)
         finally:
@@ -153,13 +153,13 @@ def test_a_standby_that_cannot_get_a_revocation_closes_durably(site, tmp_path):
     standby.start().wait_for("ends before this standby's minimum recovery point")
     assert not is_open(standby)
     member.start()
-    wait_until(lambda: is_open(standby), "it does not open again")
+    wait_until(lambda: is_open(standby), "the standby did not reopen")
     refusal = post(standby, "/v3/kv/range", {"key": "aw==", "serializable": True}, token)
     assert "invalid auth token" in refusal["message"]
 
 
 def test_a_deleted_user_cannot_complete_a_promotion(site, tmp_path):
-    """The repository lets her promotion go on as soon as the standby could have heard of the deletion."""
+    """The repository unblocks eve's promotion as soon as the standby could have learned of her deletion."""
     [member] = site.cluster.nodes
     junk = plant_junk(freeze(site, tmp_path))
     token = add_eve(site)
@@ -168,9 +168,9 @@ def test_a_deleted_user_cannot_complete_a_promotion(site, tmp_path):
     control(member, "user", "delete", "eve")
     junk.unlink()
     post(standby, "/v3/holdfast/standby", {"promotes": True, "without_archive": True}, token)
-    wait_until(lambda: "promotion refused" in standby.log or "restarting to form a cluster" in standby.log, "it is still pending")
+    wait_until(lambda: "promotion refused" in standby.log or "restarting to form a cluster" in standby.log, "the promotion is still pending")
     assert "restarting to form a cluster" not in standby.log
-    wait_until(lambda: is_open(standby), "it does not follow its member again")
+    wait_until(lambda: is_open(standby), "replication did not resume")
 
 
 def test_changes_of_users_do_not_close_a_healthy_standby(site):
@@ -180,17 +180,17 @@ def test_changes_of_users_do_not_close_a_healthy_standby(site):
     for i in range(30):
         control(member, "role", "add", f"role{i}")
     site.put("new")
-    wait_until(lambda: site.read() == "new", "it does not follow")
+    wait_until(lambda: site.read() == "new", "the write was not replicated")
     assert standby.log.count("authentication state changed") == before
 
 
 def test_a_restore_is_followed_from_its_first_base_backup(site):
-    """The member is beyond that base backup by the time the standby hears of the restore."""
+    """The member is past that base backup by the time the standby learns of the restore."""
     [first], [member] = timelines(site), site.cluster.nodes
     kept = set(site.segments())
     standby = follow(site, member)
     site.put("undone")
-    wait_until(lambda: site.read() == "undone", "it does not follow")
+    wait_until(lambda: site.read() == "undone", "the write was not replicated")
     member.kill()
     standby.stop()
     for segment in set(site.segments()) - kept:
@@ -200,9 +200,9 @@ def test_a_restore_is_followed_from_its_first_base_backup(site):
     site.put("current")
     standby.start().wait_for(LATER_HISTORY).stop()
     standby.flags[3] = hidden
-    shutil.rmtree(first / "log")  # so that only a base backup leads there
+    shutil.rmtree(first / "log")  # so that only a base backup leads to the new timeline
     standby.start()
-    wait_until(lambda: site.read() == "current", "it does not follow the restore")
+    wait_until(lambda: site.read() == "current", "the restore was not followed")
 
 
 @pytest.mark.parametrize("event", ["restore", "promotion"])
@@ -218,9 +218,9 @@ def test_a_running_standby_follows_into_a_later_history(site, successor, event):
         member = successor
     for i in range(10):
         control(member, "put", "key", f"value {i}")
-    wait_until(lambda: site.read() == "value 9", "it does not follow")
+    wait_until(lambda: site.read() == "value 9", "the write was not replicated")
     wait_until(lambda: f"replicating from the member at {member.peer_url}" in status(standby),
-               "it follows no member")
+               "the standby is not connected to a member")
 
 
 def test_a_base_backup_does_not_replace_a_longer_log(site):
@@ -233,7 +233,7 @@ def test_a_base_backup_does_not_replace_a_longer_log(site):
     wait_archived(site.cluster)
     ctl("backup", "roll", "--repository", site.url, "--keys", site.keys)
     site.put("kept")
-    wait_until(lambda: site.read() == "kept", "it does not follow")
+    wait_until(lambda: site.read() == "kept", "the write was not replicated")
     standby.kill()
     wait_archived(site.cluster)
     deleted = set(site.segments())
@@ -243,10 +243,10 @@ def test_a_base_backup_does_not_replace_a_longer_log(site):
     for segment in deleted:
         segment.unlink()
     standby.start()
-    wait_until(lambda: "is missing the log" in status(standby), "it has found another source")
+    wait_until(lambda: "is missing the log" in status(standby), "the standby found another source for the log")
     assert "creating a new copy" not in standby.log
     control(standby, "standby", "promote", "--without-archive")
-    wait_until(lambda: b"kept" in control(standby, "get", "key", check=False).stdout, "its log is lost")
+    wait_until(lambda: b"kept" in control(standby, "get", "key", check=False).stdout, "the standby lost its log")
 
 
 def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, successor):
@@ -257,7 +257,7 @@ def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, succ
     control(successor, "standby", "promote")
     control(successor, "role", "add", "undone")
     control(successor, "put", "key", "undone")
-    wait_until(lambda: site.read() == "undone", "it does not follow the promotion")
+    wait_until(lambda: site.read() == "undone", "the promotion was not followed")
     successor.kill()
     standby.kill()
     restore(site, first)
@@ -266,7 +266,7 @@ def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, succ
     standby.start().wait_for(LATER_HISTORY).stop()  # its journal still has the promotion's entries
     standby.flags[3] = hidden
     standby.start()
-    wait_until(lambda: site.read() == "current" and is_open(standby), "it stays closed")
+    wait_until(lambda: site.read() == "current" and is_open(standby), "the standby stayed closed")
 
 
 def test_a_standby_flushes_when_it_enters_a_history(site, successor):
@@ -278,5 +278,5 @@ def test_a_standby_flushes_when_it_enters_a_history(site, successor):
     member.kill()
     control(successor, "standby", "promote", "--keep-revisions")
     control(successor, "put", "key", "promoted")
-    wait_until(lambda: site.read() == "promoted", "it does not follow the promotion")
-    wait_until(lambda: metric(standby, "holdfast_flushes_total") > flushes, "it does not flush")
+    wait_until(lambda: site.read() == "promoted", "the promotion was not followed")
+    wait_until(lambda: metric(standby, "holdfast_flushes_total") > flushes, "the standby did not flush")

@@ -40,15 +40,15 @@ def test_frozen_standbys_do_not_outvote_the_promoted_one(source, repository, tmp
         show(frozen, mirror_of(repository, tmp_path_factory.mktemp("mirror")))
         group.start()
         put(source, "new")
-        wait_until(lambda: has_value(first, "key", "new"), "it does not follow")
+        wait_until(lambda: has_value(first, "key", "new"), "the write was not replicated")
         source.nodes[0].kill()
         holdfastctl(first.endpoint, "standby", "promote")
         for node in group.nodes:
             wait_until(lambda n=node: has_value(n, "key", "new"), "the new cluster lacks the last write")
 
 
-@pytest.mark.parametrize("verb", ["promote", "switch"])
-def test_a_standby_with_another_history_sets_its_data_aside(source, repository, tmp_path_factory, verb):
+@pytest.mark.parametrize("command", ["promote", "switch"])
+def test_a_standby_with_another_history_sets_its_data_aside(source, repository, tmp_path_factory, command):
     """Both restores have the same terms, and the abandoned one has the longer log."""
     [member], [origin] = source.nodes, timelines(repository)
 
@@ -70,10 +70,10 @@ def test_a_standby_with_another_history_sets_its_data_aside(source, repository, 
         show([sibling], mirror)
         group.start()
         absent.kill()
-        wait_until(lambda: has_value(sibling, "key", "abandoned"), "it does not follow")
-        if verb == "promote":
+        wait_until(lambda: has_value(sibling, "key", "abandoned"), "the write was not replicated")
+        if command == "promote":
             member.kill()
-        holdfastctl(first.endpoint, "standby", verb, *["--from", source.endpoints] * (verb == "switch"))
+        holdfastctl(first.endpoint, "standby", command, *["--from", source.endpoints] * (command == "switch"))
         assert "history differs from the promoted standby" in sibling.log
         for node in first, sibling:
             wait_until(lambda n=node: has_value(n, "key", "current"), "the histories are mixed")
@@ -98,7 +98,7 @@ def test_a_late_standby_does_not_join_with_a_sibling_promotion(source, repositor
                 holdfastctl(early[0].endpoint, "put", "key", value)
             wait_until(lambda: timelines(repository) - {origin}, "no base backup")
             with standbys_of(repository, repository) as witness:
-                wait_until(lambda n=witness.start().nodes[0]: has_value(n, "key", value), "it is not archived")
+                wait_until(lambda n=witness.start().nodes[0]: has_value(n, "key", value), "the write was not archived")
 
         promote("abandoned", 30)
         for node in early:
@@ -121,8 +121,8 @@ def last_auth_state(node):
     return [line for line in node.log.splitlines() if "authentication state changed" in line][-1]
 
 
-def test_only_a_running_member_confirms_a_place(source, repository):
-    """The archive shows a vacant place in a cluster that is gone, and shows it to another standby, too."""
+def test_only_a_running_member_confirms_a_vacant_slot(source, repository):
+    """The archive shows a vacant member slot in a cluster that is gone, and another standby sees it too."""
     with standbys_of(repository, repository, size=3) as group:
         first, second, late = group.start().nodes
         late.kill()
@@ -133,16 +133,16 @@ def test_only_a_running_member_confirms_a_place(source, repository):
         wait_until(lambda: timelines(repository) - before, "no base backup")
         witness = standbys_of(repository, repository)
         with witness:
-            wait_until(lambda n=witness.start().nodes[0]: has_value(n, "key", "new"), "it is not archived")
+            wait_until(lambda n=witness.start().nodes[0]: has_value(n, "key", "new"), "the write was not archived")
         first.kill()
         second.kill()
         shutil.rmtree(second.data_dir)
         second.start().wait_ready()
         late.start()
         wait_until(lambda: "no running member confirms" in late.log or "restarting as a member" in late.log,
-                   "it does not find its place")
+                   "the standby did not find its member slot")
         assert "restarting as a member" not in late.log
-        wait_until(lambda: "caught up with" in state(late), "it does not follow")
+        wait_until(lambda: "caught up with" in state(late), "the write was not replicated")
 
 
 def test_a_standby_does_not_carry_its_auth_state_into_a_promotion(source, repository):
@@ -154,8 +154,8 @@ def test_a_standby_does_not_carry_its_auth_state_into_a_promotion(source, reposi
         control = f"unix://{first.data_dir}/control.sock"
         wait_until(lambda: b"is waiting for a majority" in holdfastctl(
             control, "standby", "status", check=False).stdout,
-                   "it is not promoted")
-        wait_until(lambda: "caught-up" not in last_auth_state(first), "it does not restart")
+                   "the promotion did not start")
+        wait_until(lambda: "caught-up" not in last_auth_state(first), "the standby did not restart")
         assert '"new"' in last_auth_state(first)
         others[0].start()
-        wait_until(lambda: has_value(first, "key", "old"), "a leader does not open it")
+        wait_until(lambda: has_value(first, "key", "old"), "the member stayed closed although there is a leader")

@@ -9,7 +9,7 @@ from harness.tls import TlsMember
 
 
 def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_path):
-    """The repository is away, then a member, then the whole region."""
+    """The repository becomes unreachable, then a member, then the whole region."""
     with standbys_of(archived.nodes[0].peer_url, repository, size=3) as group:
         wait_linked(group.start())
         assert metric(group.nodes[0], "holdfast_standby_follows_member") == 1
@@ -23,13 +23,13 @@ def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_p
             for node in archived.nodes:
                 node.kill()
         holdfastctl(group.nodes[0].endpoint, "standby", "promote")
-        wait_until(lambda: takes_writes(group.endpoints), "the standbys take no writes")
+        wait_until(lambda: takes_writes(group.endpoints), "the promoted standbys do not accept writes")
         wait_value(group, "from another")
-        [first_line, *_] = sorted(line.parent.name for line in tmp_path.glob("*/*/timeline"))
-        assert "version 2" in ctl("history", "key", "--repository", repository, "--timeline", first_line)
+        [first_timeline, *_] = sorted(record.parent.name for record in tmp_path.glob("*/*/timeline"))
+        assert "version 2" in ctl("history", "key", "--repository", repository, "--timeline", first_timeline)
 
 
-def test_roles_change_and_change_back(archived, repository):
+def test_switchover_and_switchback(archived, repository):
     with standbys_of(archived.peer_urls, repository, size=3) as group:
         for node in archived.nodes:
             node.stop()
@@ -38,7 +38,7 @@ def test_roles_change_and_change_back(archived, repository):
         group.start()
         for old, new in (archived, group), (group, archived):
             wait_linked(new)
-            holdfastctl(old.endpoints, "del", "", "--from-key")  # writers count their own keys alone
+            holdfastctl(old.endpoints, "del", "", "--from-key")  # the new writers must find only their own keys
             with Writers(old.nodes, count=2) as writers:
                 writers.run()
                 writers.wait(200)
@@ -50,8 +50,8 @@ def test_roles_change_and_change_back(archived, repository):
             assert "with a new copy" not in node.log
 
 
-def test_a_wrong_url_is_named(archived, repository):
-    """The log names the right ones, so the standby finds its cluster all the same."""
+def test_a_wrong_url_is_reported(archived, repository):
+    """The log contains the correct URLs, so the standby still finds its cluster."""
     with Cluster(1, ["--backup-repository", repository + "-other"], token="other") as other:
         wrong = [other.start().nodes[0].peer_url, archived.nodes[0].client_url]
         with standbys_of(",".join(wrong), repository) as group:
@@ -64,7 +64,7 @@ def test_a_wrong_url_is_named(archived, repository):
 
 
 def test_a_standby_that_was_given_https_does_not_fall_back_to_plaintext(archived, repository, tmp_path):
-    """The log names http URLs, as it does in a base backup from before a switch to TLS."""
+    """The log contains http URLs, as a base backup from before a switch to TLS would."""
     authority = Authority(str(tmp_path))
     cert, key = authority.sign("standby")
     flags = ["--standby-of", "https://127.0.0.1:1", "--backup-repository", repository, "--peer-cert-file", cert,
@@ -72,18 +72,18 @@ def test_a_standby_that_was_given_https_does_not_fall_back_to_plaintext(archived
     with Cluster(1, flags, token="standbys") as group:
         standby = group.nodes[0].start()
         gave_up, follows = "cannot stream the log from any member", "streaming the log from a member"
-        wait_until(lambda: gave_up in standby.log or follows in standby.log, "it asks no member")
+        wait_until(lambda: gave_up in standby.log or follows in standby.log, "the standby contacted no member")
         holdfastctl(archived.endpoints, "put", "key", "through the archive")
         local = f"unix://{standby.data_dir}/control.sock"  # no member has confirmed its first copy
         wait_until(lambda: b"through the archive" in holdfastctl(local, "get", "key", "--consistency=s").stdout)
         assert follows not in standby.log
 
 
-def test_the_log_travels_as_it_is_archived(backup, tmp_path):
-    """Only with a certificate of a member, and encrypted to the standby's key."""
+def test_the_streamed_log_is_protected_like_the_archive(backup, tmp_path):
+    """Streaming requires a member's certificate, and the log is encrypted to the standby's key."""
     keys = tmp_path / "standby.keys"
     assert backup.init(flags=["--standby-keys", keys])[0] == 0
-    authority, stranger = (Authority(str(tmp_path), name) for name in ("members", "stranger"))
+    authority, untrusted = (Authority(str(tmp_path), name) for name in ("members", "stranger"))
 
     def flags(issuer, key_file, name="member", hosts="IP:127.0.0.1"):
         cert, key = issuer.sign(name, hosts=hosts)
@@ -93,7 +93,7 @@ def test_the_log_travels_as_it_is_archived(backup, tmp_path):
 
     with Cluster(1, flags(authority, backup.members), node_class=TlsMember) as first:
         of_first = ["--standby-of", first.start().peer_urls, "--standby-allow-no-auth"]
-        with Cluster(1, flags(stranger, keys, "unknown") + of_first, token="a", node_class=TlsMember) as refused:
+        with Cluster(1, flags(untrusted, keys, "unknown") + of_first, token="a", node_class=TlsMember) as refused:
             refused.nodes[0].start().wait_for("cannot stream the log from any member")
         of_a_client = flags(authority, keys, "client", "DNS:elsewhere")
         with Cluster(1, of_a_client + of_first, token="c", node_class=TlsMember) as client:

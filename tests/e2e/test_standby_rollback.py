@@ -1,4 +1,4 @@
-"""An attacker who can write to the repository, but has no key, cannot take a standby back in time."""
+"""An attacker who can write to the repository, but has no key, cannot roll a standby back."""
 
 import http.client
 import json
@@ -31,7 +31,7 @@ def test_a_damaged_segment_does_not_discard_data(site):
     site.cluster.nodes[0].kill()
     site.standby.start().wait_for("cannot follow the archive; retrying")
     gap.write_bytes(intact)
-    wait_until(lambda: site.read() == "new", "it does not follow")
+    wait_until(lambda: site.read() == "new", "the write was not replicated")
     assert not site.copies()
 
 
@@ -42,16 +42,17 @@ def test_a_member_is_preferred_to_a_new_copy(site):
     ctl("backup", "roll", "--repository", site.url, "--keys", site.keys)
     gap.unlink()
     site.standby.start()
-    wait_until(lambda: site.read() == "new", "it does not follow")
+    wait_until(lambda: site.read() == "new", "the write was not replicated")
     assert not site.copies()
 
 
 def roll_back_a_new_copy(site, tmp_path):
-    """To before authentication was enabled. Returns the repository as it was afterwards."""
+    """Rolls back to before authentication was enabled. Returns a copy of the repository before the
+    rollback."""
     before = shutil.copytree(site.root, tmp_path / "before")
     site.standby.start().wait_ready()
     site.enable_auth()
-    wait_until(site.demands_a_user, "it does not follow")
+    wait_until(site.demands_a_user, "the write was not replicated")
     site.standby.stop()
     site.cluster.nodes[0].kill()
     after = site.root.rename(tmp_path / "after")
@@ -77,12 +78,12 @@ def test_a_new_copy_stays_closed_until_it_has_the_old_users(site, tmp_path):
     assert metric(site.standby, "holdfast_auth_state_known") == 0
 
     shutil.copytree(after, site.root, dirs_exist_ok=True)
-    wait_until(site.demands_a_user, "it does not recover")
+    wait_until(site.demands_a_user, "the standby did not recover")
 
 
 def need_a_new_copy(site):
     site.standby.start()
-    wait_until(lambda: site.read() == "old", "it does not follow")
+    wait_until(lambda: site.read() == "old", "the write was not replicated")
     gap = site.fall_behind_a_gap()
     site.cluster.nodes[0].stop()
     ctl("backup", "roll", "--repository", site.url, "--keys", site.keys)
@@ -95,11 +96,11 @@ def test_data_is_kept_until_its_replacement_is_verified(site):
     for path in rows:
         path.unlink()
     site.standby.start().wait_for("cannot create a new copy")
-    wait_until(lambda: site.read() == "old", "it does not serve its data")
+    wait_until(lambda: site.read() == "old", "the standby does not serve its old data")
     assert not site.copies()
     for path, content in rows.items():
         path.write_bytes(content)
-    wait_until(lambda: site.read() == "new", "it does not retry")
+    wait_until(lambda: site.read() == "new", "the standby did not retry")
     assert len(site.copies()) == 1
 
 
@@ -119,13 +120,13 @@ def test_damaged_data_is_not_replaced_by_another_cluster(site, tmp_path):
     assert not site.copies()
     shutil.copytree(ours, site.root, dirs_exist_ok=True)
     site.standby.start()
-    wait_until(lambda: site.read() == "old", "it does not recover")
+    wait_until(lambda: site.read() == "old", "the standby did not recover")
 
 
 @pytest.mark.parametrize("is_set_aside", [False, True])
 def test_an_interrupted_swap_is_completed(site, is_set_aside):
     site.standby.start()
-    wait_until(lambda: site.read() == "old", "it does not follow")
+    wait_until(lambda: site.read() == "old", "the write was not replicated")
     site.standby.stop()
     data = pathlib.Path(site.standby.data_dir)
     shutil.copytree(data, f"{data}.replacement", ignore=shutil.ignore_patterns("*.sock"))
@@ -162,7 +163,7 @@ def test_a_first_copy_waits_for_a_named_member(site):
     site.standby.start().wait_for(AWAITS_MEMBER)
     assert metric(site.standby, "holdfast_auth_state_known") == 0
     member.start()
-    wait_until(lambda: site.read() == "old", "it stays closed")
+    wait_until(lambda: site.read() == "old", "the standby stayed closed")
 
 
 def test_a_closed_first_copy_is_promoted_through_the_control_socket(site):
@@ -170,7 +171,7 @@ def test_a_closed_first_copy_is_promoted_through_the_control_socket(site):
     site.standby.flags[1] = site.cluster.nodes[0].peer_url
     site.standby.start().wait_for(AWAITS_MEMBER)
     holdfastctl(f"unix://{site.standby.data_dir}/control.sock", "standby", "promote")
-    wait_until(lambda: site.read() == "old", "it does not become a cluster")
+    wait_until(lambda: site.read() == "old", "the standby was not promoted")
 
 
 def probe(node, path):
@@ -207,7 +208,7 @@ def test_a_standby_serves_only_while_authentication_is_enabled(site):
     assert probe(standby, readyz)[0] == 503
 
     control(member, "auth", "enable")
-    wait_until(site.demands_a_user, "it stays closed")
+    wait_until(site.demands_a_user, "the standby stayed closed")
 
 
 def test_a_waiting_promotion_does_not_outlive_authentication(site):
@@ -248,7 +249,7 @@ def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, t
     member.kill()
     control(site.standby, "standby", "promote")
     site.standby.wait_for("base backup complete").kill()
-    [new] = {line.parent for line in old.parent.glob("*/timeline")} - {old}
+    [new] = {record.parent for record in old.parent.glob("*/timeline")} - {old}
     hidden = new.rename(tmp_path / "hidden")
 
     # Without its keys, the restart as a standby fails, which leaves time to hide the timeline again.
@@ -270,7 +271,7 @@ def test_a_standby_recovers_its_minimum_recovery_point_from_its_journal(site, tm
     before = shutil.copytree(site.root, tmp_path / "before")
     site.standby.start().wait_ready()
     site.enable_auth()
-    wait_until(site.demands_a_user, "it does not follow")
+    wait_until(site.demands_a_user, "the write was not replicated")
     site.standby.kill()
     site.cluster.nodes[0].kill()
     pathlib.Path(site.standby.data_dir, "min-recovery-point").unlink()  # the crash came before the write
@@ -304,7 +305,7 @@ def test_the_example_script_lists_only_valid_names(site):
     assert not any("junk" in line or "twice" in line for line in lines)
 
 
-def test_an_undone_promotion_is_left_and_never_comes_back(site, tmp_path):
+def test_a_standby_never_returns_to_an_undone_promotion(site, tmp_path):
     """The restore has lower terms than the promotion that it undoes."""
     [first], [member] = timelines(site), site.cluster.nodes
     promoted = Node("promoted", site.cluster.directory, *free_ports(2), list(site.standby.flags))
@@ -316,25 +317,25 @@ def test_an_undone_promotion_is_left_and_never_comes_back(site, tmp_path):
         control(promoted, "standby", "promote")
         holdfastctl(promoted.endpoint, "put", "key", "undone")
         promoted.wait_for("base backup complete")
-        wait_until(lambda: site.read() == "undone", "it does not follow the promotion")
+        wait_until(lambda: site.read() == "undone", "the promotion was not followed")
     finally:
         promoted.kill()
     current = restore(site, first)
     site.put("current")
-    wait_until(lambda: site.read() == "current", "it does not follow the restore")
+    wait_until(lambda: site.read() == "current", "the restore was not followed")
     site.standby.stop()
     member.kill()
 
     hidden = current.rename(tmp_path / "hidden")
     site.standby.start().wait_for(NOT_LATER)
-    wait_until(lambda: site.read() == "current", "it does not keep its data")
+    wait_until(lambda: site.read() == "current", "the standby did not keep its data")
     site.standby.stop()
     with open(pathlib.Path(site.standby.data_dir, "store", "data.mdb"), "r+b") as store:
         store.write(b"x" * 16384)
     site.standby.start().wait_for("is not later than this standby's data")
     assert len(site.copies()) == 1
     hidden.rename(current)
-    wait_until(lambda: site.read() == "current", "it does not recover")
+    wait_until(lambda: site.read() == "current", "the standby did not recover")
 
 
 def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site):
@@ -371,7 +372,7 @@ def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site):
 
 
 def test_conflicting_tails_are_not_spliced(tmp_path):
-    """The deposed leader comes back first, with entries that the next leader has replaced."""
+    """The deposed leader returns first, with entries that the next leader has replaced."""
     root, away = tmp_path / "repository", tmp_path / "away"
     root.mkdir()
     url = f"file://{root}"
@@ -410,7 +411,7 @@ def test_conflicting_tails_are_not_spliced(tmp_path):
     assert all(f"acknowledged{i}" in lost for i in range(8)) and "replaced" not in lost
     assert "Warning: changes are missing" not in lost
 
-    # A tail counts only under its own name, and a planted one is not read beyond its header.
+    # A tail is valid only under its own name, and a planted one is not read beyond its header.
     first, second = sorted(root.glob("*/*/tail/*"))
     shutil.copy(first, second)
     assert "the content does not match the file name" in ctl("standby", "lost", "--repository", url)
@@ -438,7 +439,7 @@ def test_the_log_of_another_restore_is_not_applied(site, source):
     if source == "member":
         site.standby.flags[1] = node.peer_url
     site.standby.start()
-    wait_until(lambda: site.read() == "current", "it does not follow")
+    wait_until(lambda: site.read() == "current", "the write was not replicated")
     site.standby.stop()
     node.kill()
     (current / "timeline").unlink()
@@ -449,8 +450,8 @@ def test_the_log_of_another_restore_is_not_applied(site, source):
     site.standby.start().wait_for("does not continue this standby's data")
     if source == "member":
         wait_until(lambda: "not known to continue" in site.standby.log or "history differs" in site.standby.log,
-                   "it does not refuse the member")
-    wait_until(lambda: site.read() == "current", "it does not keep its data")
+                   "the standby did not reject the member")
+    wait_until(lambda: site.read() == "current", "the standby did not keep its data")
     assert not site.copies()
 
 
@@ -477,5 +478,5 @@ def test_a_member_does_not_confirm_a_first_copy_of_another_restore(site, tmp_pat
         site.put("current")
     site.standby.start()
     wait_until(lambda: "a member has a later history" in site.standby.log or "caught-up" in site.standby.log,
-               "it does not ask the member")
+               "the standby did not contact the member")
     assert metric(site.standby, "holdfast_auth_state_known") == 0

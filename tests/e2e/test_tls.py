@@ -1,4 +1,4 @@
-"""TLS between clients and members, and among members, with clients that nobody here wrote."""
+"""TLS between clients and members, and among members, tested with third-party clients."""
 
 import http.client
 import os
@@ -22,7 +22,7 @@ def ctl(node, *arguments, check=True, env=None):
 
 
 def refused(node, *arguments):
-    """A client that is refused tries again until its time is over."""
+    """A rejected client retries until its timeout, so the timeout is shortened."""
     return ctl(node, *arguments, "put", "a", "b", check=False,
                env={"ETCDCTL_DIAL_TIMEOUT": "3s"}).returncode != 0
 
@@ -34,7 +34,7 @@ def test_clients_are_served(authority):
         ca = f"--cacert={authority.cert}"
         ctl(node, ca, "put", "key", "x" * 100000)
         assert len(ctl(node, ca, "get", "key", "--print-value-only").stdout) == 100001
-        assert refused(node), "an authority that the client does not know"
+        assert refused(node), "the client must not trust an unknown CA"
         plain = run(["curl", "-sS", f"http://{node.endpoint}/health"], check=False)
         assert plain.returncode != 0 and not plain.stdout
         page = run(["curl", "-sS", "--cacert", authority.cert, f"{node.client_url}/health"])
@@ -65,7 +65,7 @@ def test_clients_can_change_to_tls_one_by_one(authority):
         node.stop()
 
 
-def test_clients_must_show_who_they_are(authority):
+def test_clients_must_present_an_allowed_certificate(authority):
     ca = authority.cert
     flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", ca,
                          "--client-cert-allowed-cn", "reader,writer")
@@ -79,11 +79,11 @@ def test_clients_must_show_who_they_are(authority):
         node.wait_for("peer did not return a certificate")
 
 
-def test_an_authority_below_another_is_trusted_by_itself(authority, tmp_path):
-    """As with etcd: the file need not have the certificates above (Vitess' has not)."""
-    below = Authority(str(tmp_path), "below", above=authority)
-    cert, key = below.sign("writer")
-    flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", below.cert)
+def test_an_intermediate_ca_is_trusted_without_its_root(authority, tmp_path):
+    """As with etcd, the CA file need not contain the root (Vitess's does not)."""
+    intermediate = Authority(str(tmp_path), "below", above=authority)
+    cert, key = intermediate.sign("writer")
+    flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", intermediate.cert)
     with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]
         ctl(node, f"--cacert={authority.cert}", f"--cert={cert}", f"--key={key}", "put", "a", "b")
@@ -110,10 +110,10 @@ def test_a_certificate_names_a_user(authority):
     flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", ca,
                          "--bcrypt-cost", "4")
 
-    def shown(name):
+    def cert_flags(name):
         cert, key = authority.sign(name)
         return [f"--cacert={ca}", f"--cert={cert}", f"--key={key}"]
-    root, ann, stranger = shown("root"), shown("ann"), shown("stranger")
+    root, ann, stranger = cert_flags("root"), cert_flags("ann"), cert_flags("stranger")
     with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]
         for line in ["user add root --no-password", "user add ann --no-password", "role add r",
@@ -121,45 +121,45 @@ def test_a_certificate_names_a_user(authority):
             ctl(node, *root, *line.split())
         ctl(node, *ann, "put", "a", "1")
         ctl(node, *root, "put", "b", "1")
-        for who in ann, stranger:
-            refusal = ctl(node, *who, "put", "b", "1", check=False)
+        for user in ann, stranger:
+            refusal = ctl(node, *user, "put", "b", "1", check=False)
             assert b"permission denied" in refusal.stderr
-        shown_to_curl = [part for option in root for part in option.split("=", 1)]
+        curl_flags = [part for option in root for part in option.split("=", 1)]
         for origin, status in [(node.client_url, b"200"), ("https://evil.example", b"403"),
                                (f"http://{node.endpoint}", b"403")]:
-            page = run(["curl", "-sS", "-o", os.devnull, "-w", "%{http_code}", *shown_to_curl,
+            page = run(["curl", "-sS", "-o", os.devnull, "-w", "%{http_code}", *curl_flags,
                         "-H", f"Origin: {origin}", "-d", '{"key":"YQ=="}',
                         f"{node.client_url}/v3/kv/range"])
-            assert page.stdout == status, "a page would use the visitor's certificate"
+            assert page.stdout == status, "a cross-origin page could use the visitor's certificate"
 
 
-def test_our_own_clients_speak_it(authority):
+def test_our_own_clients_support_tls(authority):
     ca = authority.cert
     cert, key = authority.sign("user")
-    shown = ["--cert", cert, "--key", key]
+    cert_flags = ["--cert", cert, "--key", key]
     flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", ca)
     with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]
         for endpoint in [node.client_url, node.endpoint]:
-            holdfastctl(endpoint, "--cacert", ca, *shown, "put", "key", "x" * 100000)
-            got = holdfastctl(endpoint, "--cacert", ca, *shown, "get", "key")
+            holdfastctl(endpoint, "--cacert", ca, *cert_flags, "put", "key", "x" * 100000)
+            got = holdfastctl(endpoint, "--cacert", ca, *cert_flags, "get", "key")
             assert got.stdout == b"key\n" + b"x" * 100000 + b"\n"
-        unproven = holdfastctl(node.client_url, *shown, "--command-timeout=5s", "get", "key",
+        unverified = holdfastctl(node.client_url, *cert_flags, "--command-timeout=5s", "get", "key",
                                check=False)
-        assert b"certificate" in unproven.stderr
+        assert b"certificate" in unverified.stderr
         unknown = holdfastctl(node.client_url, "--cacert", ca, "--command-timeout=5s", "get", "key",
                               check=False)
         assert b"certificate required" in unknown.stderr
-        unproven = holdfastctl(node.client_url, *shown, "--insecure-skip-tls-verify", "get", "key")
-        assert unproven.stdout
+        unverified = holdfastctl(node.client_url, *cert_flags, "--insecure-skip-tls-verify", "get", "key")
+        assert unverified.stdout
         bench = os.path.join(BUILD, "holdfast-bench")
-        run([bench, "--endpoints", node.client_url, "--cacert", ca, *shown, "--total", "2000",
+        run([bench, "--endpoints", node.client_url, "--cacert", ca, *cert_flags, "--total", "2000",
              "--warm-up", "0", "--value-bytes", "20000", "--quiet", "put"])
-        run([bench, "--endpoints", node.client_url, "--cacert", ca, *shown, "--total", "2000",
+        run([bench, "--endpoints", node.client_url, "--cacert", ca, *cert_flags, "--total", "2000",
              "--warm-up", "0", "--quiet", "get"])
 
 
-def test_files_are_read_again_when_they_change(authority):
+def test_files_are_reloaded_when_they_change(authority):
     flags = server_flags(authority)
     files = flags[1], flags[3]
     second = os.path.join(authority.directory, "second")
@@ -180,12 +180,12 @@ def test_files_are_read_again_when_they_change(authority):
 
 
 def test_a_revoked_certificate_loses_its_connections(authority):
-    """A new list closes the connections of the certificates that it revokes, and no others."""
+    """A new CRL closes the connections of the certificates that it revokes, and no others."""
     flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", authority.cert,
                          "--client-crl-file", authority.revoke())
     lost, other = authority.sign("lost"), authority.sign("other")
 
-    def shown(pair):
+    def cert_flags(pair):
         return [f"--cacert={authority.cert}", f"--cert={pair[0]}", f"--key={pair[1]}"]
     with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]
@@ -206,8 +206,8 @@ def test_a_revoked_certificate_loses_its_connections(authority):
         assert version(kept)
         revoked.close()
         kept.close()
-        assert refused(node, *shown(lost))
-        ctl(node, *shown(other), "put", "a", "b")
+        assert refused(node, *cert_flags(lost))
+        ctl(node, *cert_flags(other), "put", "a", "b")
 
 
 @pytest.mark.parametrize("form", ["PEM", "DER"])
@@ -215,7 +215,7 @@ def test_every_revocation_list_in_a_file_counts(authority, tmp_path, form):
     def encoded(path):
         return run(["openssl", "crl", "-in", path, "-outform", form]).stdout
 
-    def shown(pair):
+    def cert_flags(pair):
         return [f"--cacert={authority.cert}", f"--cert={pair[0]}", f"--key={pair[1]}"]
     (tmp_path / "second").mkdir()
     second = Authority(str(tmp_path / "second"), "second")
@@ -228,14 +228,14 @@ def test_every_revocation_list_in_a_file_counts(authority, tmp_path, form):
                          "--client-crl-file", str(crls))
     with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]
-        ctl(node, *shown(other), "put", "a", "b")
-        assert refused(node, *shown(lost[0])) and refused(node, *shown(lost[1]))
+        ctl(node, *cert_flags(other), "put", "a", "b")
+        assert refused(node, *cert_flags(lost[0])) and refused(node, *cert_flags(lost[1]))
         node.kill()
         crls.write_bytes(lists[:-40])
         node.start().wait_for("invalid PEM or DER revocation list")
 
 
-def test_an_expired_certificate_prevents_no_start(authority):
+def test_an_expired_certificate_does_not_prevent_startup(authority):
     cert, key = authority.sign_for_the_past("server")
     with Cluster(1, ["--cert-file", cert, "--key-file", key], node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]
@@ -256,7 +256,7 @@ def test_sessions_resume(authority):
         assert b"Reused" in again.stdout, again.stdout
 
 
-def test_members_prove_who_they_are(authority):
+def test_members_authenticate_each_other(authority):
     cert, key = authority.sign("member")
     flags = server_flags(authority, "--peer-cert-file", cert, "--peer-key-file", key,
                          "--peer-client-cert-auth", "--peer-trusted-ca-file", authority.cert)
@@ -272,14 +272,14 @@ def test_members_prove_who_they_are(authority):
         node.wait_for("the certificate is not valid for this member's host")
 
 
-def test_certificates_are_made_where_none_is_given():
-    unproven = ["--insecure-transport=false", "--insecure-skip-tls-verify"]
+def test_auto_tls_generates_certificates():
+    unverified = ["--insecure-transport=false", "--insecure-skip-tls-verify"]
     with Cluster(flags=["--auto-tls", "--peer-auto-tls"], node_class=TlsMember) as cluster:
         node = cluster.start().nodes[0]
-        ctl(node, *unproven, "put", "a", "b")
+        ctl(node, *unverified, "put", "a", "b")
         node.stop()
         node.start().wait_ready()
-        ctl(node, *unproven, "put", "a", "c")
+        ctl(node, *unverified, "put", "a", "c")
 
 
 def test_a_member_joins_over_tls(authority):
@@ -299,27 +299,27 @@ def test_a_member_joins_over_tls(authority):
         assert bare.start().wait_exit() != 0
 
 
-def test_old_ciphers_are_refused_unless_asked_for(authority):
-    for flags, taken in ([], b"(NONE)"), (["--cipher-suites", "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA"],
+def test_old_ciphers_are_refused_unless_configured(authority):
+    for flags, cipher in ([], b"(NONE)"), (["--cipher-suites", "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA"],
                                           b"ECDHE-ECDSA-AES128-SHA"):
         with Cluster(size=1, flags=server_flags(authority, *flags), node_class=TlsNode) as cluster:
             node = cluster.start().nodes[0]
             said = run(["openssl", "s_client", "-connect", node.endpoint, "-alpn", "h2", "-tls1_2",
                         "-cipher", "ECDHE-ECDSA-AES128-SHA"], check=False).stdout
-            assert b"Cipher is " + taken in said
+            assert b"Cipher is " + cipher in said
 
 
-def test_protocols_and_ciphers_are_what_was_asked_for(authority):
+def test_protocol_and_cipher_flags_are_enforced(authority):
     flags = server_flags(authority, "--tls-max-version", "TLS1.2", "--cipher-suites",
                          "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256")
     with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]
 
-        def answer(*arguments):
+        def handshake(*arguments):
             return run(["openssl", "s_client", "-connect", node.endpoint, "-alpn", "h2",
                         *arguments], check=False).stdout
 
-        assert b"ECDHE-ECDSA-AES128-GCM-SHA256" in answer("-tls1_2")
+        assert b"ECDHE-ECDSA-AES128-GCM-SHA256" in handshake("-tls1_2")
         for refused_here in [["-tls1_3"], ["-tls1_1", "-cipher", "ALL:@SECLEVEL=0"],
                              ["-cipher", "ECDHE-ECDSA-AES256-GCM-SHA384"]]:
-            assert b"Cipher is (NONE)" in answer(*refused_here), refused_here
+            assert b"Cipher is (NONE)" in handshake(*refused_here), refused_here

@@ -1,4 +1,4 @@
-"""holdfastctl top: the figures of all members, once and live, with a leader and without one."""
+"""holdfastctl top: the statistics of all members, once and live, with and without a leader."""
 
 import os
 import pty
@@ -35,10 +35,10 @@ def test_once(cluster):
         assert "\nNo archive is configured: point-in-time recovery is unavailable\n" in text
         return text.startswith(verdict) and rows(text) == (
             ["n1", "n2", "n3"], ["follower", "follower", "leader"])
-    wait_until(is_shown, "the members are not shown, or not well")
+    wait_until(is_shown, "the members are missing or unhealthy")
 
 
-def test_until_when_the_backup_reaches(tmp_path):
+def test_shows_the_latest_restore_point(tmp_path):
     with Cluster(1, [*FAST, f"--backup-repository=file://{tmp_path}"]) as cluster:
         node = cluster.start().nodes[0]
         latest = r"^Latest restore point: \d{4}-\d\d-\d\d \d\d:\d\d:\d\d$"
@@ -46,7 +46,7 @@ def test_until_when_the_backup_reaches(tmp_path):
 
 
 def test_in_a_terminal(cluster):
-    """Until q is pressed; then what was on the screen before comes back."""
+    """Runs until q is pressed, and then restores the screen."""
     command = [HOLDFASTCTL, f"--endpoints={cluster.nodes[0].endpoint}", "top"]
     process, terminal = pty.fork()
     if process == 0:
@@ -64,7 +64,7 @@ def test_in_a_terminal(cluster):
 def test_without_a_leader():
     with Cluster(3, FAST) as cluster:
         node, *others = cluster.start().nodes
-        wait_until(lambda: "n1 " in top(node) and "n2 " in top(node))  # the cluster knows the names
+        wait_until(lambda: "n1 " in top(node) and "n2 " in top(node))  # wait until the names are published
         for other in others:
             other.kill()
         wait_until(lambda: top(node).startswith("Unavailable: quorum is lost. 1 of 3"))

@@ -1,4 +1,4 @@
-"""Leadership handed over: when the leader is stopped, and when somebody asks for it."""
+"""Leadership transfer, on shutdown and on request."""
 
 import pytest
 
@@ -42,7 +42,7 @@ def test_move_leader_refuses_as_etcd_does(trio):
         trio.endpoints, "move-leader", "1234", check=False).stderr
     assert b"invalid syntax" in holdfastctl(
         trio.endpoints, "move-leader", "x", check=False).stderr
-    # This etcdctl looks for the leader itself before it asks.
+    # This etcdctl locates the leader itself before it sends the request.
     assert "no leader endpoint given" in refused(other, format(member_id(leader), "x"))
     assert "bad leader transferee" in refused(leader, "1234")
     assert leader_of(trio) is leader
@@ -52,9 +52,9 @@ def test_move_leader_refuses_as_etcd_does(trio):
 
 @pytest.mark.smoke
 @pytest.mark.sanitized
-def test_sigterm_of_the_leader_hands_over():
-    """Another member leads before the old leader's port is closed: nobody has to notice a death,
-    or to wait for a time-out."""
+def test_sigterm_transfers_leadership():
+    """Another member is leader before the old leader's port closes, so there is no failure to detect and no
+    election timeout to wait for."""
     with Cluster(3) as trio:
         trio.start()
         leader = leader_of(trio)

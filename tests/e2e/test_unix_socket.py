@@ -1,4 +1,4 @@
-"""Clients on a unix socket beside those on a port."""
+"""Clients on a Unix socket in addition to a TCP port."""
 
 import os
 

@@ -1,5 +1,5 @@
-"""Members of two versions in one cluster: up one by one, back again, and up for good. Clients write
-all the time, and nothing that was acknowledged is lost.
+"""Mixed-version clusters: a rolling upgrade, a rollback, and a final upgrade. Clients write throughout, and
+no acknowledged write is lost.
 
 The new version is this one with a higher feature level (tests/support/next_release.h).
 """
@@ -26,18 +26,18 @@ def cluster():
 
 
 def restart_all(cluster, program, writers):
-    """One after the other, as an operator does it."""
+    """Restarts the members one at a time, as an operator would."""
     for node in cluster.nodes:
         node.stop()
         node.program = program
         node.start().wait_ready()
         wait_until(lambda: holdfastctl(cluster.endpoints, "survive", check=False).stdout
-                   .startswith(b"3 of 3 voters are healthy"), "a member does not catch up")
+                   .startswith(b"3 of 3 voters are healthy"), "a member did not catch up")
         writers.wait(200)
 
 
 def expect_upgrade(cluster, *, is_finished):
-    """What the operator sees once all members run the new version."""
+    """Checks what the operator sees once all members run the new version."""
     said = holdfastctl(cluster.endpoints, "upgrade").stdout
     assert (b"No upgrade is in progress" if is_finished else b"and you can still roll back") in said
     wait_until(lambda: holdfastctl(cluster.endpoints, "endpoint", "status").stdout
@@ -48,7 +48,7 @@ def expect_upgrade(cluster, *, is_finished):
     assert downgrade == (b"" if is_finished else b"Downgrade validate success, cluster version 3.7\n")
 
 
-def test_up_back_and_up(cluster):
+def test_upgrade_rollback_and_upgrade_again(cluster):
     granted = holdfastctl(cluster.endpoints, "lease", "grant", "3600").stdout.split()[1].decode()
     holdfastctl(cluster.endpoints, "put", "leased", "1", f"--lease={granted}")
     with Writers(cluster.nodes, count=4, timeout_ms=2000) as writers:
@@ -69,7 +69,7 @@ def test_up_back_and_up(cluster):
     assert len(hashes) == 1
     assert b"leased" in holdfastctl(cluster.endpoints, "lease", "timetolive", granted,
                                     "--keys").stdout
-    # The old version cannot come back.
+    # The old version can no longer start.
     last = cluster.nodes[-1]
     last.stop()
     last.program = HOLDFASTD
@@ -80,17 +80,17 @@ def test_up_back_and_up(cluster):
 def wait_followed(standby, cluster):
     revision = revision_of(cluster.endpoints)
     wait_until(lambda: json.loads(holdfastctl(standby.endpoint, "get", "a", "--consistency=s", "-w", "json")
-                                  .stdout)["header"]["revision"] >= revision, "the standby stays behind")
+                                  .stdout)["header"]["revision"] >= revision, "the standby did not catch up")
 
 
 def test_with_an_archive_and_a_standby(tmp_path):
-    """Each version follows and restores what the other one has archived."""
+    """Each version can follow and restore what the other has archived."""
     url = f"file://{tmp_path}"
     flags = ["--backup-repository", url]
     with (Cluster(3, flags=flags) as cluster,
-          Cluster(1, token="standby", flags=[*flags, "--standby-of", url]) as there):
+          Cluster(1, token="standby", flags=[*flags, "--standby-of", url]) as standbys):
         cluster.start()
-        [standby] = there.start().nodes
+        [standby] = standbys.start().nodes
         with Writers(cluster.nodes, count=4, timeout_ms=2000) as writers:
             writers.run()
             restart_all(cluster, NEXT, writers)

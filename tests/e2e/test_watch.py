@@ -1,4 +1,4 @@
-"""Watch: what etcd's clients build on, with raw messages and with two clients' own watches."""
+"""The Watch semantics that etcd's clients rely on, tested with raw messages and with two real clients."""
 
 import base64
 import json
@@ -17,13 +17,13 @@ from harness.rpc import DEADLINE_S, Client, Delete, Put, prefix_end, txn
 PUT, DELETE = 0, 1
 NOPUT, NODELETE = 0, 1
 
-# Fields that the stubs are too old for, as they stand on the wire.
+# Wire encodings of fields that are newer than the stubs.
 WATCH_ID_7, FRAGMENT = b"\x38\x07", b"\x40\x01"
 PROGRESS_REQUEST = b"\x1a\x00"
 
 
 class Stream:
-    """One gRPC stream of watches. Every wait ends with the stream's deadline."""
+    """One gRPC watch stream. The stream's deadline bounds every wait."""
 
     def __init__(self, client, metadata=None):
         self.requests = queue.Queue()
@@ -40,15 +40,15 @@ class Stream:
     def next(self):
         return next(self.call)
 
-    def ask(self, newer=b"", **options):
-        """The answer to a request to watch."""
+    def try_create(self, newer=b"", **options):
+        """Sends a create request, and returns the response."""
         request = pb.WatchCreateRequest(**options)
         request.MergeFromString(newer)
         self.requests.put(pb.WatchRequest(create_request=request))
         return self.next()
 
     def create(self, newer=b"", **options):
-        answer = self.ask(newer, **options)
+        answer = self.try_create(newer, **options)
         assert answer.created and not answer.canceled
         return answer
 
@@ -57,7 +57,7 @@ class Stream:
             cancel_request=pb.WatchCancelRequest(watch_id=watch_id)))
 
     def events(self, count):
-        """So many, as (type, key, value, revision), however they are spread over responses."""
+        """Returns `count` events as (type, key, value, revision), however they are split among responses."""
         found = []
         while len(found) < count:
             found += [(e.type, e.kv.key, e.kv.value, e.kv.mod_revision)
@@ -111,7 +111,7 @@ def test_from_the_future(client, stream, prefix):
 
 
 @pytest.mark.sanitized
-def test_transaction_comes_whole(client, stream, prefix):
+def test_a_transaction_arrives_in_one_response(client, stream, prefix):
     stream.create(key=prefix, range_end=prefix_end(prefix), prev_kv=True)
     client.put(prefix + b"b", b"old")
     assert not stream.next().events[0].HasField("prev_kv")
@@ -133,17 +133,17 @@ def test_filters(client, stream, prefix):
 
 
 @pytest.mark.sanitized
-def test_ids_and_refusals(client, stream, prefix):
+def test_ids_and_invalid_requests(client, stream, prefix):
     assert stream.create(WATCH_ID_7, key=prefix).watch_id == 7
     for refused, reason in [
             (dict(newer=WATCH_ID_7, key=prefix), "mvcc: duplicate watch ID provided on the WatchStream"),
             (dict(key=b"b", range_end=b"a"), "mvcc: watcher range is empty"),
             (dict(key=b"b", start_revision=-1),
              "etcdserver: mvcc: required revision has been compacted")]:
-        answer = stream.ask(**refused)
+        answer = stream.try_create(**refused)
         assert answer.created and answer.canceled
         assert (answer.watch_id, answer.cancel_reason) == (-1, reason)
-    stream.cancel(99)  # nobody answers that
+    stream.cancel(99)  # an unknown ID gets no response
     stream.cancel(7)
     answer = stream.next()
     assert (answer.watch_id, answer.canceled, answer.created) == (7, True, False)
@@ -153,7 +153,7 @@ def test_ids_and_refusals(client, stream, prefix):
 
 @pytest.mark.sanitized
 def test_compacted(client, stream, prefix):
-    """A deletion at the compacted revision is still there (etcd 18089, 19179)."""
+    """A deletion at the compacted revision is still delivered (etcd issues 18089 and 19179)."""
     first = client.put(prefix, b"0").header.revision
     deletion = client.delete(prefix).header.revision
     client.put(prefix + b"other")
@@ -166,7 +166,7 @@ def test_compacted(client, stream, prefix):
 
 
 def test_slow_client_loses_nothing(client, stream, prefix):
-    """It takes nothing while more comes than the server keeps for it."""
+    """The client reads nothing while more events arrive than the server buffers for it."""
     stream.create(key=prefix)
     value = b"v" * 100_000
     first = client.put(prefix, value).header.revision
@@ -186,23 +186,23 @@ def test_many_watches_on_a_stream(client, stream, prefix):
 
 
 def test_large_transaction_in_fragments(client, stream, prefix):
-    """A response has about as much as a request may have; without leave to cut, it has all."""
+    """A fragment is about as large as the request limit. Without fragmentation, one response has it all."""
     whole = stream.create(key=prefix, range_end=prefix_end(prefix), prev_kv=True,
                           filters=[NOPUT]).watch_id
-    cut = stream.create(FRAGMENT, key=prefix, range_end=prefix_end(prefix), prev_kv=True,
+    fragmented = stream.create(FRAGMENT, key=prefix, range_end=prefix_end(prefix), prev_kv=True,
                         filters=[NOPUT]).watch_id
     for i in range(40):
         client.put(prefix + b"%d" % i, b"v" * 100_000)
     client.delete(prefix, range_end=prefix_end(prefix))
-    counts = {whole: [], cut: []}
+    counts = {whole: [], fragmented: []}
     while sum(map(sum, counts.values())) < 80:
         response = stream.next()
         counts[response.watch_id].append(len(response.events))
-    assert counts[whole] == [40] and len(counts[cut]) == 2
+    assert counts[whole] == [40] and len(counts[fragmented]) == 2
 
 
 def test_large_revision_over_json(cluster, client, prefix):
-    """It is copied over several turns, and the gateway must not take it before it is complete."""
+    """The revision is copied over several turns, and the gateway must not read it before it is complete."""
     values = [b"%d" % i * 1_000_000 for i in range(8)]
     for i, value in enumerate(values):
         client.put(prefix + b"%d" % i, value)
@@ -228,7 +228,7 @@ def test_search_for_a_free_watch_id_is_bounded(stream, prefix):
 
 
 def test_progress_of_a_stream(client, stream, prefix):
-    """What kube-apiserver asks for: nothing earlier is still to come, on any watch of the stream."""
+    """kube-apiserver relies on this: no earlier event is still to come, on any watch of the stream."""
     stream.create(key=prefix)
     stream.create(key=prefix + b"other")
     revision = client.put(prefix).header.revision
@@ -255,15 +255,15 @@ def test_progress_at_intervals():
 
 @pytest.mark.smoke
 @pytest.mark.sanitized
-def test_over_a_failover():
-    """A watch on a follower goes on when the leader dies. On a member that is alone it ends, when
-    its client asked for a leader."""
+def test_a_watch_survives_a_failover():
+    """A watch survives the loss of one member. After the loss of quorum it fails, if its client requires a
+    leader."""
     with Cluster(3) as cluster:
         cluster.start()
         with Client(cluster.nodes[0].endpoint) as client, Stream(client) as stream, \
-                Stream(client, metadata=[("hasleader", "true")]) as choosy:
+                Stream(client, metadata=[("hasleader", "true")]) as requires_leader:
             stream.create(key=b"k")
-            choosy.create(key=b"k")
+            requires_leader.create(key=b"k")
             client.put(b"k", b"1")
             cluster.nodes[1].kill()
             while True:
@@ -277,12 +277,12 @@ def test_over_a_failover():
             cluster.nodes[2].kill()
             with pytest.raises(grpc.RpcError) as ended:
                 while True:
-                    choosy.next()
+                    requires_leader.next()
             assert (ended.value.code().name, ended.value.details()) == (
                 "UNAVAILABLE", "etcdserver: no leader")
 
 
-def test_server_ends():
+def test_shutdown_closes_watches():
     """SIGTERM does not wait for watches."""
     with Cluster(1) as cluster:
         cluster.start()
@@ -295,7 +295,7 @@ def test_server_ends():
 
 
 def test_etcdctl(cluster, client, prefix):
-    """Its own watch, from a revision on, as JSON."""
+    """etcdctl's own watch, from a given revision, as JSON."""
     first = client.put(prefix + b"a", b"1").header.revision
     client.put(prefix + b"b", b"2")
     process = subprocess.Popen(
@@ -312,7 +312,7 @@ def test_etcdctl(cluster, client, prefix):
 
 
 def test_json_gateway(cluster, client, prefix):
-    """A line for each response, as python3-etcd3gw and curl read them."""
+    """One line per response, as python3-etcd3gw and curl expect."""
     request = {"create_request": {"key": base64.b64encode(prefix).decode()}}
     with urllib.request.urlopen(cluster.nodes[0].client_url + "/v3/watch",
                                 json.dumps(request).encode(), DEADLINE_S) as answer:

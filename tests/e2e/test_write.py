@@ -1,4 +1,4 @@
-"""Put, DeleteRange and Txn, and the revisions that their headers tell."""
+"""Put, DeleteRange and Txn, and the revisions in their headers."""
 
 import random
 
@@ -58,16 +58,16 @@ def test_lease_not_found(client, prefix, lease):
 
 
 def fill(client, prefix, count):
-    """In transactions of 100 puts, all under way at once."""
+    """Writes the keys in concurrent transactions of 100 puts."""
     firsts = range(0, count, 100)
     for future in [client.kv.Txn.future(txn(success=[
             Put(key=prefix + b"%07d" % i) for i in range(first, first + 100)])) for first in firsts]:
         future.result()
 
 
-def answers_to(node, calls):
-    """Pairs of a call's place in `calls` and its answer, in the order in which the node sends them.
-    One packet has all calls, so they enter the log together, however slow client and disk are."""
+def responses_to(node, calls):
+    """Returns (index in `calls`, response) pairs, in the order in which the node sends them. All calls go in
+    one packet, so they enter the log together however slow the client and the disk are."""
     with raw(node) as socket:
         connection = Attacker(socket)
         socket.sendall(b"".join(connection.frames(fields(method), message(request))
@@ -81,15 +81,15 @@ def answers_to(node, calls):
         return answers
 
 
-def test_writes_pass_a_long_delete(cluster, client, prefix):
-    """A put behind a delete of many keys is answered first, if it touches none of them."""
+def test_writes_overtake_a_background_delete(cluster, client, prefix):
+    """A put after a delete of many keys completes first, if it touches none of them."""
     many, keys = prefix + b"many/", 60000
     fill(client, many, keys)
-    answers = answers_to(cluster.nodes[-1], [
+    answers = responses_to(cluster.nodes[-1], [
         ("KV/DeleteRange", Delete(key=many, range_end=prefix_end(many))),
         ("KV/Put", Put(key=prefix + b"other")),
         ("KV/Put", Put(key=many + b"0000001"))])
-    assert [place for place, _ in answers] == [1, 0, 2]
+    assert [index for index, _ in answers] == [1, 0, 2]
     other, delete, within = (kind.FromString(answer) for kind, (_, answer) in zip(
         [pb.PutResponse, pb.DeleteRangeResponse, pb.PutResponse], answers))
     assert delete.deleted == keys
@@ -102,8 +102,8 @@ def test_writes_pass_a_long_delete(cluster, client, prefix):
 def test_revisions(client, prefix):
     at = client.revision()
     assert client.put(prefix + b"a").header.revision == at + 1
-    assert client.put(prefix + b"a").header.revision == at + 2  # the same value counts too
-    assert client.delete(prefix + b"none").header.revision == at + 2  # nothing happened
+    assert client.put(prefix + b"a").header.revision == at + 2  # even with the same value
+    assert client.delete(prefix + b"none").header.revision == at + 2  # nothing changed
     assert client.send(txn()).header.revision == at + 2
     assert client.send(txn(success=[Delete(key=prefix + b"none")])).header.revision == at + 2
     reply = client.send(txn(success=[Put(key=prefix + b"b"), Put(key=prefix + b"c"),
@@ -141,7 +141,7 @@ def test_compare_absent(client, prefix):
                           (Compare.MOD, "mod_revision"), (Compare.LEASE, "lease")]:
         assert holds(client, key=prefix, target=target, result=EQUAL, **{field: 0})
         assert not holds(client, key=prefix, target=target, result=GREATER, **{field: 0})
-    for result in [EQUAL, GREATER, LESS, NOT_EQUAL]:  # a missing value compares with nothing
+    for result in [EQUAL, GREATER, LESS, NOT_EQUAL]:  # every comparison with a missing value fails
         assert not holds(client, key=prefix, target=Compare.VALUE, result=result, value=b"")
 
 
@@ -174,7 +174,7 @@ def test_both_branches(client, prefix):
 
 @pytest.mark.sanitized
 def test_nested(client, prefix):
-    """The inner comparison sees the state before the whole, the inner range what it did."""
+    """The inner comparison sees the state before the transaction. The inner range sees its writes."""
     absent = [Compare(key=prefix + b"a", target=Compare.VERSION, result=EQUAL, version=0)]
     inner = txn(absent, [Put(key=prefix + b"b", value=b"2")], [Put(key=prefix + b"c")])
     reply = client.send(txn([], [Put(key=prefix + b"a", value=b"1"), inner,
@@ -210,7 +210,7 @@ def delete(start, end=None):
     [put(b"b"), txn(success=[delete(b"a", b"c")])],
     [delete(b"a", b"c"), txn(success=[txn(failure=[put(b"b")])])],
     [txn(success=[txn(success=[put(b"b")]), put(b"b")])],
-    # etcd lets these pass; the store holds one change of a key a revision.
+    # etcd accepts these, but the store holds only one change per key and revision.
     [txn(success=[put(b"b")]), txn(success=[delete(b"a", b"c")])],
     [Delete(key=b"dup/a", range_end=b"\0"), put(b"b")],
 ])
@@ -245,7 +245,7 @@ def test_too_many_operations(client, prefix, field):
 
 def test_nesting_counts_as_operations(client, prefix):
     request = Txn(success=[op(Range(key=prefix))])
-    for _ in range(40):  # the reply is as deep, and Python's decoder stops at 100 messages
+    for _ in range(40):  # the response is equally deep, and Python's decoder stops at 100 messages
         request = Txn(success=[op(request)])
     client.send(request)
     for _ in range(90):
@@ -255,9 +255,9 @@ def test_nesting_counts_as_operations(client, prefix):
 
 @pytest.mark.sanitized
 @pytest.mark.parametrize("value_bytes", [3, 1 << 20])
-def test_replies_from_the_store(value_bytes):
-    """What a write tells about older records must be theirs when those are on disk already, and a
-    large one there is in pieces."""
+def test_responses_with_flushed_records(value_bytes):
+    """A write must return older records correctly when they are already on disk, where large ones are split
+    into chunks."""
     value = random.Random(1).randbytes(value_bytes)
     keys = [b"k" * size for size in [1, 300, 800]]
     with Cluster(1) as cluster:
@@ -281,7 +281,7 @@ def test_replies_from_the_store(value_bytes):
 
 
 def test_commands_that_change_nothing_do_not_fill_the_log():
-    """Their weight alone has to bring a flush about: memtable and journal still have room."""
+    """Their size alone must trigger a flush, because the memtable and the journal are not full."""
     with Cluster(1, ["--max-request-bytes", str(9 << 20)]) as cluster:
         with Client(cluster.start().nodes[0].endpoint) as client:
             never = Compare(key=b"k", target=Compare.VERSION, result=EQUAL, version=9)

@@ -1,4 +1,4 @@
-"""What one user's floods must not do: fill a disk through a pinned view, or keep root from writing."""
+"""One user's flood must not fill a disk through a pinned view, or keep root from writing."""
 
 import os
 import shutil
@@ -72,11 +72,11 @@ def test_others_overtake_a_flood_of_expensive_writes():
         with Client(follower.endpoint) as client, Client(follower.endpoint, [("other", 1)]) as other:
             put_keys(client, 40000, mallory)
             flood = [client.kv.Txn.future(scan, metadata=mallory) for _ in range(2000)]
-            wait_until(lambda: metric(follower, "holdfast_calls_open") > 1000, "the flood does not arrive")
+            wait_until(lambda: metric(follower, "holdfast_calls_open") > 1000, "the flood did not arrive")
             other.send(scan, metadata=ben)
             other.send(scan, metadata=root)
             run([HOLDFASTCTL, "--socket", follower.data_dir, "user", "delete", "mallory"])
-            # In order of arrival, none of the flood would be left to deny.
+            # If writes ran in arrival order, none of the flood would be left to deny.
             codes = [call.code() for call in flood]
             assert sum(code not in (grpc.StatusCode.OK, grpc.StatusCode.UNAVAILABLE) for code in codes) > 500
 
@@ -91,15 +91,15 @@ def test_large_writes_at_every_member_do_not_stall_commits():
             mallory = [("token", login(node, "mallory"))]
             client = stack.enter_context(Client(node.endpoint))
             flood += [client.kv.DeleteRange.future(large, metadata=mallory) for _ in range(60)]
-        wait_until(lambda: any(call.done() for call in flood), "the flood does not arrive")
+        wait_until(lambda: any(call.done() for call in flood), "the flood did not arrive")
         run([HOLDFASTCTL, "--socket", leader.data_dir, "user", "delete", "mallory"])
         for call in flood:
             call.code()
-        assert metric(leader, "holdfast_raft_refused_total") == 0, "batches were encoded in vain"
+        assert metric(leader, "holdfast_raft_refused_total") == 0, "batches were encoded and then rejected"
 
 
 def test_root_overtakes_forwarded_writes_that_are_slow_to_decode():
-    """They gather on the link while the leader is stopped, ahead of the deletion of their user."""
+    """They queue on the link while the leader is stopped, ahead of the deletion of their user."""
     with Cluster(3, ["--bcrypt-cost=4", "--election-timeout=5000"]) as cluster, ExitStack() as stack:
         leader = leader_of(cluster.start())
         follower = next(node for node in cluster.nodes if node is not leader)
@@ -111,7 +111,7 @@ def test_root_overtakes_forwarded_writes_that_are_slow_to_decode():
             client.send(txn(success=[Put(key=b"m/x")]), metadata=metadata)
 
         def send(method, request, metadata):
-            """Beyond her budget, mallory's calls are refused."""
+            """Calls beyond mallory's budget are rejected."""
             before = metric(follower, "etcd_server_proposals_pending")
             call = method.future(request, metadata=metadata)
             wait_until(lambda: call.done() or metric(follower, "etcd_server_proposals_pending") > before)
@@ -126,7 +126,7 @@ def test_root_overtakes_forwarded_writes_that_are_slow_to_decode():
         assert sum(call.code() == grpc.StatusCode.OK for call in flood) <= 5
 
 
-def test_a_follower_limits_the_writes_whose_reads_it_has_to_carry_out():
+def test_a_follower_limits_the_writes_whose_reads_it_must_execute():
     with Cluster(3, ["--bcrypt-cost=4", "--election-timeout=5000"]) as cluster, ExitStack() as stack:
         leader = leader_of(cluster.start())
         follower = next(node for node in cluster.nodes if node is not leader)

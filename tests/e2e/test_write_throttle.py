@@ -14,7 +14,7 @@ from harness.locks import LOCK, lock_request
 from harness.metrics import MB, watches
 from harness.rpc import Client, Put, Range, alarm, send_all
 
-PATIENT = ["--election-timeout=3000"]
+LONG_TIMEOUT = ["--election-timeout=3000"]
 LARGE_DELETE = pb.DeleteRangeRequest(key=bytes(MB))
 
 
@@ -28,7 +28,7 @@ def follower_of(cluster):
 
 
 def park(node, user, name, lease, count):
-    """Lock calls that wait behind an older key."""
+    """Starts Lock calls that queue behind an older key."""
     user.send(Put(key=name + b"/older"))
     user.call(user.lease.LeaseGrant, pb.LeaseGrantRequest(ID=lease, TTL=600))
     calls = []
@@ -40,8 +40,8 @@ def park(node, user, name, lease, count):
 
 @pytest.mark.parametrize("members", [1, 3])
 def test_the_cleanups_of_cancelled_locks_are_paced(members):
-    """With three members, they are forwarded."""
-    with Cluster(members, PATIENT) as cluster:
+    """With three members, the cleanups are forwarded to the leader."""
+    with Cluster(members, LONG_TIMEOUT) as cluster:
         cluster.start()
         node = follower_of(cluster) if members > 1 else cluster.nodes[0]
         with User(node.endpoint) as user:
@@ -55,7 +55,7 @@ def test_the_cleanups_of_cancelled_locks_are_paced(members):
             for call in calls:
                 call.cancel()
             wait_until(lambda: index() >= last)
-            assert time.monotonic() - began > 3, "60 MB at 16 MiB/s, less the burst"
+            assert time.monotonic() - began > 3, "60 MB at 16 MiB/s, minus the burst"
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
@@ -82,7 +82,7 @@ def test_the_cleanup_of_a_cancelled_lock_is_audited(tmp_path, is_deleted):
 
 def test_users_wait_for_a_slow_voter_while_space_is_short():
     with contextlib.ExitStack() as stack:
-        cluster = stack.enter_context(Cluster(3, PATIENT, node_class=FarNode))
+        cluster = stack.enter_context(Cluster(3, LONG_TIMEOUT, node_class=FarNode))
         links = {node: SlowLink(node.peer_port, node.listen_port, 1000 * MB, 0) for node in cluster.nodes}
         for link in links.values():
             stack.callback(link.close)
@@ -97,7 +97,7 @@ def test_users_wait_for_a_slow_voter_while_space_is_short():
 
 
 def test_users_do_not_wait_for_a_voter_that_is_stuck():
-    with Cluster(3, PATIENT) as cluster:
+    with Cluster(3, LONG_TIMEOUT) as cluster:
         cluster.start()
         leader, stuck = leader_of(cluster), follower_of(cluster)
         raise_nospace(leader)

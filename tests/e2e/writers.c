@@ -1,16 +1,16 @@
-/* writers: puts unique keys through real connections, remembers which were acknowledged, and checks
- * afterwards that a node has them, with the right value, written once.
+/* writers: puts unique keys through real connections, tracks which were acknowledged, and later
+ * verifies that a node has each of them, with the right value, written exactly once.
  *
  *   writers ENDPOINT,... WRITERS VALUE_BYTES TIMEOUT_MS put|create
  *
- * Commands come on standard input, one a line; each is answered with one line of JSON:
- *   run               the writers begin
- *   wait N            until N more writes are acknowledged than when it was asked
- *   stop              the writers end
- *   verify ENDPOINT   reads everything from that node alone, after one read that a quorum confirms
- *   check ENDPOINT    the same without asking a quorum
- * `create` puts inside a transaction that compares create_revision with 0, so that a second
- * execution of the same request shows. Ends at the end of the input.
+ * Reads one command per line from standard input, and responds with one line of JSON:
+ *   run               starts the writers
+ *   wait N            waits until N more writes are acknowledged
+ *   stop              stops the writers
+ *   verify ENDPOINT   reads everything from that node, after one linearizable read
+ *   check ENDPOINT    the same, without the linearizable read
+ * `create` puts inside a transaction that compares create_revision with 0, which detects a
+ * second execution of the same request. Exits at the end of the input.
  */
 #include <inttypes.h>
 #include <pthread.h>
@@ -26,7 +26,7 @@
 
 enum {
     WRITERS_MAX = 256,
-    WRITES_MAX = 1 << 22, /* of one writer */
+    WRITES_MAX = 1 << 22, /* per writer */
     ENDPOINTS_MAX = 8,
     KEY_BYTES_MAX = 32,
     VALUE_BYTES_MAX = 1 << 20,
@@ -45,8 +45,8 @@ struct writer {
     uint32_t id;
     pthread_t thread;
     bool is_running;
-    uint8_t *outcomes; /* enum outcome, by number of the write */
-    uint32_t count;    /* begun */
+    uint8_t *outcomes; /* enum outcome, indexed by write number */
+    uint32_t count;    /* writes started */
     char *value;
 };
 
@@ -58,7 +58,7 @@ struct load {
     uint32_t timeout_ms;
     bool creates;
     struct writer writers[WRITERS_MAX];
-    pthread_mutex_t lock; /* of what follows */
+    pthread_mutex_t lock; /* protects the fields below */
     pthread_cond_t grew;
     bool stops;
     uint64_t acknowledged;
@@ -66,21 +66,21 @@ struct load {
     uint64_t duplicates;
     uint64_t last_ms;
     uint64_t gap_ms; /* the longest time without an acknowledgement since `run` or `wait` began */
-    char error[CLIENT_ERROR_BYTES_MAX]; /* the last one */
+    char error[CLIENT_ERROR_BYTES_MAX]; /* the most recent */
 };
 
 static struct load load;
 
 static ProtobufCBinaryData pb_of(const char *data, size_t size)
 {
-    /* protobuf-c takes a pointer to what it will only read. */
+    /* protobuf-c takes a non-const pointer, but only reads through it. */
     return (ProtobufCBinaryData){ .len = size, .data = (uint8_t *)(uintptr_t)data };
 }
 
 static void key_format(char *ret_key, uint32_t writer, uint32_t number)
 {
-    int made = snprintf(ret_key, KEY_BYTES_MAX, "w/%04" PRIu32 "/%08" PRIu32, writer, number);
-    ASSERT(made > 0 && made < KEY_BYTES_MAX);
+    int length = snprintf(ret_key, KEY_BYTES_MAX, "w/%04" PRIu32 "/%08" PRIu32, writer, number);
+    ASSERT(length > 0 && length < KEY_BYTES_MAX);
 }
 
 /* The value starts with the key; the rest is filler. */

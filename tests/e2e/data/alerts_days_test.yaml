@@ -1,4 +1,4 @@
-# Alerts that look at days. Evaluated each minute like alerts_test.yaml, they would take long.
+# Alerts with windows of days. Evaluating them every minute, as alerts_test.yaml does, would be slow.
 rule_files: [../../../deploy/observability/alerts.yaml]
 evaluation_interval: 1h
 tests:

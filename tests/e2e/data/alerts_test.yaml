@@ -1,4 +1,4 @@
-# What sets off the alerts: promtool test rules tests/e2e/data/alerts_test.yaml
+# The conditions that fire the alerts: promtool test rules tests/e2e/data/alerts_test.yaml
 rule_files: [../../../deploy/observability/alerts.yaml]
 evaluation_interval: 1m
 tests:
@@ -49,7 +49,7 @@ tests:
               summary: n2 is 90000 entries behind
               runbook: docs/runbook.md#holdfastmemberbehind
 
-  - name: a damaged store is found, and the process starts itself anew
+  - name: a damaged store is found, and the process restarts itself
     interval: 1m
     input_series:
       - {series: 'holdfast_repairs_started_total{job="holdfast",instance="n1"}', values: '0x5 1x5'}
@@ -78,7 +78,7 @@ tests:
               summary: n1 uses 90% of its quota
               runbook: docs/runbook.md#holdfaststorefillsup
 
-  - name: one of two standbys stays behind
+  - name: one of two standbys keeps lagging
     interval: 1m
     input_series:
       - {series: 'holdfast_standby_behind_seconds{job="standby",instance="s1"}', values: '0+60x10'}
