@@ -1,4 +1,4 @@
-/* The JSON gateway, with methods whose answers the test knows. */
+/* Tests the JSON gateway against stub methods with known responses. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,7 +25,7 @@ static void reply(struct grpc_call *call, const ProtobufCMessage *message)
     protobuf_c_message_pack(message, to);
 }
 
-/* As many pairs as the limit says; an error without a key. */
+/* Returns `limit` key-value pairs, or an error if the key is empty. */
 static void on_range(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner;
@@ -63,7 +63,7 @@ static void on_hold(void *owner, struct grpc_call *call, struct slice message)
     grpc_call_on_gone(call, on_gone, owner);
 }
 
-/* A stream echoes each key, and ends with an error at the key "end". */
+/* Echoes each key, and fails the stream on the key "end". */
 static void on_stream(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner;
@@ -187,7 +187,7 @@ static void post(int fd, const char *path, const char *headers, const char *body
     turns();
 }
 
-/* The status line's code, and the body as it is on the wire. */
+/* Checks the HTTP status code and the raw response body. */
 static void expect(int fd, int status, const char *body)
 {
     struct fake_stream *s = &net.streams[fd];
@@ -204,13 +204,13 @@ static void expect(int fd, int status, const char *body)
 
 /* ---- tests ---- */
 
-Test(gateway, one_request_one_answer)
+Test(gateway, each_unary_request_gets_one_response)
 {
     static const struct {
         const char *path;
         const char *body;
         int status;
-        const char *answer;
+        const char *response_body;
     } rows[] = {
         { "/v3/range", "{\"key\":\"a2V5\",\"limit\":1}", 200,
           "{\"kvs\":[{\"key\":\"a2V5\"}],\"count\":\"1\"}" },
@@ -226,7 +226,7 @@ Test(gateway, one_request_one_answer)
     int fd = client_open();
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         post(fd, rows[i].path, "", rows[i].body);
-        expect(fd, rows[i].status, rows[i].answer);
+        expect(fd, rows[i].status, rows[i].response_body);
     }
     cr_assert(fake_net_bytes(&net, fd, slice_of_text("GET /v3/range HTTP/1.1\r\n\r\n")));
     turns();
@@ -249,7 +249,7 @@ Test(gateway, headers_become_metadata)
     client_close(fd);
 }
 
-Test(gateway, who_leaves_cancels_the_call)
+Test(gateway, disconnecting_cancels_the_call)
 {
     int fd = client_open();
     post(fd, "/v3/hold", "", "{}");
@@ -258,8 +258,8 @@ Test(gateway, who_leaves_cancels_the_call)
     cr_assert(gone);
 }
 
-/* Its text is gone, but it has been decoded, and takes as much memory. */
-Test(gateway, a_request_that_waits_keeps_its_room)
+/* The JSON text has been freed, but the decoded message still takes memory. */
+Test(gateway, a_waiting_request_stays_charged_for_its_memory)
 {
     int fd = client_open();
     char body[4001];
@@ -267,7 +267,7 @@ Test(gateway, a_request_that_waits_keeps_its_room)
     memcpy(body, "{\"key\":\"", 8);
     memcpy(body + sizeof body - 3, "\"}", 3);
     post(fd, "/v3/hold", "Grpc-Timeout: 10m\r\n", body);
-    /* The message counts: three quarters of the text, which is gone by then. */
+    /* Only the decoded message is charged, which is three quarters the size of the text. */
     uint64_t counted = grpc_server_usage(server).request_bytes;
     cr_assert(counted > strlen(body) * 7 / 10 && counted < strlen(body) * 8 / 10);
     fake_net_advance(&net, 10 + GRPC_DEADLINE_GRACE_MS);
@@ -277,7 +277,7 @@ Test(gateway, a_request_that_waits_keeps_its_room)
     client_close(fd);
 }
 
-/* And each is a chunk. */
+/* Each line is sent as its own HTTP chunk. */
 Test(gateway, a_stream_has_a_line_for_each_message)
 {
     int fd = client_open();
@@ -288,7 +288,7 @@ Test(gateway, a_stream_has_a_line_for_each_message)
     client_close(fd);
 }
 
-Test(gateway, a_stream_goes_both_ways_at_once)
+Test(gateway, a_stream_is_full_duplex)
 {
     int fd = client_open();
     static const char head[] = "POST /v3/stream HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -311,7 +311,7 @@ Test(gateway, a_stream_goes_both_ways_at_once)
     client_close(fd);
 }
 
-Test(gateway, an_error_before_a_streams_first_message_has_its_status)
+Test(gateway, an_error_before_the_first_stream_message_sets_the_http_status)
 {
     int fd = client_open();
     post(fd, "/v3/lines", "", "{}");
@@ -332,14 +332,14 @@ Test(gateway, a_large_response_takes_no_more_memory_than_the_message)
     client_close(fd);
 }
 
-Test(gateway, a_request_has_a_limit)
+Test(gateway, an_oversized_request_is_rejected)
 {
     int fd = client_open();
     char body[6999];
     memset(body, 'A', sizeof body);
     memcpy(body, "{\"key\":\"", 8);
     memcpy(body + sizeof body - 3, "\"}", 3);
-    post(fd, "/v3/range", "", body); /* more than a message of gRPC may have */
+    post(fd, "/v3/range", "", body); /* exceeds the gRPC message size limit */
     expect(fd, 429,
            "{\"code\":8,\"message\":\"grpc: received message larger than max (5247 vs. "
            "4096)\"}");

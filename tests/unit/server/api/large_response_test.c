@@ -5,7 +5,7 @@
 #include "server/api/api.h"
 #include "server/api/job.h"
 
-Test(large_response, the_arenas_of_all_clients_have_a_cap)
+Test(large_response, total_arena_memory_is_capped_across_clients)
 {
     static struct api api = { .options.response_bytes_max = 1 << 20,
                               .packing_bytes = (1 << 20) - 1 };
@@ -26,7 +26,7 @@ static void keep_job(struct io *io, struct io_job *job)
     offloaded = job;
 }
 
-Test(large_response, the_services_outlive_a_job_whose_call_is_gone)
+Test(large_response, the_api_is_not_idle_until_a_cancelled_job_finishes)
 {
     static const struct io_ops ops = { .offload = keep_job };
     static struct io io = { .ops = &ops };

@@ -16,8 +16,8 @@ enum {
 struct client {
     struct conn_usage conn; /* must be first */
     struct api_connection state;
-    uint64_t steps;       /* of each read */
-    uint64_t duration_us; /* of each read */
+    uint64_t steps;       /* per read */
+    uint64_t duration_us; /* per read */
     int served;
     bool is_blocked;
 };
@@ -64,7 +64,7 @@ static bool is_blocked(const struct short_read *read)
     return ((const struct client *)read->conn)->is_blocked;
 }
 
-static void ask(struct client *c, int count, uint64_t steps)
+static void submit(struct client *c, int count, uint64_t steps)
 {
     c->steps = steps;
     for (int i = 0; i < count; i++) {
@@ -74,7 +74,7 @@ static void ask(struct client *c, int count, uint64_t steps)
     }
 }
 
-/* True: it has asked for another one. */
+/* Ends a turn. Returns true if another turn was scheduled. */
 static bool turn(void)
 {
     fake_net_advance(&net, 0);
@@ -114,12 +114,12 @@ TestSuite(short_reads, .init = setup, .fini = teardown);
 
 Test(short_reads, a_connection_has_a_share_of_each_turn)
 {
-    ask(&clients[0], 1000, RANGE_STEPS);
+    submit(&clients[0], 1000, RANGE_STEPS);
     cr_assert_eq(clients[0].served, RANGES_OF_CONN);
     cr_assert(turn());
     cr_assert_eq(clients[0].served, 2 * RANGES_OF_CONN);
-    ask(&clients[1], 1, RANGE_STEPS);
-    cr_assert_eq(clients[1].served, 1, "another one does not wait");
+    submit(&clients[1], 1, RANGE_STEPS);
+    cr_assert_eq(clients[1].served, 1, "another connection does not wait");
     short_reads_cancel(&set, &reads[500]);
     while (turn())
         continue;
@@ -129,7 +129,7 @@ Test(short_reads, a_connection_has_a_share_of_each_turn)
 Test(short_reads, many_connections_take_turns)
 {
     for (int i = 0; i < CLIENTS; i++)
-        ask(&clients[i], 100, RANGE_STEPS);
+        submit(&clients[i], 100, RANGE_STEPS);
     for (int turns = 1; on_loop < RANGES_OF_ROUND + CLIENTS; turns++) {
         cr_assert_eq(on_loop, turns * RANGES_OF_ROUND);
         cr_assert(turn());
@@ -143,33 +143,33 @@ Test(short_reads, a_principal_does_not_wait_for_all_connections_of_another)
     cr_assert(
         budget_move(&root->conn.account, (struct budget_identity){ .tier = BUDGET_ROOT, .id = 1 }));
     for (int i = 0; i < CLIENTS; i++)
-        ask(&clients[i], 100, RANGE_STEPS);
+        submit(&clients[i], 100, RANGE_STEPS);
     cr_assert(turn());
     cr_assert_eq(root->served, RANGES_OF_CONN);
 }
 
-Test(short_reads, single_keys_get_as_much_time_as_the_ranges_of_others)
+Test(short_reads, single_key_reads_get_as_much_time_as_range_reads)
 {
     for (int i = 1; i <= 4; i++)
-        ask(&clients[i], 100, RANGE_STEPS);
-    ask(&clients[0], 2000, 1);
+        submit(&clients[i], 100, RANGE_STEPS);
+    submit(&clients[0], 2000, 1);
     cr_assert(turn());
     cr_assert_eq(clients[0].served, (RANGES_OF_CONN - 1) * SHORT_READS_PASS_STEPS);
 }
 
-Test(short_reads, single_keys_use_up_no_share)
+Test(short_reads, single_key_reads_do_not_consume_the_share)
 {
-    ask(&clients[0], READS_MAX, 2);
+    submit(&clients[0], READS_MAX, 2);
     cr_assert_eq(clients[0].served, READS_MAX);
     cr_assert_not(turn());
 }
 
-Test(short_reads, a_client_that_takes_no_answers_gets_no_more)
+Test(short_reads, a_blocked_client_is_not_served)
 {
     clients[0].is_blocked = true;
-    ask(&clients[0], 10, 1);
-    cr_assert_not(turn(), "the loop may rest");
-    ask(&clients[1], 1, 1);
+    submit(&clients[0], 10, 1);
+    cr_assert_not(turn(), "the loop may sleep");
+    submit(&clients[1], 1, 1);
     cr_assert_eq(clients[0].served, 0);
     cr_assert_eq(clients[1].served, 1);
     clients[0].is_blocked = false;
@@ -180,29 +180,29 @@ Test(short_reads, a_client_that_takes_no_answers_gets_no_more)
 Test(short_reads, a_cold_store_is_noticed_within_the_turn)
 {
     is_on_disk = true;
-    ask(&clients[0], 1000, 1);
-    cr_assert_eq(on_loop, SHORT_READS_LOOK_STEPS);
+    submit(&clients[0], 1000, 1);
+    cr_assert_eq(on_loop, SHORT_READS_POLL_STEPS);
     cr_assert_eq(set.cold_running, COLD_JOBS_MAX);
-    cr_assert_not(turn(), "the end of a job starts the next turn");
+    cr_assert_not(turn(), "a job's completion starts the next turn");
 }
 
 Test(short_reads, connections_take_turns_for_cold_jobs)
 {
     cold.is_cold = true;
-    ask(&clients[0], 1000, 1);
-    ask(&clients[1], 1, 1);
+    submit(&clients[0], 1000, 1);
+    submit(&clients[1], 1, 1);
     set.cold_running -= 2;
-    ask(&clients[2], 2, 1);
+    submit(&clients[2], 2, 1);
     turn();
     cr_assert_eq(clients[0].served, COLD_JOBS_MAX + 1);
     cr_assert_eq(clients[1].served, 1);
-    cr_assert_eq(clients[2].served, 0, "it came last");
+    cr_assert_eq(clients[2].served, 0, "it arrived last");
 }
 
 Test(short_reads, a_read_that_reports_too_few_steps_is_charged_its_time)
 {
     clients[0].duration_us = 2 * (uint64_t)SHORT_READS_ROUND_STEPS;
-    ask(&clients[0], 100, 1);
+    submit(&clients[0], 100, 1);
     cr_assert_eq(clients[0].served, 1);
     cr_assert(turn());
     cr_assert_eq(clients[0].served, 2);

@@ -65,10 +65,10 @@ static bool admits(void)
     return is_admitted;
 }
 
-static uint64_t told_losses;
+static uint64_t reported_losses;
 
-/* Goes on with *chain, and returns the number of lines. Each is good, and the last is complete.
- * Adds up in told_losses what the lines say about lost ones. */
+/* Verifies that every line continues *chain and that the last one is complete. Adds the losses that
+ * the lines report to reported_losses. Returns the number of lines. */
 static size_t check_file(const char *path, struct audit_chain *chain)
 {
     int64_t size = fake_disk_path_size(fake_io_disk(io), path);
@@ -81,7 +81,7 @@ static size_t check_file(const char *path, struct audit_chain *chain)
         uint64_t number;
         cr_assert_not_null(end);
         const char *loss = memmem(at, (size_t)(end - at), "\"lines\":", 8);
-        told_losses += loss ? strtoull(loss + 8, NULL, 10) : 0;
+        reported_losses += loss ? strtoull(loss + 8, NULL, 10) : 0;
         cr_assert_eq(audit_chain_check(chain, slice_of(at, (size_t)(end - at)), &number),
                      AUDIT_LINE_GOOD, "%s: %.*s", path, (int)(end - at), at);
         at = end + 1;
@@ -90,7 +90,7 @@ static size_t check_file(const char *path, struct audit_chain *chain)
     return count;
 }
 
-/* Where the chain stands before the first line of a file, as that line says. */
+/* Returns the chain state that the file's first line claims to continue. */
 static struct audit_chain chain_before(const char *path)
 {
     struct audit_chain chain;
@@ -104,7 +104,7 @@ static struct audit_chain chain_before(const char *path)
     return chain;
 }
 
-Test(audit, goes_on_after_a_restart)
+Test(audit, the_chain_continues_after_a_restart)
 {
     struct audit_chain chain;
     add(2);
@@ -112,10 +112,10 @@ Test(audit, goes_on_after_a_restart)
     open_audit();
     add(1);
     audit_chain_begin(&chain);
-    cr_assert_eq(check_file("audit.log", &chain), 5); /* with a "begin" of each process */
+    cr_assert_eq(check_file("audit.log", &chain), 5); /* includes one "begin" line per process */
 }
 
-Test(audit, an_incomplete_line_does_not_end_the_chain)
+Test(audit, an_incomplete_line_does_not_break_the_chain)
 {
     struct audit_chain chain;
     add(2);
@@ -135,7 +135,7 @@ Test(audit, an_incomplete_line_does_not_end_the_chain)
     cr_assert_eq(check_file("audit.log", &chain), 2);
 }
 
-Test(audit, full_files_are_renamed_and_the_oldest_goes)
+Test(audit, full_files_are_rotated_and_the_oldest_is_deleted)
 {
     struct audit_chain chain;
     options.file.rotate_bytes = 1;
@@ -144,7 +144,7 @@ Test(audit, full_files_are_renamed_and_the_oldest_goes)
     for (int i = 0; i < 4; i++)
         add(1);
     cr_assert_eq(fake_disk_path_size(fake_io_disk(io), "audit.log.3"), -1);
-    /* Four files had a "begin" and a line each; two of them are left beside the current one. */
+    /* Four files were rotated, each with a "begin" and one record. Two of them are kept. */
     chain = chain_before("audit.log.2");
     cr_assert_eq(chain.next, 3);
     cr_assert_eq(check_file("audit.log.2", &chain), 2);
@@ -152,7 +152,7 @@ Test(audit, full_files_are_renamed_and_the_oldest_goes)
     cr_assert_eq(check_file("audit.log", &chain), 2);
 }
 
-Test(audit, a_file_is_renamed_when_it_is_old)
+Test(audit, a_file_is_rotated_by_age)
 {
     add(1);
     fake_io_advance(io, options.file.rotate_after_ms);
@@ -160,8 +160,8 @@ Test(audit, a_file_is_renamed_when_it_is_old)
     cr_assert_gt(fake_disk_path_size(fake_io_disk(io), "audit.log.1"), 0);
 }
 
-/* Otherwise each write would try it, and warn. */
-Test(audit, a_failed_renaming_waits)
+/* Otherwise every write would retry the rotation and log a warning. */
+Test(audit, a_failed_rotation_backs_off)
 {
     options.file.rotate_bytes = 1;
     close_audit();
@@ -176,8 +176,8 @@ Test(audit, a_failed_renaming_waits)
     cr_assert_gt(fake_disk_path_size(fake_io_disk(io), "audit.log.1"), 0);
 }
 
-/* One line comes between two attempts. */
-Test(audit, a_long_failure_takes_little_memory)
+/* One line is added between consecutive attempts. */
+Test(audit, a_long_outage_uses_little_memory)
 {
     enum { ATTEMPTS = 200 };
     add(1);
@@ -193,15 +193,15 @@ Test(audit, a_long_failure_takes_little_memory)
     cr_assert_lt(mallinfo2().uordblks, before + (1 << 20));
 }
 
-Test(audit, a_failed_write_is_tried_again)
+Test(audit, a_failed_write_is_retried)
 {
     struct audit_chain chain;
     add(1);
     fake_io_fail(io, FAKE_IO_WRITE, 1, ENOSPC);
     add(1);
     cr_assert(audit_counters(audit)->is_failing);
-    cr_assert(admits(), "by default, calls go on");
-    add(1); /* only the timer tries again */
+    cr_assert(admits(), "by default, calls are still admitted");
+    add(1); /* only the timer retries */
     cr_assert(audit_counters(audit)->is_failing);
     fake_io_advance(io, AUDIT_RETRY_MS);
     fake_io_run(io);
@@ -211,7 +211,7 @@ Test(audit, a_failed_write_is_tried_again)
     cr_assert_eq(audit_counters(audit)->lost, 0);
 }
 
-Test(audit, refuses_writes_while_it_cannot_write)
+Test(audit, refuses_writes_while_the_log_is_unwritable)
 {
     options.refuses_writes = true;
     close_audit();
@@ -225,7 +225,7 @@ Test(audit, refuses_writes_while_it_cannot_write)
     cr_assert(admits());
 }
 
-Test(audit, lost_lines_are_counted_and_told)
+Test(audit, lost_lines_are_counted_and_reported)
 {
     struct audit_chain chain;
     add(1);
@@ -239,7 +239,7 @@ Test(audit, lost_lines_are_counted_and_told)
     audit_chain_begin(&chain);
     size_t lines = check_file("audit.log", &chain);
     cr_assert_eq(lines, audit_counters(audit)->lines + 1); /* "begin" is not counted */
-    cr_assert_eq(told_losses, audit_counters(audit)->lost);
+    cr_assert_eq(reported_losses, audit_counters(audit)->lost);
 }
 
 static void add_limited(enum audit_limit limit, size_t count)
@@ -265,7 +265,7 @@ Test(audit, a_flood_of_refusals_is_suppressed_and_hides_nothing_else)
     cr_assert_eq(audit_counters(audit)->suppressed, suppressed);
     audit_chain_begin(&chain);
     check_file("audit.log", &chain);
-    cr_assert_eq(told_losses, suppressed);
+    cr_assert_eq(reported_losses, suppressed);
 }
 
 Test(audit, a_flood_of_reads_does_not_displace_a_change)

@@ -4,10 +4,10 @@
 #include "base/buffer.h"
 #include "server/audit/chain.h"
 
-enum { LINES = 3, ROOM = 512 };
+enum { LINES = 3, LINE_BYTES = 512 };
 
 static struct audit_chain chain;
-static char lines[LINES][ROOM];
+static char lines[LINES][LINE_BYTES];
 
 static struct slice line_at(size_t i)
 {
@@ -20,7 +20,7 @@ static void setup(void)
     for (size_t i = 0; i < LINES; i++) {
         char event[64];
         int size = snprintf(event, sizeof event, "\"event\":\"call\",\"user\":\"u%zu\"", i);
-        struct buffer line = buffer_text(lines[i], ROOM);
+        struct buffer line = buffer_text(lines[i], LINE_BYTES);
         audit_chain_add(&chain, slice_of(event, (size_t)size), &line);
     }
 }
@@ -33,7 +33,8 @@ static enum audit_verdict check(struct audit_chain *from, struct slice line)
     return audit_chain_check(from, line, &number);
 }
 
-/* The format: other programs may check it. SHA-256 of 32 zero bytes and the text before ,"hash". */
+/* Pins the format, which other programs may verify: the hash is the SHA-256 of 32 zero bytes
+ * followed by the text before ,"hash". */
 Test(audit_chain, golden_line)
 {
     cr_assert_str_eq(lines[0], "{\"n\":1,\"event\":\"call\",\"user\":\"u0\",\"hash\":\""
@@ -41,7 +42,7 @@ Test(audit_chain, golden_line)
                                "\"}\n");
 }
 
-Test(audit_chain, lines_as_written_are_good)
+Test(audit_chain, unmodified_lines_verify)
 {
     struct audit_chain from;
     audit_chain_begin(&from);
@@ -51,7 +52,7 @@ Test(audit_chain, lines_as_written_are_good)
     cr_assert_arr_eq(from.hash, chain.hash, AUDIT_HASH_BYTES);
 }
 
-Test(audit_chain, every_changed_byte_shows)
+Test(audit_chain, every_changed_byte_is_detected)
 {
     for (size_t i = 0; i < line_at(0).size; i++) {
         struct audit_chain from;
@@ -62,7 +63,7 @@ Test(audit_chain, every_changed_byte_shows)
     }
 }
 
-Test(audit_chain, a_missing_or_moved_line_shows)
+Test(audit_chain, a_missing_or_reordered_line_is_detected)
 {
     struct audit_chain from;
     audit_chain_begin(&from);
@@ -71,7 +72,7 @@ Test(audit_chain, a_missing_or_moved_line_shows)
     cr_assert_eq(check(&from, line_at(0)), AUDIT_LINE_MISSING);
 }
 
-Test(audit_chain, shortened_lines_are_unreadable)
+Test(audit_chain, truncated_lines_are_unreadable)
 {
     for (size_t size = 0; size < line_at(0).size; size++) {
         struct audit_chain from;
@@ -80,7 +81,7 @@ Test(audit_chain, shortened_lines_are_unreadable)
     }
 }
 
-Test(audit_chain, goes_on_behind_a_line)
+Test(audit_chain, resumes_after_a_line)
 {
     struct audit_chain from = { 0 };
     cr_assert(audit_chain_resume(&from, line_at(1)));

@@ -6,21 +6,21 @@
 #include "server/audit/line.h"
 
 static char text[1 << 20]; /* the lines of a record, joined by line feeds */
-static size_t timeline_count;
+static size_t line_count;
 static Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
 
 TestSuite(audit_line, .timeout = 600);
 
 static void on_line(void *owner, const struct audit_line *line)
 {
-    buffer_add_text(owner, timeline_count++ > 0 ? "\n" : "");
+    buffer_add_text(owner, line_count++ > 0 ? "\n" : "");
     cr_assert(buffer_add(owner, buffer_slice(&line->text)));
 }
 
 static void write_record(const struct audit_call *call)
 {
     struct buffer copy = buffer_text(text, sizeof text);
-    timeline_count = 0;
+    line_count = 0;
     audit_lines_of_call(call, on_line, &copy);
 }
 
@@ -48,7 +48,7 @@ static void write_call(const ProtobufCMessage *request)
     write_record(&call);
 }
 
-/* Whatever its size, a line is one JSON object: brackets stay balanced. */
+/* A line must be one JSON object with balanced brackets, even if it was truncated. */
 static void assert_well_formed(void)
 {
     int depth = 0;
@@ -58,7 +58,7 @@ static void assert_well_formed(void)
               text);
 }
 
-Test(audit_line, has_the_key_and_not_the_value)
+Test(audit_line, records_the_key_but_not_the_value)
 {
     put.key = (ProtobufCBinaryData){ .len = 3, .data = (uint8_t *)"a\"b" };
     put.value = (ProtobufCBinaryData){ .len = 6, .data = (uint8_t *)"secret" };
@@ -71,14 +71,14 @@ Test(audit_line, has_the_key_and_not_the_value)
                      "\"code\":\"OK\",\"took_ms\":3,\"revision\":7");
 }
 
-Test(audit_line, bytes_that_are_no_text_are_hexadecimal)
+Test(audit_line, binary_keys_are_written_in_hex)
 {
     put.key = (ProtobufCBinaryData){ .len = 2, .data = (uint8_t *)"\xff\x01" };
     write_call(&put.base);
     cr_assert(strstr(text, "{\"key_hex\":\"ff01\"}"), "%s", text);
 }
 
-Test(audit_line, a_large_transaction_is_cut)
+Test(audit_line, a_large_transaction_is_truncated)
 {
     enum { OPS = 500 };
     static Etcdserverpb__RequestOp ops[OPS];
@@ -99,8 +99,8 @@ Test(audit_line, a_large_transaction_is_cut)
     cr_assert(strstr(text, "\"cut\":true"));
 }
 
-/* A closing bracket once took the size past its limit, after which the free space wrapped around.
- */
+/* Regression test: a closing bracket pushed the size past its limit, and the free space wrapped
+ * around. */
 Test(audit_line, a_request_may_end_at_any_byte_of_the_line)
 {
     enum { COMPARES = 16 };
@@ -124,7 +124,7 @@ Test(audit_line, a_request_may_end_at_any_byte_of_the_line)
     }
 }
 
-/* A transaction of `count` operations, all of them empty so far. */
+/* Returns a transaction with `count` empty operations. */
 static Etcdserverpb__TxnRequest *txn_new(size_t count)
 {
     static Etcdserverpb__TxnRequest txns[200];
@@ -176,7 +176,7 @@ Test(audit_line, long_compares_do_not_hide_a_put)
     txn->n_compare = sizeof compares / sizeof compares[0];
     op_put(txn->failure[0], &put, "hidden");
     write_call(&txn->base);
-    cr_assert(timeline_count == 1 && strstr(text, "\"hidden\"") && strstr(text, "\"cut\":true"));
+    cr_assert(line_count == 1 && strstr(text, "\"hidden\"") && strstr(text, "\"cut\":true"));
 }
 
 Test(audit_line, many_puts_continue_in_further_lines_unless_the_call_was_refused)
@@ -193,12 +193,12 @@ Test(audit_line, many_puts_continue_in_further_lines_unless_the_call_was_refused
     assert_well_formed();
     for (size_t i = 0; i < PUTS; i++)
         cr_assert_eq(count_of(keys[i]), 1, "%s", keys[i]);
-    cr_assert_eq(count_of("\"more\":true\n"), timeline_count - 1);
-    cr_assert_eq(count_of("\"event\":\"writes\",\"user\":\"ann\""), timeline_count - 1);
+    cr_assert_eq(count_of("\"more\":true\n"), line_count - 1);
+    cr_assert_eq(count_of("\"event\":\"writes\",\"user\":\"ann\""), line_count - 1);
     write_record(&(struct audit_call){
         .from = "", .method = "", .request = &txn->base, .limit = AUDIT_LIMIT_DENIED });
     assert_well_formed();
-    cr_assert(timeline_count == 1 && strstr(text, "\"cut\":true") && !strstr(text, "\"more\""));
+    cr_assert(line_count == 1 && strstr(text, "\"cut\":true") && !strstr(text, "\"more\""));
 }
 
 Test(audit_line, a_long_key_is_identified_by_its_hash)
@@ -214,7 +214,7 @@ Test(audit_line, a_long_key_is_identified_by_its_hash)
 
 Test(audit_line, the_largest_write_fits_into_a_line)
 {
-    static uint8_t controls[1 << 20]; /* each byte would take six as an escape */
+    static uint8_t controls[1 << 20]; /* each byte takes six when escaped */
     char name[200] = "";
     memset(name, 'n', sizeof name - 1);
     Etcdserverpb__DeleteRangeRequest del = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
@@ -236,5 +236,5 @@ Test(audit_line, the_largest_write_fits_into_a_line)
     cr_assert(count_of("range_end_sha256") == 1 && count_of("\"cut\"") == 0);
     call.request = &txn->base;
     write_record(&call);
-    cr_assert(count_of("range_end_sha256") == 2 && timeline_count == 2);
+    cr_assert(count_of("range_end_sha256") == 2 && line_count == 2);
 }

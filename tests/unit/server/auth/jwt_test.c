@@ -1,5 +1,4 @@
-/* The tokens in tests/fixtures/jwt were made by the library that etcd uses (see README.md there).
- */
+/* The tokens in tests/fixtures/jwt come from etcd's JWT library (see README.md there). */
 #include "server/auth/jwt.h"
 
 #include <criterion/criterion.h>
@@ -36,7 +35,7 @@ static struct jwt *jwt_of(size_t method)
     return jwt;
 }
 
-/* A token of the fixtures; they have a line for each method. */
+/* Returns the fixture token for `method`. The file has one line per method. */
 static struct slice token_of(const char *method, char line[JWT_BYTES_MAX])
 {
     FILE *file = fopen(DIR "tokens", "r");
@@ -60,7 +59,7 @@ static void expect_claims(const struct jwt *jwt, struct slice token, const char 
     cr_assert_not(jwt_verify(jwt, token, EXPIRY_MS, &claims), "%s: expired", method);
 }
 
-Test(jwt, tokens_of_another_library_are_good)
+Test(jwt, tokens_from_another_library_verify)
 {
     char line[JWT_BYTES_MAX];
     for (size_t i = 0; i < METHODS; i++) {
@@ -70,7 +69,7 @@ Test(jwt, tokens_of_another_library_are_good)
     }
 }
 
-Test(jwt, own_tokens_are_good)
+Test(jwt, own_tokens_verify)
 {
     char token[JWT_BYTES_MAX];
     for (size_t i = 0; i < METHODS; i++) {
@@ -82,8 +81,9 @@ Test(jwt, own_tokens_are_good)
     }
 }
 
-/* Above all: a token that is signed with the text of a public key, which everybody has. */
-Test(jwt, another_method_does_not_pass)
+/* The important case is algorithm confusion: a token signed with a public key as the HMAC
+ * secret. */
+Test(jwt, a_token_signed_with_another_method_is_rejected)
 {
     char line[JWT_BYTES_MAX];
     struct jwt_claims claims;
@@ -96,16 +96,16 @@ Test(jwt, another_method_does_not_pass)
     }
 }
 
-Test(jwt, a_changed_token_does_not_pass)
+Test(jwt, a_modified_token_is_rejected)
 {
     char line[JWT_BYTES_MAX];
     struct jwt_claims claims;
-    struct jwt *jwt = jwt_of(6); /* the last digit of other signatures has spare bits */
+    struct jwt *jwt = jwt_of(6); /* other signatures have unused bits in their last digit */
     struct slice token = token_of("ES256", line);
     uint8_t *bytes = (uint8_t *)(uintptr_t)token.data;
     for (size_t i = 0; i < token.size; i++) {
         uint8_t kept = bytes[i];
-        cr_assert_not(jwt_verify(jwt, slice_of(bytes, i), NOW_MS, &claims), "cut at %zu", i);
+        cr_assert_not(jwt_verify(jwt, slice_of(bytes, i), NOW_MS, &claims), "truncated at %zu", i);
         bytes[i] = kept == 'Q' ? 'g' : 'Q';
         cr_assert_not(jwt_verify(jwt, token, NOW_MS, &claims), "at %zu", i);
         bytes[i] = kept;
@@ -133,7 +133,7 @@ Test(jwt, bad_options_are_refused)
     }
 }
 
-Test(jwt, a_public_key_verifies_alone)
+Test(jwt, a_public_key_alone_can_verify_but_not_sign)
 {
     char line[JWT_BYTES_MAX];
     struct error error;
@@ -166,7 +166,7 @@ Test(jwt, a_signed_name_with_a_nul_is_rejected)
     cr_assert_eq(claims.valid_from_s, UINT64_MAX);
 }
 
-Test(jwt, a_token_that_is_not_valid_yet_says_when_it_will_be)
+Test(jwt, a_token_that_is_not_yet_valid_reports_its_start_time)
 {
     /* {"username":"ann","nbf":1500} */
     static const char token[] = "eyJhbGciOiJIUzI1NiJ9.eyJ1c2VybmFtZSI6ImFubiIsIm5iZiI6MTUwMH0."

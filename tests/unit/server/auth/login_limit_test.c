@@ -38,7 +38,7 @@ Test(login_limit, eviction_does_not_forgive_charges)
     for (uint64_t i = 1; i <= 2 * LOGIN_LIMIT_WAYS; i++)
         charge((struct login_key){ LOGIN_SCOPE_PAIR, 1 + i * LOGIN_LIMIT_SETS }, LOGIN_PAIR_BURST,
                1001);
-    cr_assert_not(login_limit_charged_recently(&limit, victim, 1001), "it has been evicted");
+    cr_assert_not(login_limit_charged_recently(&limit, victim, 1001), "the entry was evicted");
     cr_assert_eq(login_limit_remaining(&limit, victim, 1001), 0);
 }
 

@@ -30,8 +30,8 @@ static uint64_t wall_ms(void)
     return fake_io_io(io)->ops->wall_ms(fake_io_io(io));
 }
 
-/* A member makes a key, and all see it. */
-static void key_make(uint64_t id)
+/* Simulates a member creating a token key that every member then applies. */
+static void key_create(uint64_t id)
 {
     auth.token_keys[1] = auth.token_keys[0];
     auth.token_keys[0] = (struct auth_token_key){
@@ -49,44 +49,44 @@ static struct slice login(const char *user, char text[TOKEN_TEXT_BYTES_MAX])
     return slice_of(text, token_sign(&token, &auth.token_keys[0], text));
 }
 
-static bool is_good(struct slice token)
+static bool is_valid(struct slice token)
 {
     const struct session *session = sessions_find(&sessions, &auth, token);
     return session && slice_equal(session->user, slice_of_text("ann")) &&
            session->password_revision == 3;
 }
 
-Test(sessions, a_token_lives_while_it_is_used)
+Test(sessions, a_token_stays_valid_while_it_is_used)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     sessions_see_keys(&sessions, &auth);
     cr_assert(sessions_need_key(&sessions, &auth));
-    key_make(1);
+    key_create(1);
     cr_assert_not(sessions_need_key(&sessions, &auth));
     struct slice token = login("ann", text);
     for (int i = 0; i < 10; i++) {
-        cr_assert(is_good(token));
+        cr_assert(is_valid(token));
         fake_io_advance(io, TTL_MS - 1);
     }
-    cr_assert(is_good(token));
+    cr_assert(is_valid(token));
     fake_io_advance(io, TTL_MS);
-    cr_assert_not(is_good(token));
+    cr_assert_not(is_valid(token));
 }
 
-Test(sessions, an_unused_token_ends_one_ttl_after_the_login)
+Test(sessions, an_unused_token_expires_one_ttl_after_login)
 {
     char texts[4][TOKEN_TEXT_BYTES_MAX];
     sessions_see_keys(&sessions, &auth);
-    key_make(1);
+    key_create(1);
     struct slice early[] = { login("ann", texts[0]), login("bob", texts[1]) };
     fake_io_advance(io, TTL_MS - 1);
     struct slice late[] = { login("ann", texts[2]), login("bob", texts[3]) };
-    cr_assert(is_good(early[0]));
+    cr_assert(is_valid(early[0]));
     fake_io_advance(io, 1);
     cr_assert_not(sessions_find(&sessions, &auth, early[1]));
     fake_io_advance(io, TTL_MS - 1);
     cr_assert(sessions_need_key(&sessions, &auth));
-    cr_assert(is_good(late[0]));
+    cr_assert(is_valid(late[0]));
     fake_io_advance(io, 1);
     cr_assert_not(sessions_find(&sessions, &auth, late[1]));
 }
@@ -94,7 +94,7 @@ Test(sessions, an_unused_token_ends_one_ttl_after_the_login)
 Test(sessions, a_member_that_saw_the_key_late_signs_with_its_true_age)
 {
     sessions_see_keys(&sessions, &auth);
-    key_make(1);
+    key_create(1);
     auth.token_keys[0].made_ms -= 7000;
     cr_assert_eq(sessions_key_age_s(&sessions, &auth.token_keys[0]), 7);
 }
@@ -104,11 +104,12 @@ Test(sessions, a_key_is_accepted_as_soon_as_it_is_applied)
     char text[TOKEN_TEXT_BYTES_MAX];
     sessions_see_keys(&sessions, &auth);
     auth.token_keys[0] = (struct auth_token_key){ .id = 1, .made_ms = wall_ms() };
-    cr_assert(is_good(login("ann", text)));
+    cr_assert(is_valid(login("ann", text)));
 }
 
-/* Whether a token from the moment at which its key was made is accepted when the key arrives. */
-static bool is_good_after(uint64_t delay_ms)
+/* Returns whether a token issued at its key's creation is accepted if the key arrives `delay_ms`
+ * later. */
+static bool is_valid_after(uint64_t delay_ms)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     const struct token token = { .key_id = auth.token_keys[0].id + 1,
@@ -116,57 +117,57 @@ static bool is_good_after(uint64_t delay_ms)
                                  .user = slice_of_text("ann") };
     auth.token_keys[0] =
         (struct auth_token_key){ .id = token.key_id, .made_ms = wall_ms() - delay_ms };
-    return is_good(slice_of(text, token_sign(&token, &auth.token_keys[0], text)));
+    return is_valid(slice_of(text, token_sign(&token, &auth.token_keys[0], text)));
 }
 
 Test(sessions, a_delayed_key_does_not_revive_its_tokens)
 {
     fake_io_advance(io, 4 * TTL_MS);
     sessions_see_keys(&sessions, &auth);
-    cr_assert_not(is_good_after(4 * TTL_MS));
+    cr_assert_not(is_valid_after(4 * TTL_MS));
     cr_assert(sessions_need_key(&sessions, &auth));
-    cr_assert_not(is_good_after(TTL_MS + TTL_MS / 2));
+    cr_assert_not(is_valid_after(TTL_MS + TTL_MS / 2));
 }
 
 Test(sessions, skewed_clocks_do_not_reject_a_new_token)
 {
     sessions_see_keys(&sessions, &auth);
-    cr_assert(is_good_after(TTL_MS + TTL_MS / 2 - 1));
-    cr_assert(is_good_after((uint64_t)-100 * TTL_MS)); /* its maker's clock is ahead */
+    cr_assert(is_valid_after(TTL_MS + TTL_MS / 2 - 1));
+    cr_assert(is_valid_after((uint64_t)-100 * TTL_MS)); /* the creator's clock is ahead */
 }
 
-/* The monotonic clock begins at the boot. */
+/* The monotonic clock starts at boot. */
 Test(sessions, a_key_may_be_older_than_the_uptime)
 {
     sessions_done(&sessions);
     sessions_init(&sessions, fake_io_io(io), NULL, io_now_ms(fake_io_io(io)) + TTL_MS);
-    cr_assert_not(is_good_after(2 * sessions.ttl_ms));
+    cr_assert_not(is_valid_after(2 * sessions.ttl_ms));
 }
 
-/* Otherwise a restart would bring tokens back to life. */
-Test(sessions, a_key_from_before_the_start_has_its_age)
+/* Otherwise a restart would revive expired tokens. */
+Test(sessions, a_key_keeps_its_age_across_a_restart)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     auth.token_keys[0] = (struct auth_token_key){ .id = 1 };
     fake_io_advance(io, 2 * TTL_MS);
     auth.token_keys[0].made_ms = fake_io_io(io)->ops->wall_ms(fake_io_io(io)) - 2 * TTL_MS;
     sessions_see_keys(&sessions, &auth);
-    cr_assert_not(is_good(login("ann", text)));
+    cr_assert_not(is_valid(login("ann", text)));
     cr_assert(sessions_need_key(&sessions, &auth));
 }
 
-Test(sessions, only_two_keys_count)
+Test(sessions, only_the_two_newest_keys_are_valid)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     sessions_see_keys(&sessions, &auth);
-    key_make(1);
+    key_create(1);
     struct slice token = login("ann", text);
-    key_make(2);
-    cr_assert(is_good(token));
+    key_create(2);
+    cr_assert(is_valid(token));
     struct slice unseen = login("ann", (char[TOKEN_TEXT_BYTES_MAX]){ 0 });
-    key_make(3);
-    key_make(4);
-    cr_assert_not(is_good(unseen));
+    key_create(3);
+    key_create(4);
+    cr_assert_not(is_valid(unseen));
 }
 
 Test(sessions, a_jwt_is_verified_once_whether_it_is_valid_or_forged)
@@ -183,7 +184,7 @@ Test(sessions, a_jwt_is_verified_once_whether_it_is_valid_or_forged)
     uint64_t wall_ms = fake_io_io(io)->ops->wall_ms(fake_io_io(io));
     struct slice token = slice_of(text, jwt_sign(jwt, "ann", 3, wall_ms, text));
     cr_assert_not(sessions_is_permanently_invalid(&sessions, token));
-    cr_assert(is_good(token));
+    cr_assert(is_valid(token));
     cr_assert_eq(sessions.jwt_verifications, 1);
     text[0]++;
     for (int i = 0; i < 10; i++)
@@ -197,13 +198,13 @@ Test(sessions, a_flood_of_logins_evicts_only_that_users_tokens)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     char flood[TOKEN_TEXT_BYTES_MAX];
-    key_make(1);
+    key_create(1);
     struct slice old = login("ann", text);
-    cr_assert(is_good(old));
+    cr_assert(is_valid(old));
     fake_io_advance(io, TTL_MS - 1);
-    cr_assert(is_good(old));
-    fake_io_advance(io, 2); /* it would not be verified again */
-    key_make(2);
+    cr_assert(is_valid(old));
+    fake_io_advance(io, 2); /* too old to pass verification if evicted */
+    key_create(2);
     struct token token = { .key_id = 2, .user = slice_of_text("eve") };
     bool all_valid = true;
     for (; token.random <= SESSIONS_MAX; token.random++) {
@@ -211,7 +212,7 @@ Test(sessions, a_flood_of_logins_evicts_only_that_users_tokens)
         all_valid &= sessions_find(&sessions, &auth, slice_of(flood, size)) != NULL;
     }
     cr_assert(all_valid);
-    cr_assert(is_good(login("ann", flood)));
-    cr_assert(is_good(old));
+    cr_assert(is_valid(login("ann", flood)));
+    cr_assert(is_valid(old));
     cr_assert_eq(sessions.by_token.count, SESSIONS_MAX);
 }

@@ -15,7 +15,7 @@ static size_t sign(char text[TOKEN_TEXT_BYTES_MAX], size_t key)
     return size;
 }
 
-Test(token, names_who_logged_in)
+Test(token, identifies_the_user)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     uint8_t bytes[TOKEN_BYTES_MAX];
@@ -30,16 +30,18 @@ Test(token, names_who_logged_in)
     }
 }
 
-Test(token, must_be_as_it_was_signed)
+Test(token, a_modified_token_is_rejected)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     uint8_t bytes[TOKEN_BYTES_MAX];
     struct token found;
     size_t size = sign(text, 1);
-    cr_assert_not(token_verify(slice_of(text, size), keys, 1, bytes, &found), "the key is gone");
+    cr_assert_not(token_verify(slice_of(text, size), keys, 1, bytes, &found),
+                  "the key was retired");
     for (size_t i = 0; i < size; i++) {
         char kept = text[i];
-        cr_assert_not(token_verify(slice_of(text, i), keys, 2, bytes, &found), "cut at %zu", i);
+        cr_assert_not(token_verify(slice_of(text, i), keys, 2, bytes, &found), "truncated at %zu",
+                      i);
         text[i] = kept == '0' ? '1' : '0';
         cr_assert_not(token_verify(slice_of(text, size), keys, 2, bytes, &found), "at %zu", i);
         text[i] = 'x';

@@ -17,7 +17,7 @@ static struct fake_io *io;
 static struct verifier verifier;
 static struct login logins[LOGINS_MAX];
 static size_t login_count;
-static char hash[PASSWORD_HASH_BYTES + 1]; /* of all users */
+static char hash[PASSWORD_HASH_BYTES + 1]; /* shared by all users */
 static unsigned bcrypt_runs;
 static const struct login *watched;
 static unsigned runs_before_watched;
@@ -81,7 +81,7 @@ static void on_done(struct verifier_attempt *attempt, enum verifier_result resul
     l->result = (int)result;
 }
 
-/* A `#` in a string stands for a number that no other login has. */
+/* Expands the pattern "#" to a string that is unique to this login. */
 static struct slice expand(char to[16], const char *pattern)
 {
     if (strcmp(pattern, "#") == 0)
@@ -120,7 +120,7 @@ static void submit_many(size_t count, const char *source, const char *user, cons
         submit(source, user, password);
 }
 
-/* The result, without any time passing. */
+/* Submits a login and returns its result without advancing the clock. */
 static int result_of(const char *source, const char *user, const char *password)
 {
     struct login *l = submit(source, user, password);
@@ -137,7 +137,7 @@ static void advance(uint64_t ms)
     }
 }
 
-/* ---- no guess is free ---- */
+/* ---- every guess is charged ---- */
 
 Test(verifier, cached_results_belong_to_one_user_and_one_stored_hash)
 {
@@ -163,10 +163,11 @@ Test(verifier, a_cancelled_guess_is_charged_and_the_cache_does_not_bypass_the_li
     advance(LOGIN_PAIR_INTERVAL_MS - VERIFIER_TICK_MS);
     cr_assert_eq(right->result, PENDING);
     advance(VERIFIER_TICK_MS);
-    cr_assert_eq(right->result, VERIFIER_CORRECT, "throttling delays, and does not refuse");
+    cr_assert_eq(right->result, VERIFIER_CORRECT,
+                 "throttling delays a login but does not refuse it");
 }
 
-Test(verifier, the_cache_does_not_answer_while_a_guess_would_have_to_wait)
+Test(verifier, the_cache_is_not_used_while_a_guess_would_have_to_wait)
 {
     cr_assert_eq(result_of("a", "ann", "right"), VERIFIER_CORRECT);
     cr_assert_eq(result_of("a", "ann", "typo"), VERIFIER_WRONG);
@@ -191,7 +192,7 @@ Test(verifier, distinct_passwords_that_are_cancelled_while_waiting_use_up_the_bu
     cr_assert_eq(logins[login_count - 1].result, VERIFIER_CORRECT);
 }
 
-Test(verifier, a_full_queue_refuses_whatever_the_password)
+Test(verifier, a_full_queue_refuses_right_and_wrong_passwords_alike)
 {
     cr_assert_eq(result_of("b", "ann", "right"), VERIFIER_CORRECT);
     submit_many(VERIFIER_SLOTS + VERIFIER_WAITING_MAX / 2, "a", "#", "x");
@@ -200,7 +201,7 @@ Test(verifier, a_full_queue_refuses_whatever_the_password)
     cr_assert_eq(submit("c", "ann", "right")->result, PENDING, "other sources have a share");
 }
 
-Test(verifier, a_few_sources_leave_places_for_newcomers)
+Test(verifier, a_few_sources_cannot_fill_the_queue)
 {
     char source[16];
     for (int i = 0; i < 64; i++) {
@@ -210,7 +211,7 @@ Test(verifier, a_few_sources_leave_places_for_newcomers)
     cr_assert_lt(verifier_waiting(&verifier), VERIFIER_WAITING_MAX * 3 / 4 + 64);
 }
 
-Test(verifier, one_user_makes_only_so_many_sources_known)
+Test(verifier, new_known_sources_are_limited_per_user)
 {
     cr_assert_eq(result_of("first", "ann", "right"), VERIFIER_CORRECT);
     submit_many(VERIFIER_NEW_SOURCES_BURST, "#", "ann", "right");
@@ -240,7 +241,7 @@ Test(verifier, a_source_is_limited_across_users)
     cr_assert_eq(result_of("b", "ann", "right"), VERIFIER_CORRECT);
 }
 
-Test(verifier, a_user_is_limited_across_sources_except_for_known_ones)
+Test(verifier, a_user_is_limited_across_sources_except_known_ones)
 {
     cr_assert_eq(result_of("home", "ann", "right"), VERIFIER_CORRECT);
     submit_many(2 * LOGIN_USER_BURST, "#", "ann", "#");
@@ -250,10 +251,11 @@ Test(verifier, a_user_is_limited_across_sources_except_for_known_ones)
     cr_assert_eq(result_of("home", "ann", "right"), VERIFIER_CORRECT);
     cr_assert_eq(result_of("away", "bob", "right"), VERIFIER_CORRECT);
     password_set("new");
-    cr_assert_eq(result_of("home", "ann", "new"), PENDING, "knowing the old password is no help");
+    cr_assert_eq(result_of("home", "ann", "new"), PENDING,
+                 "knowing the old password does not help");
 }
 
-Test(verifier, a_client_is_told_why_before_its_deadline)
+Test(verifier, throttling_is_reported_before_the_client_deadline)
 {
     submit_many(LOGIN_PAIR_BURST, "a", "ann", "#");
     advance(0);
@@ -275,7 +277,7 @@ Test(verifier, a_stale_password_is_charged_once)
     cr_assert_leq(bcrypt_runs, VERIFIER_SLOTS + 1);
 }
 
-Test(verifier, a_crowd_with_the_same_password_shares_one_check)
+Test(verifier, concurrent_logins_with_the_same_password_share_one_check)
 {
     submit_many(5000, "balancer", "ann", "right");
     submit_many(3000, "#", "ann", "right");
@@ -304,14 +306,14 @@ Test(verifier, sources_take_turns)
     cr_assert_eq(result_of("b", "bob", "typo"), VERIFIER_WRONG);
     cr_assert_eq(result_of("home", "ann", "right"), VERIFIER_CORRECT);
     submit_many(LOGIN_SOURCE_BURST, "a", "#", "x");
-    cr_assert_eq(submit("home", "ann", "right")->result, VERIFIER_CORRECT, "known: at once");
+    cr_assert_eq(submit("home", "ann", "right")->result, VERIFIER_CORRECT, "known source: no wait");
     struct login *l = submit("b", "bob", "right");
     while (l->result == PENDING)
         cr_assert(fake_io_step(io));
     cr_assert_leq(verifier.guesses, 1 + 2 * VERIFIER_SLOTS);
 }
 
-Test(verifier, the_known_sources_of_one_user_share_their_turns_and_places)
+Test(verifier, a_users_known_sources_share_their_turns_and_queue_space)
 {
     enum { SOURCES = 200 };
     char source[16];
@@ -333,7 +335,7 @@ Test(verifier, the_known_sources_of_one_user_share_their_turns_and_places)
     cr_assert_leq(runs_before_watched, 2 * VERIFIER_SLOTS);
 }
 
-Test(verifier, a_source_without_failures_goes_before_those_that_are_guessing)
+Test(verifier, a_source_without_failures_has_priority_over_guessers)
 {
     char source[16];
     for (int i = 0; i < 50; i++) {
@@ -353,7 +355,7 @@ Test(verifier, a_new_guess_does_not_overtake_a_waiting_login)
     fake_io_advance(io, VERIFIER_TICK_MS / 2);
     struct login *l = submit("a", "ann", "right");
     advance(LOGIN_PAIR_INTERVAL_MS - VERIFIER_TICK_MS);
-    fake_io_advance(io, VERIFIER_TICK_MS / 2); /* the bucket has drained, between two ticks */
+    fake_io_advance(io, VERIFIER_TICK_MS / 2); /* the bucket drains between two ticks */
     submit("a", "ann", "#");
     advance(VERIFIER_TICK_MS);
     cr_assert_eq(l->result, VERIFIER_CORRECT);

@@ -8,7 +8,7 @@
 
 static rlim_t data_bytes_max = RLIM_INFINITY;
 
-/* Takes the place of the C library's function: sanitizers do not work under a real limit. */
+/* Overrides libc's getrlimit(), because the sanitizers do not work under a real limit. */
 __attribute__((no_sanitize("address", "undefined"))) int getrlimit(__rlimit_resource_t resource,
                                                                    struct rlimit *ret_limit)
 {
@@ -20,7 +20,7 @@ __attribute__((no_sanitize("address", "undefined"))) int getrlimit(__rlimit_reso
 
 static char dir[] = "/tmp/memory-limit-XXXXXX";
 
-static const char *below(const char *name)
+static const char *path_of(const char *name)
 {
     static char path[128];
     snprintf(path, sizeof path, "%s/%s", dir, name);
@@ -29,7 +29,7 @@ static const char *below(const char *name)
 
 static void file_write(const char *name, const char *text)
 {
-    FILE *file = fopen(below(name), "we");
+    FILE *file = fopen(path_of(name), "we");
     cr_assert(file && fputs(text, file) >= 0 && fclose(file) == 0);
 }
 
@@ -40,13 +40,13 @@ static uint64_t limit(void)
     return memory_limit(groups, dir);
 }
 
-Test(memory_limit, is_the_machines_or_that_of_the_group)
+Test(memory_limit, is_the_lowest_of_physical_memory_cgroup_limit_and_rlimit)
 {
     cr_assert_not_null(mkdtemp(dir));
     uint64_t machine = limit();
     cr_assert_gt(machine, 64 << 20);
-    cr_assert(mkdir(below("g"), 0700) == 0 && mkdir(below("memory"), 0700) == 0);
-    cr_assert_eq(mkdir(below("memory/g"), 0700), 0);
+    cr_assert(mkdir(path_of("g"), 0700) == 0 && mkdir(path_of("memory"), 0700) == 0);
+    cr_assert_eq(mkdir(path_of("memory/g"), 0700), 0);
     file_write("groups", "0::/g\n");
     file_write("g/memory.max", "max\n");
     cr_assert_eq(limit(), machine);

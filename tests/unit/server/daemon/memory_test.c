@@ -20,20 +20,20 @@ static int trims_under_load(struct memory *m, int seconds, int64_t (*unused)(voi
     return trims;
 }
 
-Test(memory, goes_back_at_once_at_rest)
+Test(memory, is_released_immediately_when_idle)
 {
     struct memory m = { 0 };
     cr_assert_not(memory_is_due(&m, true, little));
     cr_assert(memory_is_due(&m, true, much));
 }
 
-Test(memory, goes_back_once_in_a_minute_under_load)
+Test(memory, is_released_once_a_minute_under_load)
 {
     struct memory m = { 0 };
     cr_assert_eq(trims_under_load(&m, 60, much), 1);
 }
 
-Test(memory, stays_if_the_load_uses_it_again)
+Test(memory, is_kept_if_the_load_reuses_it)
 {
     struct memory m = { 0 };
     for (int i = 0; i < 6; i++)

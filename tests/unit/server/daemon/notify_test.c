@@ -13,7 +13,7 @@ static char directory[] = "/tmp/holdfast-notify-XXXXXX";
 static char path[64];
 static int manager = -1;
 
-/* The manager's end: a path, or an abstract name that the kernel chooses. */
+/* Binds the service manager's socket to a path, or to an abstract name that the kernel chooses. */
 static void listen_at(bool is_abstract)
 {
     struct sockaddr_un address = { .sun_family = AF_UNIX };
@@ -34,14 +34,14 @@ static void listen_at(bool is_abstract)
     cr_assert_eq(setenv("NOTIFY_SOCKET", name, 1), 0);
 }
 
-static void cr_assert_told(const char *state)
+static void expect_notification(const char *state)
 {
     char text[64] = "";
     cr_assert_eq(recv(manager, text, sizeof text - 1, 0), (ssize_t)strlen(state));
     cr_assert_str_eq(text, state);
 }
 
-static bool is_told(void)
+static bool has_notification(void)
 {
     char text[64];
     return recv(manager, text, sizeof text, 0) > 0;
@@ -76,51 +76,51 @@ Test(notify, does_nothing_without_a_manager)
     cr_assert_lt(n.fd, 0);
 }
 
-Test(notify, tells_a_socket_with_a_path)
+Test(notify, notifies_a_socket_with_a_path)
 {
     listen_at(false);
     notify_open(&n, fake_io_io(io));
-    cr_assert_not(is_told());
+    cr_assert_not(has_notification());
     notify_send(&n, "READY=1\nSTATUS=x");
-    cr_assert_told("READY=1\nSTATUS=x");
+    expect_notification("READY=1\nSTATUS=x");
 }
 
-Test(notify, tells_an_abstract_socket)
+Test(notify, notifies_an_abstract_socket)
 {
     listen_at(true);
     notify_open(&n, fake_io_io(io));
     notify_send(&n, "READY=1");
-    cr_assert_told("READY=1");
+    expect_notification("READY=1");
 }
 
-Test(notify, answers_the_watchdog_three_times_within_its_limit)
+Test(notify, pings_the_watchdog_three_times_per_timeout)
 {
     listen_at(false);
     setenv("WATCHDOG_USEC", "3000000", 1);
     notify_open(&n, fake_io_io(io));
-    cr_assert_told("WATCHDOG_USEC=0"); /* until the loop runs */
-    cr_assert_not(is_told());
+    expect_notification("WATCHDOG_USEC=0"); /* until the loop runs */
+    cr_assert_not(has_notification());
     fake_io_advance(io, 0);
-    cr_assert_told("WATCHDOG_USEC=3000000\nWATCHDOG=1");
+    expect_notification("WATCHDOG_USEC=3000000\nWATCHDOG=1");
     for (int i = 0; i < 5; i++) {
         fake_io_advance(io, 900);
-        cr_assert_not(is_told());
+        cr_assert_not(has_notification());
         fake_io_advance(io, 101);
-        cr_assert_told("WATCHDOG_USEC=3000000\nWATCHDOG=1");
+        expect_notification("WATCHDOG_USEC=3000000\nWATCHDOG=1");
     }
 }
 
-Test(notify, leaves_the_watchdog_of_another_process_alone)
+Test(notify, ignores_the_watchdog_of_another_process)
 {
     listen_at(false);
     setenv("WATCHDOG_USEC", "3000000", 1);
     setenv("WATCHDOG_PID", "1", 1);
     notify_open(&n, fake_io_io(io));
     fake_io_advance(io, 10000);
-    cr_assert_not(is_told());
+    cr_assert_not(has_notification());
 }
 
-Test(notify, goes_on_when_the_manager_is_gone)
+Test(notify, survives_the_loss_of_the_manager)
 {
     listen_at(false);
     notify_open(&n, fake_io_io(io));

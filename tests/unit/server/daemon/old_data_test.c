@@ -7,36 +7,36 @@
 
 static char dir[] = "/tmp/old-data-XXXXXX";
 
-static void file_write(const char *folder, const char *name)
+static void file_write(const char *subdir, const char *name)
 {
     char path[128];
     const char text[4096] = "";
-    snprintf(path, sizeof path, "%s/%s", dir, folder);
+    snprintf(path, sizeof path, "%s/%s", dir, subdir);
     cr_assert_eq(mkdir(path, 0700), 0);
-    snprintf(path, sizeof path, "%s/%s/%s", dir, folder, name);
+    snprintf(path, sizeof path, "%s/%s/%s", dir, subdir, name);
     FILE *file = fopen(path, "we");
     cr_assert(file && fwrite(text, 1, sizeof text, file) == sizeof text && fclose(file) == 0);
 }
 
-Test(old_data, is_what_was_set_aside)
+Test(old_data, counts_the_directories_that_were_set_aside)
 {
     char data_dir[128];
     cr_assert_not_null(mkdtemp(dir));
     snprintf(data_dir, sizeof data_dir, "%s/data[1]", dir);
     file_write("data[1]", "identity");
     file_write("data1.diverged-1", "identity");
-    cr_assert_eq(old_data_bytes(data_dir), 0, "another member's");
+    cr_assert_eq(old_data_bytes(data_dir), 0, "the directory belongs to another member");
     file_write("data[1].diverged-1700000000", "identity");
     cr_assert_eq(old_data_bytes(data_dir), 4096);
     file_write("data[1].removed-1700000001", "identity");
     cr_assert_eq(old_data_bytes(data_dir), 8192);
 }
 
-static bool exists(const char *folder)
+static bool exists(const char *subdir)
 {
     char path[128];
     struct stat status;
-    snprintf(path, sizeof path, "%s/%s", dir, folder);
+    snprintf(path, sizeof path, "%s/%s", dir, subdir);
     return stat(path, &status) == 0;
 }
 

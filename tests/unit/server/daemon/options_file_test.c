@@ -47,19 +47,19 @@ Test(options_file, replaces_flags_and_environment)
     cr_assert_not(o.pre_vote);
     cr_assert_str_eq(o.data_dir, "/x #y");
     cr_assert_str_eq(o.log_level, "warn");
-    cr_assert_eq(o.heartbeat_interval_ms, 100, "the environment does not count");
+    cr_assert_eq(o.heartbeat_interval_ms, 100, "the environment is ignored");
     cr_assert(parse(""));
-    cr_assert_str_eq(o.name, "default", "nor do flags");
+    cr_assert_str_eq(o.name, "default", "flags are ignored");
 }
 
-Test(options_file, colons_in_values_are_fine)
+Test(options_file, values_may_contain_colons)
 {
     cr_assert(parse("initial-cluster: a=http://h:1,b=http://i:2\nlisten-client-urls: http://a:1"));
     cr_assert_str_eq(o.initial_cluster, "a=http://h:1,b=http://i:2");
     cr_assert_str_eq(o.listen_client_urls.texts[0], "http://a:1");
 }
 
-Test(options_file, a_list_is_a_value_with_commas)
+Test(options_file, a_list_is_equivalent_to_a_comma_separated_value)
 {
     cr_assert(parse("log-outputs: [stdout]\nlisten-client-urls:\n  - http://a:1\n  - http://b:2\n"
                     "cipher-suites: [\n  A,\n  B\n]\nbackup-repository: [file:///a, 'exec:b,c']\n"),
@@ -85,7 +85,7 @@ Test(options_file, a_name_without_a_value_changes_nothing)
     cr_assert_str_eq(o.cors, "");
 }
 
-Test(options_file, sections_mean_the_tls_of_clients_and_of_members)
+Test(options_file, sections_configure_client_and_peer_tls)
 {
     cr_assert(parse("client-transport-security:\n  cert-file: a\n  client-cert-auth: true\n\n"
                     "  allowed-cn: b\npeer-transport-security:\n    cert-file: c\n"
@@ -100,10 +100,10 @@ Test(options_file, sections_mean_the_tls_of_clients_and_of_members)
     cr_assert_str_eq(o.name, "n1");
 }
 
-Test(options_file, what_is_refused_says_where)
+Test(options_file, errors_include_their_location)
 {
     static const struct {
-        const char *text, *says;
+        const char *text, *expected;
     } rows[] = {
         { "name: a\nnaem: b\n", ":2: unknown key naem; did you mean name?" },
         { "client-transport-security:\n  cert-fiel: x\n", ":2: unknown key cert-fiel" },
@@ -129,11 +129,11 @@ Test(options_file, what_is_refused_says_where)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         cr_assert_not(parse(rows[i].text), "%s", rows[i].text);
-        cr_assert(strstr(error.message, rows[i].says), "%s: %s", rows[i].text, error.message);
+        cr_assert(strstr(error.message, rows[i].expected), "%s: %s", rows[i].text, error.message);
     }
 }
 
-Test(options_file, a_line_that_is_too_long_is_refused_and_not_cut)
+Test(options_file, an_overlong_line_is_rejected_instead_of_truncated)
 {
     static char text[20000];
     memset(text, 'y', sizeof text - 1);

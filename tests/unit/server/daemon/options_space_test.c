@@ -24,7 +24,7 @@ static bool parse(const char *data_dir, const char *quota)
     return options_parse(&o, 5, (char *const *)argv, environment, &error);
 }
 
-Test(options_space, quotas)
+Test(options_space, parses_quotas_in_bytes)
 {
     static const struct {
         const char *text;
@@ -36,7 +36,7 @@ Test(options_space, quotas)
     }
 }
 
-Test(options_space, a_part_of_the_disk)
+Test(options_space, parses_a_percentage_of_the_disk)
 {
     struct statvfs disk;
     cr_assert_eq(statvfs("/", &disk), 0);
@@ -47,7 +47,7 @@ Test(options_space, a_part_of_the_disk)
     cr_assert_eq(o.quota_bytes, bytes / 100 * 100);
 }
 
-Test(options_space, refuses_what_is_no_quota)
+Test(options_space, rejects_invalid_quotas)
 {
     static const char *const texts[] = { "", "%", "x", "1x", "0%", "101%", "-5%", "80%%" };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)

@@ -16,7 +16,7 @@ TestSuite(options, .fini = done);
 
 enum { ARGUMENTS_MAX = 8 };
 
-/* One or two arguments; NULL: none. */
+/* Parses up to two arguments. Pass NULL to omit one. */
 static bool parse_with(const char *first, const char *second, char *const *environment)
 {
     options_done(&o);
@@ -31,7 +31,7 @@ static bool parse(const char *first, const char *second)
     return parse_with(first, second, no_environment);
 }
 
-Test(options, defaults_are_etcds)
+Test(options, defaults_match_etcd)
 {
     cr_assert(parse(NULL, NULL), "%s", error.message);
     cr_assert_str_eq(o.name, "default");
@@ -55,13 +55,13 @@ Test(options, defaults_follow_the_name)
     cr_assert_str_eq(o.initial_cluster, "n1=http://h:1");
 }
 
-Test(options, time_is_the_moment_of_a_fork)
+Test(options, time_sets_the_recovery_target_of_a_fork)
 {
     cr_assert(parse("--fork-of=file:///b", "--time=10m ago"), "%s", error.message);
     cr_assert_str_eq(o.fork_at, "10m ago");
 }
 
-Test(options, forms_of_a_flag)
+Test(options, accepts_every_flag_syntax)
 {
     cr_assert(parse("--name=a", NULL));
     cr_assert_str_eq(o.name, "a");
@@ -73,7 +73,7 @@ Test(options, forms_of_a_flag)
     cr_assert_not(o.pre_vote);
     cr_assert(parse("--pre-vote", NULL));
     cr_assert(o.pre_vote);
-    cr_assert_not(parse("--pre-vote", "false"), "a boolean's value stands behind = alone");
+    cr_assert_not(parse("--pre-vote", "false"), "a boolean's value must follow an equals sign");
     cr_assert(parse("--listen-client-urls=http://a:1,http://b:2", NULL));
     cr_assert_eq(o.listen_client_urls.count, 2);
     cr_assert_str_eq(o.listen_client_urls.texts[1], "http://b:2");
@@ -81,11 +81,11 @@ Test(options, forms_of_a_flag)
     cr_assert(o.wants_help && o.wants_version);
 }
 
-Test(options, durations)
+Test(options, parses_durations)
 {
     static const struct {
         const char *text;
-        bool fits;
+        bool is_valid;
         uint64_t ms;
     } rows[] = {
         { "0", true, 0 },
@@ -106,17 +106,17 @@ Test(options, durations)
         { " 5s", false, 0 },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        bool fits = parse("--grpc-keepalive-timeout", rows[i].text);
-        cr_assert_eq(fits, rows[i].fits, "%s: %s", rows[i].text, error.message);
-        if (fits)
+        bool is_valid = parse("--grpc-keepalive-timeout", rows[i].text);
+        cr_assert_eq(is_valid, rows[i].is_valid, "%s: %s", rows[i].text, error.message);
+        if (is_valid)
             cr_assert_eq(o.keepalive_timeout_ms, rows[i].ms, "%s", rows[i].text);
     }
 }
 
-Test(options, what_is_refused_says_why)
+Test(options, errors_explain_the_problem)
 {
     static const struct {
-        const char *first, *second, *says;
+        const char *first, *second, *expected;
     } rows[] = {
         { "--heartbeat-interval=0", NULL, "not between 1 and 10000" },
         { "--heartbeat-interval=ten", NULL, "not a non-negative integer" },
@@ -146,7 +146,7 @@ Test(options, what_is_refused_says_why)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         cr_assert_not(parse(rows[i].first, rows[i].second), "%s", rows[i].first);
-        cr_assert(strstr(error.message, rows[i].says), "%s: %s", rows[i].first, error.message);
+        cr_assert(strstr(error.message, rows[i].expected), "%s: %s", rows[i].first, error.message);
     }
 }
 
@@ -159,18 +159,18 @@ Test(options, a_standby_of_members_follows_their_archive_too)
     cr_assert_str_eq(o.standby_members.texts[1], "https://n2:2380");
 }
 
-Test(options, long_nonsense_is_refused_within_bounds)
+Test(options, huge_arguments_are_rejected_with_a_bounded_message)
 {
     static char flag[100000];
     memset(flag, 'x', sizeof flag - 1);
     flag[0] = flag[1] = '-';
     cr_assert_not(parse(flag, NULL));
     cr_assert_lt(strlen(error.message), sizeof error.message - 1);
-    cr_assert_not(parse("--name", flag), "64 KiB are enough for all values");
+    cr_assert_not(parse("--name", flag), "all values together are limited to 64 KiB");
     cr_assert(strstr(error.message, "too long"), "%s", error.message);
 }
 
-Test(options, ignored_flags_warn_unless_they_say_the_default)
+Test(options, ignored_flags_warn_unless_set_to_the_default)
 {
     cr_assert(parse("--max-wals=5", NULL));
     cr_assert_eq(o.warning_count, 0);
@@ -181,7 +181,7 @@ Test(options, ignored_flags_warn_unless_they_say_the_default)
     cr_assert_eq(o.warning_count, 0);
 }
 
-Test(options, names_of_earlier_versions_are_known)
+Test(options, flag_names_from_earlier_versions_are_accepted)
 {
     cr_assert(
         parse("--experimental-watch-progress-notify-interval=5s", "--experimental-max-learners=2"),
@@ -195,7 +195,7 @@ Test(options, names_of_earlier_versions_are_known)
     cr_assert_not(parse("--experimental-nothing=1", NULL));
 }
 
-Test(options, flags_beside_a_file_warn)
+Test(options, flags_combined_with_a_config_file_warn)
 {
     cr_assert(parse("--config-file", "/dev/null"), "%s", error.message);
     cr_assert_eq(o.warning_count, 0);
@@ -207,7 +207,7 @@ Test(options, flags_beside_a_file_warn)
     cr_assert_eq(o.warning_count, 0);
 }
 
-Test(options, a_flag_wins_over_the_environment)
+Test(options, a_flag_overrides_the_environment)
 {
     char *environment[] = { "ETCD_NAME=from-env", "ETCD_HEARTBEAT_INTERVAL=7", "ETCD_UNKNOWN=1",
                             "ETCDCTL_NAME=x",     "ETCD_PRE_VOTE=0",           NULL };
@@ -220,7 +220,7 @@ Test(options, a_flag_wins_over_the_environment)
     cr_assert(strstr(error.message, "environment"), "%s", error.message);
 }
 
-Test(options, a_repeated_flag_adds_up)
+Test(options, a_repeated_flag_accumulates)
 {
     char *environment[] = { "ETCD_BACKUP_REPOSITORY=file:///c", NULL };
     const char *argv[] = { "holdfastd", "--backup-repository=file:///a", "--backup-repository",
@@ -234,12 +234,12 @@ Test(options, a_repeated_flag_adds_up)
     cr_assert_str_eq(o.backup_repositories.texts[1], "exec:b,c");
 }
 
-Test(options, every_flag_is_found_and_is_its_own_nearest)
+Test(options, every_flag_is_found_and_is_its_own_nearest_match)
 {
     for (size_t i = 0; i < options_flags.count; i++) {
         const char *name = options_flags.flags[i]->name;
         cr_assert_eq(flags_find(&options_flags, slice_of_text(name)), options_flags.flags[i],
-                     "%s twice", name);
+                     "%s is defined twice", name);
         cr_assert_str_eq(options_flag_nearest(slice_of_text(name)), name);
         cr_assert_leq(strlen(name), 64);
     }
@@ -247,7 +247,7 @@ Test(options, every_flag_is_found_and_is_its_own_nearest)
     cr_assert_null(flags_find(&options_flags, slice_of_text("")));
 }
 
-Test(options, help_tells_what_works_from_what_does_not)
+Test(options, help_lists_ignored_flags_separately)
 {
     int ends[2];
     cr_assert_eq(pipe(ends), 0);

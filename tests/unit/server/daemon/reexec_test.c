@@ -1,5 +1,5 @@
-/* A process that has changed what a process can change of itself executes a program, here a shell,
- * which says what it was given; beside it the same shell, started in the usual way. */
+/* A process changes its signal handling, limits and priority, and then re-executes as a shell that
+ * prints what it inherited. The output must match that of a shell started normally. */
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -19,8 +19,8 @@ static char *shell[] = {
     NULL
 };
 
-/* What the shell says that `body` becomes, with its descriptors 1 and 2 alone. */
-static void output_of(void (*body)(void), char said[OUTPUT_BYTES])
+/* Forks, runs `body`, which executes the shell, and captures the shell's standard output. */
+static void output_of(void (*body)(void), char output[OUTPUT_BYTES])
 {
     int ends[2];
     cr_assert_eq(pipe2(ends, O_CLOEXEC), 0);
@@ -33,16 +33,16 @@ static void output_of(void (*body)(void), char said[OUTPUT_BYTES])
     close(ends[1]);
     size_t size = 0;
     ssize_t n;
-    while ((n = read(ends[0], said + size, OUTPUT_BYTES - 1 - size)) > 0)
+    while ((n = read(ends[0], output + size, OUTPUT_BYTES - 1 - size)) > 0)
         size += (size_t)n;
-    said[size] = '\0';
+    output[size] = '\0';
     close(ends[0]);
     int status;
     cr_assert_eq(waitpid(child, &status, 0), child);
     cr_assert_eq(status, 0);
 }
 
-static void start_as_ever(void)
+static void start_normally(void)
 {
     execve(shell[0], shell, environ);
 }
@@ -69,7 +69,8 @@ static void start_from_main(void)
 
 static void *job(void *unused)
 {
-    IGNORE(setpriority(PRIO_PROCESS, (id_t)gettid(), JOB_NICE), "then there is nothing to see");
+    IGNORE(setpriority(PRIO_PROCESS, (id_t)gettid(), JOB_NICE),
+           "the test then does not cover the priority");
     reexec();
     return unused;
 }
@@ -83,14 +84,14 @@ static void start_from_a_job(void)
         pause();
 }
 
-Test(reexec, gives_what_a_fresh_process_has)
+Test(reexec, restores_the_state_of_a_fresh_process)
 {
     char fresh[OUTPUT_BYTES];
-    char said[OUTPUT_BYTES];
-    output_of(start_as_ever, fresh);
+    char output[OUTPUT_BYTES];
+    output_of(start_normally, fresh);
     cr_assert_neq(strstr(fresh, "SigBlk"), NULL);
-    output_of(start_from_main, said);
-    cr_expect_str_eq(said, fresh);
-    output_of(start_from_a_job, said);
-    cr_expect_str_eq(said, fresh);
+    output_of(start_from_main, output);
+    cr_expect_str_eq(output, fresh);
+    output_of(start_from_a_job, output);
+    cr_expect_str_eq(output, fresh);
 }

@@ -1,4 +1,4 @@
-/* The sandbox cannot be left, so each check runs in a child process. */
+/* A process cannot leave the sandbox, so each check runs in a child. */
 #include "server/daemon/sandbox.h"
 
 #include <criterion/criterion.h>
@@ -99,14 +99,15 @@ static int victim_memory_open(void)
     return open(path, O_RDWR) >= 0 ? 0 : errno;
 }
 
-Test(sandbox, closes_the_memory_of_other_processes)
+Test(sandbox, denies_access_to_the_memory_of_other_processes)
 {
     if (syscall(SYS_landlock_create_ruleset, NULL, 0, LANDLOCK_CREATE_RULESET_VERSION) < 2)
         cr_skip_test("needs Landlock and Linux 5.19");
     int ready[2];
     char byte = 0;
     cr_assert_eq(pipe(ready), 0);
-    /* Like a second member: with the same user and capabilities, nothing else protects it. */
+    /* Models a second member. It has the same user and capabilities, so only the sandbox protects
+     * it. */
     victim = fork();
     cr_assert_geq(victim, 0);
     if (victim == 0) {

@@ -2,16 +2,16 @@
 
 #include <criterion/criterion.h>
 
-Test(timers, clients_at_all_caps_leave_those_of_the_node)
+Test(timers, clients_at_every_limit_leave_enough_timers_for_the_node)
 {
     struct daemon_sizes sizes = daemon_sizes_default();
     int64_t left = timers_needed(&sizes);
-    left -= sizes.connections_max;    /* their time-outs */
+    left -= sizes.connections_max;    /* connection timeouts */
     left -= sizes.connections_max;    /* health probes */
     left -= sizes.calls_max;          /* grpc-timeout */
     left -= sizes.calls_max;          /* progress notifications */
-    left -= GRPC_ANONYMOUS_CALLS_MAX; /* their deadlines */
-    left -= sizes.requests_max;       /* writes that wait */
-    left -= sizes.requests_max;       /* reads that wait */
+    left -= GRPC_ANONYMOUS_CALLS_MAX; /* anonymous call deadlines */
+    left -= sizes.requests_max;       /* pending writes */
+    left -= sizes.requests_max;       /* pending reads */
     cr_assert_geq(left, NODE_TIMERS);
 }

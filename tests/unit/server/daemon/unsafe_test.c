@@ -6,7 +6,7 @@ TestSuite(unsafe, .timeout = 600);
 
 static const struct {
     const char *clients;
-    bool asks_certificates;
+    bool requires_certificates;
     const char *members;
     size_t count;
 } rows[] = {
@@ -30,7 +30,7 @@ static struct addr_listen listen_at(const char *text)
     return at;
 }
 
-Test(unsafe, tells_what_other_machines_reach)
+Test(unsafe, warns_of_insecure_listeners_that_other_hosts_can_reach)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const char *texts[UNSAFE_COUNT_MAX + 1];
@@ -39,7 +39,7 @@ Test(unsafe, tells_what_other_machines_reach)
                                    .listen_client_urls.count = 1,
                                    .listen_peer_urls.count = 1,
                                    .client_tls.ca_file = "ca.crt",
-                                   .client_tls.client_cert_auth = rows[i].asks_certificates };
+                                   .client_tls.client_cert_auth = rows[i].requires_certificates };
         struct addr_listen clients = listen_at(rows[i].clients);
         struct addr_listen members = listen_at(rows[i].members);
         unsafe_find(&options, &clients, &members, texts);
@@ -50,12 +50,12 @@ Test(unsafe, tells_what_other_machines_reach)
     }
 }
 
-Test(unsafe, tells_that_a_backup_is_readable)
+Test(unsafe, warns_of_an_unencrypted_backup)
 {
     static const struct {
         size_t repositories;
         const char *keys;
-        bool is_told;
+        bool warns;
     } backups[] = { { 0, "", false }, { 1, "members.keys", false }, { 1, "", true } };
     for (size_t i = 0; i < sizeof backups / sizeof backups[0]; i++) {
         const char *texts[UNSAFE_COUNT_MAX + 1];
@@ -64,7 +64,7 @@ Test(unsafe, tells_that_a_backup_is_readable)
                                    .backup_repositories.count = backups[i].repositories,
                                    .backup_keys = backups[i].keys };
         unsafe_find(&options, NULL, NULL, texts);
-        cr_assert_eq(texts[0] != NULL, backups[i].is_told, "%zu", i);
+        cr_assert_eq(texts[0] != NULL, backups[i].warns, "%zu", i);
     }
 }
 

@@ -1,4 +1,4 @@
-/* Users and roles: what each change makes of the state, and whom apply refuses. */
+/* Tests how changes to users and roles affect the state, and which requests apply rejects. */
 #include "server/keyspace/auth.h"
 
 #include <criterion/criterion.h>
@@ -40,7 +40,7 @@ static enum etcd_error change(Holdfastpb__AuthChange *auth)
     return apply(&command);
 }
 
-/* Each request has its fields in the order of etcd's message. */
+/* Applies an auth request whose fields are set by the variadic arguments. */
 #define CHANGE(NAME, name, Type, TYPE, ...)                                              \
     do {                                                                                 \
         Etcdserverpb__Auth##Type##Request r = ETCDSERVERPB__AUTH_##TYPE##_REQUEST__INIT; \
@@ -136,7 +136,7 @@ static uint64_t epoch(void)
     return auth_epoch(status());
 }
 
-/* The user's roles, each with a space behind it; NULL: there is no such user. */
+/* Returns the user's roles, each followed by a space, or NULL if the user does not exist. */
 static const char *roles_of(const char *name)
 {
     static char out[256];
@@ -152,7 +152,7 @@ static const char *roles_of(const char *name)
     return user ? out : NULL;
 }
 
-Test(keyspace_auth, users_and_roles_as_in_etcd)
+Test(keyspace_auth, users_and_roles_behave_as_in_etcd)
 {
     cr_assert_eq(status()->revision, 1);
     cr_assert_eq(user_add(""), ETCD_E_USER_EMPTY);
@@ -182,7 +182,7 @@ Test(keyspace_auth, users_and_roles_as_in_etcd)
     cr_assert_null(roles_of("ann"));
 }
 
-Test(keyspace_auth, a_deleted_role_is_taken_from_all_users)
+Test(keyspace_auth, a_deleted_role_is_revoked_from_all_users)
 {
     enum { USERS = 1200 }; /* several slices */
     char name[16];
@@ -201,7 +201,7 @@ Test(keyspace_auth, a_deleted_role_is_taken_from_all_users)
     }
 }
 
-Test(keyspace_auth, permissions_of_a_role)
+Test(keyspace_auth, permissions_can_be_granted_and_revoked)
 {
     cr_assert_eq(role_add("r"), ETCD_OK);
     cr_assert_eq(permit("none", "a", ""), ETCD_E_ROLE_NOT_FOUND);
@@ -210,7 +210,7 @@ Test(keyspace_auth, permissions_of_a_role)
     cr_assert_eq(permit("r", "b", "c"), ETCD_OK);
     cr_assert_eq(permit("r", "a", ""), ETCD_OK);
     cr_assert_eq(permit("r", "b", ""), ETCD_OK);
-    cr_assert_eq(permit("r", "b", "c"), ETCD_OK, "once more");
+    cr_assert_eq(permit("r", "b", "c"), ETCD_OK, "a repeated grant succeeds");
     cr_assert_eq(forbid("r", "b", "d"), ETCD_E_PERMISSION_NOT_GRANTED);
     cr_assert_eq(forbid("r", "b", "c"), ETCD_OK);
     struct kv_view *view;
@@ -223,7 +223,7 @@ Test(keyspace_auth, permissions_of_a_role)
     kv_view_close(view);
 }
 
-static void begin(void)
+static void auth_setup(void)
 {
     cr_assert_eq(enable(), ETCD_E_ROOT_USER_NOT_EXIST);
     cr_assert_eq(user_add("root"), ETCD_OK);
@@ -268,16 +268,16 @@ static enum etcd_error permit_padded(const char *role, const char *key, unsigned
 
 Test(keyspace_auth, a_role_that_was_written_can_be_read)
 {
-    enum { FIELDS = 65521 }; /* protobuf-c has just doubled its list */
-    begin();
+    enum { FIELDS = 65521 }; /* just past a doubling of protobuf-c's array */
+    auth_setup();
     cr_assert_eq(permit_padded("r", "x", FIELDS), ETCD_OK);
     cr_assert_eq(permit_padded("r", "y", FIELDS), ETCD_OK);
     cr_assert_eq(put_as("ann", epoch() - 1, "a"), ETCD_OK);
 }
 
-Test(keyspace_auth, root_stays_while_users_count)
+Test(keyspace_auth, root_cannot_be_removed_while_auth_is_enabled)
 {
-    begin();
+    auth_setup();
     cr_assert_eq(user_delete("root"), ETCD_E_INVALID_AUTH_MGMT);
     cr_assert_eq(revoke("root", "root"), ETCD_E_INVALID_AUTH_MGMT);
     cr_assert_eq(role_delete("root"), ETCD_E_INVALID_AUTH_MGMT);
@@ -290,15 +290,15 @@ Test(keyspace_auth, root_stays_while_users_count)
     cr_assert_eq(user_delete("root"), ETCD_OK);
 }
 
-/* The member that takes the request has checked it. In between users or roles may change. */
-Test(keyspace_auth, a_write_on_its_way_is_checked_again)
+/* The receiving member checks a request, but users or roles may change before it is applied. */
+Test(keyspace_auth, an_in_flight_write_is_checked_again_during_apply)
 {
     uint64_t open = epoch();
-    begin();
+    auth_setup();
     uint64_t checked = epoch();
     cr_assert_eq(put_as("ann", checked, "a1"), ETCD_OK);
-    cr_assert_eq(put_as("", open, "a1"), ETCD_E_USER_EMPTY, "checked when users did not count");
-    cr_assert_eq(put_as(NULL, 0, "x"), ETCD_OK, "a member's own");
+    cr_assert_eq(put_as("", open, "a1"), ETCD_E_USER_EMPTY, "checked while auth was disabled");
+    cr_assert_eq(put_as(NULL, 0, "x"), ETCD_OK, "an internal write");
     cr_assert_eq(user_add("bob"), ETCD_OK);
     cr_assert_eq(put_as("ann", checked, "a2"), ETCD_OK, "still allowed");
     cr_assert_eq(forbid("r", "a", "b"), ETCD_OK);
@@ -327,7 +327,7 @@ static uint64_t token_of(const char *name)
 
 Test(keyspace_auth, a_token_is_checked_again_after_a_password_change)
 {
-    begin();
+    auth_setup();
     uint64_t checked = epoch();
     uint64_t old = token_of("ann");
     uint64_t old_root = token_of("root");
@@ -338,9 +338,10 @@ Test(keyspace_auth, a_token_is_checked_again_after_a_password_change)
     cr_assert_eq(put_as("ann", checked, "a2"), ETCD_E_INVALID_AUTH_TOKEN);
     cr_assert_null(machine_rig_value(&rig, "a2"));
     rig.password_epoch = access_password_epoch(0);
-    cr_assert_eq(put_as("ann", checked, "a2"), ETCD_E_INVALID_AUTH_TOKEN, "a user from etcd");
+    cr_assert_eq(put_as("ann", checked, "a2"), ETCD_E_INVALID_AUTH_TOKEN,
+                 "a user imported from etcd");
     rig.password_epoch = token_of("ann");
-    cr_assert_eq(put_as("ann", checked, "a2"), ETCD_OK, "a new token at a lagging member");
+    cr_assert_eq(put_as("ann", checked, "a2"), ETCD_OK, "a new token on a lagging member");
     rig.password_epoch = 0;
     cr_assert_eq(put_as("ann", checked, "a3"), ETCD_OK, "a certificate");
     rig.user = "root";
@@ -351,17 +352,18 @@ Test(keyspace_auth, a_token_is_checked_again_after_a_password_change)
 
 static bool accepts_token(uint64_t revision)
 {
-    const struct access_identity who = { slice_of_text("ann"), UINT64_MAX, revision };
+    const struct access_identity identity = { slice_of_text("ann"), UINT64_MAX, revision };
     enum etcd_error error;
-    cr_assert_eq(access_check(keyspace_users(rig.keyspace), NULL, &who, ACCESS_USER, NULL, &error),
-                 KV_OK);
+    cr_assert_eq(
+        access_check(keyspace_users(rig.keyspace), NULL, &identity, ACCESS_USER, NULL, &error),
+        KV_OK);
     cr_assert(error == ETCD_OK || error == ETCD_E_INVALID_AUTH_TOKEN);
     return error == ETCD_OK;
 }
 
 Test(keyspace_auth, a_token_from_another_history_is_refused)
 {
-    begin();
+    auth_setup();
     uint64_t shared = access_password_revision(token_of("ann"));
     uint64_t lost = status()->revision + 1;
     cr_assert(accepts_token(lost - 1));
@@ -384,21 +386,21 @@ Test(keyspace_auth, a_token_from_another_history_is_refused)
     cr_assert_not(accepts_token(status()->revision + AUTH_RANGE_SIZE), "a sibling history");
 }
 
-static enum etcd_error asks(const char *user, const ProtobufCMessage *request)
+static enum etcd_error check_access(const char *user, const ProtobufCMessage *request)
 {
-    const struct access_identity who = { slice_of_text(user), status()->revision, UINT64_MAX };
+    const struct access_identity identity = { slice_of_text(user), status()->revision, UINT64_MAX };
     enum etcd_error error;
     cr_assert_eq(
-        access_check(keyspace_users(rig.keyspace), NULL, &who, ACCESS_KEYS, request, &error),
+        access_check(keyspace_users(rig.keyspace), NULL, &identity, ACCESS_KEYS, request, &error),
         KV_OK);
     return error;
 }
 
-/* Everything that a transaction may do counts, at any depth (CVE-2026-33343). */
-Test(keyspace_auth, transactions_are_checked_in_whole)
+/* Every operation that a transaction could execute is checked, at any depth (CVE-2026-33343). */
+Test(keyspace_auth, every_operation_of_a_transaction_is_checked)
 {
     struct arena *a = &rig.arena;
-    begin();
+    auth_setup();
     make_txn *outer = make_txn_empty(a);
     make_txn *inner = make_txn_empty(a);
     make_txn *innermost = make_txn_empty(a);
@@ -406,35 +408,37 @@ Test(keyspace_auth, transactions_are_checked_in_whole)
     make_else(a, outer, make_op_txn(a, inner));
     make_then(a, inner, make_op_range(a, "a", "b"));
     make_then(a, inner, make_op_txn(a, innermost));
-    cr_assert_eq(asks("ann", &outer->base), ETCD_OK);
+    cr_assert_eq(check_access("ann", &outer->base), ETCD_OK);
     make_op *hidden[] = { make_op_put(a, "x", "v"), make_op_range(a, "a", "c"),
                           make_op_delete(a, "a", MAKE_OPEN) };
     for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++) {
         innermost->n_failure = 0;
         make_else(a, innermost, hidden[i]);
-        cr_assert_eq(asks("ann", &outer->base), ETCD_E_PERMISSION_DENIED);
-        cr_assert_eq(asks("root", &outer->base), ETCD_OK);
+        cr_assert_eq(check_access("ann", &outer->base), ETCD_E_PERMISSION_DENIED);
+        cr_assert_eq(check_access("root", &outer->base), ETCD_OK);
     }
     innermost->n_failure = 0;
     make_if(a, innermost, "x", ETCDSERVERPB__COMPARE__COMPARE_TARGET__VERSION,
             ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL);
-    cr_assert_eq(asks("ann", &outer->base), ETCD_E_PERMISSION_DENIED, "a compare reads");
+    cr_assert_eq(check_access("ann", &outer->base), ETCD_E_PERMISSION_DENIED,
+                 "a compare needs read permission");
 }
 
-Test(keyspace_auth, a_watch_needs_all_that_it_follows)
+Test(keyspace_auth, a_watch_needs_permission_for_its_whole_range)
 {
     static uint8_t open_end[] = { 0 };
     Etcdserverpb__WatchCreateRequest watch = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    begin();
-    cr_assert_eq(asks("ann", &watch.base), ETCD_E_PERMISSION_DENIED, "the first key alone");
+    auth_setup();
+    cr_assert_eq(check_access("ann", &watch.base), ETCD_E_PERMISSION_DENIED,
+                 "an empty key means the first key");
     watch.key = pb("a1");
-    cr_assert_eq(asks("ann", &watch.base), ETCD_OK);
+    cr_assert_eq(check_access("ann", &watch.base), ETCD_OK);
     watch.range_end = pb("b");
-    cr_assert_eq(asks("ann", &watch.base), ETCD_OK);
+    cr_assert_eq(check_access("ann", &watch.base), ETCD_OK);
     watch.range_end = (ProtobufCBinaryData){ 1, open_end }; /* GHSA-xg4h-6gfc-h4m8 */
-    cr_assert_eq(asks("ann", &watch.base), ETCD_E_PERMISSION_DENIED);
-    cr_assert_eq(asks("nobody", &watch.base), ETCD_E_PERMISSION_DENIED);
-    cr_assert_eq(asks("", &watch.base), ETCD_E_USER_EMPTY);
+    cr_assert_eq(check_access("ann", &watch.base), ETCD_E_PERMISSION_DENIED);
+    cr_assert_eq(check_access("nobody", &watch.base), ETCD_E_PERMISSION_DENIED);
+    cr_assert_eq(check_access("", &watch.base), ETCD_E_USER_EMPTY);
 }
 
 static enum etcd_error lease_grant(int64_t id)
@@ -468,15 +472,15 @@ static enum etcd_error attach(const char *user, const char *key, int64_t lease)
     return machine_rig_put(&rig, r);
 }
 
-/* Gives ann's range an end that is too long for the check of a lease to skip her keys. */
-static void begin_without_skipping(void)
+/* Also gives ann a range whose end is too long for the lease check to skip her keys. */
+static void auth_setup_without_skipping(void)
 {
     char end[ATTACHED_KEY_HEAD_BYTES + 2] = { 0 };
-    begin();
+    auth_setup();
     cr_assert_eq(permit("r", "a", memset(end, 'b', sizeof end - 1)), ETCD_OK);
 }
 
-/* Returns the number of slices in which ann's put with the lease is applied. */
+/* Returns the number of slices needed to apply ann's put with the lease. */
 static int attach_slices(int64_t lease)
 {
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
@@ -491,12 +495,12 @@ static int attach_slices(int64_t lease)
     return slices;
 }
 
-/* etcd 11689: who may not write a key must not end its lease. */
-Test(keyspace_auth, a_lease_belongs_to_those_who_may_write_all_its_keys)
+/* etcd issue 11689: a user who may not write a key must not be able to revoke its lease. */
+Test(keyspace_auth, using_a_lease_requires_write_permission_on_all_its_keys)
 {
     enum { KEYS = 1200 }; /* several slices */
     char key[16];
-    begin_without_skipping();
+    auth_setup_without_skipping();
     cr_assert_eq(lease_grant(7), ETCD_OK);
     cr_assert_eq(lease_grant(8), ETCD_OK);
     for (int i = 0; i < KEYS; i++) {
@@ -516,11 +520,11 @@ Test(keyspace_auth, a_lease_belongs_to_those_who_may_write_all_its_keys)
     cr_assert_eq(attach("ann", "a1", 8), ETCD_OK);
 }
 
-Test(keyspace_auth, the_check_of_a_lease_is_charged_by_the_bytes_of_its_keys)
+Test(keyspace_auth, the_lease_check_is_charged_by_key_size)
 {
     enum { KEYS = 4 };
     static char key[KEYSPACE_LEASE_KEY_BYTES_MAX];
-    begin_without_skipping();
+    auth_setup_without_skipping();
     cr_assert_eq(lease_grant(7), ETCD_OK);
     memset(key, 'a', sizeof key - 1);
     for (int i = 0; i < KEYS; i++) {
@@ -531,10 +535,10 @@ Test(keyspace_auth, the_check_of_a_lease_is_charged_by_the_bytes_of_its_keys)
     cr_assert_eq(attach_slices(7), KEYS);
 }
 
-Test(keyspace_auth, the_check_of_a_lease_skips_the_keys_of_a_permitted_range)
+Test(keyspace_auth, the_lease_check_skips_keys_in_a_permitted_range)
 {
     char key[16];
-    begin();
+    auth_setup();
     cr_assert_eq(lease_grant(7), ETCD_OK);
     for (int i = 0; i < 5000; i++) {
         snprintf(key, sizeof key, "a%d", i);
@@ -543,10 +547,11 @@ Test(keyspace_auth, the_check_of_a_lease_skips_the_keys_of_a_permitted_range)
     cr_assert_eq(attach_slices(7), 1);
 }
 
-/* ---- while memory is full ---- */
+/* ---- while the memtable is full ---- */
 
-/* Applies the command, and flushes between slices whenever the machine allows it. A client asks
- * each time, so that what it may do is read from the state as it then is. */
+/* Applies the command, flushing between slices whenever the machine allows it. It also checks a
+ * request from `client` after each slice, so that the client's permissions are loaded from the
+ * intermediate state. */
 static enum etcd_error apply_while_full(const Holdfastpb__Command *command, const char *client)
 {
     struct command_reply reply = { .arena = &rig.arena };
@@ -554,7 +559,8 @@ static enum etcd_error apply_while_full(const Holdfastpb__Command *command, cons
     while ((err = machine_rig_slice(&rig, command, &reply)) == MACHINE_MORE) {
         if (machine_may_spill(rig.machine))
             machine_rig_flush(&rig);
-        cr_assert_neq(asks(client, &make_put(&rig.arena, "a", "v")->base), ETCD_E_USER_EMPTY);
+        cr_assert_neq(check_access(client, &make_put(&rig.arena, "a", "v")->base),
+                      ETCD_E_USER_EMPTY);
     }
     if (err == MACHINE_FLUSH)
         machine_rig_flush(&rig);
@@ -562,11 +568,11 @@ static enum etcd_error apply_while_full(const Holdfastpb__Command *command, cons
     return reply.error;
 }
 
-Test(keyspace_auth, a_put_outlives_a_flush_during_its_check)
+Test(keyspace_auth, a_put_survives_a_flush_during_its_check)
 {
     enum { KEYS = 1200 }; /* several slices */
     char key[16];
-    begin();
+    auth_setup();
     cr_assert_eq(lease_grant(7), ETCD_OK);
     for (int i = 0; i < KEYS; i++) {
         snprintf(key, sizeof key, "a%d", i);
@@ -583,11 +589,11 @@ Test(keyspace_auth, a_put_outlives_a_flush_during_its_check)
     cr_assert_str_eq(machine_rig_value(&rig, "a"), "new");
 }
 
-Test(keyspace_auth, nobody_keeps_a_role_that_is_deleted_while_memory_is_full)
+Test(keyspace_auth, no_user_keeps_a_role_whose_deletion_spills)
 {
     enum { USERS = 1200 }; /* several slices */
     char name[16];
-    begin();
+    auth_setup();
     for (int i = 0; i < USERS; i++) {
         snprintf(name, sizeof name, "b%d", i);
         cr_assert_eq(user_add(name), ETCD_OK);
@@ -595,7 +601,7 @@ Test(keyspace_auth, nobody_keeps_a_role_that_is_deleted_while_memory_is_full)
     }
     machine_rig_flush(&rig);
     const Etcdserverpb__PutRequest *put = make_put(&rig.arena, "a", "v");
-    cr_assert_eq(asks("ann", &put->base), ETCD_OK);
+    cr_assert_eq(check_access("ann", &put->base), ETCD_OK);
     Etcdserverpb__AuthRoleDeleteRequest r = ETCDSERVERPB__AUTH_ROLE_DELETE_REQUEST__INIT;
     Holdfastpb__AuthChange auth = HOLDFASTPB__AUTH_CHANGE__INIT;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
@@ -605,7 +611,7 @@ Test(keyspace_auth, nobody_keeps_a_role_that_is_deleted_while_memory_is_full)
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_AUTH;
     command.auth = &auth;
     cr_assert_eq(apply_while_full(&command, "ann"), ETCD_OK);
-    cr_assert_eq(asks("ann", &put->base), ETCD_E_PERMISSION_DENIED);
+    cr_assert_eq(check_access("ann", &put->base), ETCD_E_PERMISSION_DENIED);
 }
 
 static void token_key(uint64_t id, uint8_t fill)
@@ -622,12 +628,12 @@ static void token_key(uint64_t id, uint8_t fill)
     cr_assert_eq(apply(&command), ETCD_OK);
 }
 
-Test(keyspace_auth, a_restart_finds_everything)
+Test(keyspace_auth, auth_state_survives_a_restart)
 {
-    begin();
+    auth_setup();
     token_key(1, 1);
     token_key(2, 2);
-    token_key(2, 9); /* of a member that was slower */
+    token_key(2, 9); /* a duplicate from a slower member */
     token_key(3, 3);
     struct auth_status before = *status();
     uint64_t hash = machine_state_hash(machine_state(rig.machine));
@@ -643,24 +649,24 @@ Test(keyspace_auth, a_restart_finds_everything)
     cr_assert_eq(put_as("ann", 2, "b1"), ETCD_E_PERMISSION_DENIED);
 }
 
-static void expect_row(enum keyspace_table part, struct slice key, struct slice golden)
+static void expect_row(enum keyspace_table table, struct slice key, struct slice golden)
 {
     struct kv_view *view;
     struct slice row;
     bool found;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
-    cr_assert_eq(keyspace_row_get(view, part, key, &row, &found), KEYSPACE_OK);
+    cr_assert_eq(keyspace_row_get(view, table, key, &row, &found), KEYSPACE_OK);
     cr_assert(found);
-    cr_assert(slice_equal(row, golden), "part %d", part);
+    cr_assert(slice_equal(row, golden), "table %d", table);
     kv_view_close(view);
 }
 
 #define GOLDEN(bytes) slice_of(bytes, sizeof(bytes) - 1)
 
-/* All but the last are etcd's. A user's password revision is a field that etcd skips. */
-Test(keyspace_auth, rows_keep_their_form)
+/* All rows but the last use etcd's format, which ignores a user's password revision. */
+Test(keyspace_auth, the_row_format_is_stable)
 {
-    begin();
+    auth_setup();
     token_key(1, 'k');
     expect_row(KEYSPACE_TABLE_USERS, slice_of_text("ann"),
                GOLDEN("\x0a\x03"
@@ -675,7 +681,7 @@ Test(keyspace_auth, rows_keep_their_form)
                GOLDEN("\xe9\x03\0\0\0\0\0\0kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk"));
 }
 
-Test(keyspace_auth, what_is_too_large_is_refused)
+Test(keyspace_auth, oversized_names_and_roles_are_rejected)
 {
     static char name[AUTH_NAME_BYTES_MAX + 2];
     memset(name, 'n', sizeof name - 1);

@@ -1,5 +1,5 @@
-/* A delete that later entries pass must leave the same state as one that they wait for: at each
- * index, whatever its progress, whatever is flushed meanwhile, and after crashes. */
+/* A delete that later entries overtake must produce the same state as one that they wait for. This
+ * must hold at every index, regardless of the delete's progress, concurrent flushes and crashes. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 
@@ -10,14 +10,14 @@
 
 enum { KEYS = 24, ENTRIES = 400, LEASES = 3 };
 
-static struct machine_rig rig;   /* its deletes are passed */
-static struct machine_rig plain; /* its entries are applied one after another */
+static struct machine_rig rig;   /* runs deletes in the background */
+static struct machine_rig plain; /* applies entries strictly in order */
 
 static void setup(void)
 {
     machine_rig_init(&rig);
     machine_rig_init(&plain);
-    machine_rig_flush(&rig); /* so that a crash does not take back the feature level */
+    machine_rig_flush(&rig); /* so that a crash does not roll back the feature level */
     keyspace_set_slices(rig.keyspace,
                         &(struct keyspace_slices){ .delete_keys = 1, .background_keys_min = 1 });
 }
@@ -120,13 +120,13 @@ static const char *key_of(struct arena *a, uint64_t number)
     return text;
 }
 
-static Holdfastpb__Command *any_command(struct arena *a, struct prng *chance, int64_t revision)
+static Holdfastpb__Command *any_command(struct arena *a, struct prng *prng, int64_t revision)
 {
-    uint64_t first = prng_below(chance, KEYS);
-    uint64_t end = first + 1 + prng_below(chance, KEYS / 2);
+    uint64_t first = prng_below(prng, KEYS);
+    uint64_t end = first + 1 + prng_below(prng, KEYS / 2);
     const char *key = key_of(a, first);
-    int64_t lease = 1 + (int64_t)prng_below(chance, LEASES);
-    switch (prng_below(chance, 16)) {
+    int64_t lease = 1 + (int64_t)prng_below(prng, LEASES);
+    switch (prng_below(prng, 16)) {
     case 0:
     case 1:
         return delete_of(a, key, key_of(a, end));
@@ -144,15 +144,15 @@ static Holdfastpb__Command *any_command(struct arena *a, struct prng *chance, in
     case 8:
         return put_of(a, key, lease);
     case 9:
-        return compaction_of(a, revision - (int64_t)prng_below(chance, 8));
+        return compaction_of(a, revision - (int64_t)prng_below(prng, 8));
     default:
         return put_of(a, key, 0);
     }
 }
 
-/* ---- running ---- */
+/* ---- execution ---- */
 
-static enum machine_err delete_on(struct command_reply *reply)
+static enum machine_err continue_delete(struct command_reply *reply)
 {
     cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
     enum machine_err err = machine_continue_background_delete(rig.machine, reply);
@@ -160,18 +160,18 @@ static enum machine_err delete_on(struct command_reply *reply)
     return err;
 }
 
-static void end_delete(void)
+static void finish_delete(void)
 {
     enum machine_err err = MACHINE_MORE;
     while (err == MACHINE_MORE)
-        err = delete_on(NULL);
+        err = continue_delete(NULL);
     if (err == MACHINE_FLUSH)
         machine_rig_flush(&rig);
     else
         cr_assert_eq(err, MACHINE_OK);
 }
 
-static void begin_delete(const char *key, const char *end)
+static void start_delete(const char *key, const char *end)
 {
     cr_assert_eq(machine_rig_slice(&rig, delete_of(&rig.arena, key, end), NULL), MACHINE_MORE);
     cr_assert(machine_start_background_delete(rig.machine));
@@ -195,13 +195,13 @@ static void fill(struct machine_rig *r, int count)
                      ETCD_OK);
 }
 
-/* ---- one delete ---- */
+/* ---- a single delete ---- */
 
-Test(background_delete, is_seen_when_it_is_complete)
+Test(background_delete, becomes_visible_when_it_completes)
 {
     fill(&rig, 5);
     int64_t before = machine_state(rig.machine)->revision;
-    begin_delete("k00", "k05");
+    start_delete("k00", "k05");
     cr_assert_eq(machine_rig_apply(&rig, put_of(&rig.arena, "other", 0), NULL), MACHINE_OK);
     cr_assert_eq(machine_newest(rig.machine)->revision, before + 2);
     cr_assert_eq(machine_state(rig.machine)->revision, before);
@@ -209,7 +209,7 @@ Test(background_delete, is_seen_when_it_is_complete)
     cr_assert_eq(keyspace_history(rig.keyspace)->revision, before);
     cr_assert_str_eq(machine_rig_value(&rig, "k00"), "v");
     struct command_reply reply = { .arena = &rig.arena };
-    while (delete_on(&reply) == MACHINE_MORE)
+    while (continue_delete(&reply) == MACHINE_MORE)
         cr_assert_eq(machine_state(rig.machine)->revision, before);
     cr_assert_eq(reply.delete_range->deleted, 5);
     cr_assert_eq(reply.delete_range->header->revision, before + 1);
@@ -218,15 +218,15 @@ Test(background_delete, is_seen_when_it_is_complete)
     cr_assert_str_eq(machine_rig_value(&rig, "other"), "v");
 }
 
-Test(background_delete, that_was_flushed_in_parts_is_seen_after_a_flush)
+Test(background_delete, becomes_visible_after_a_flush_if_it_spilled)
 {
     fill(&rig, 5);
     int64_t before = machine_state(rig.machine)->revision;
-    begin_delete("k00", "k05");
+    start_delete("k00", "k05");
     machine_rig_flush(&rig);
     cr_assert_eq(machine_rig_apply(&rig, put_of(&rig.arena, "other", 0), NULL), MACHINE_OK);
     enum machine_err err;
-    while ((err = delete_on(NULL)) == MACHINE_MORE)
+    while ((err = continue_delete(NULL)) == MACHINE_MORE)
         machine_rig_flush(&rig);
     cr_assert_eq(err, MACHINE_FLUSH);
     cr_assert_eq(machine_state(rig.machine)->revision, before);
@@ -234,10 +234,10 @@ Test(background_delete, that_was_flushed_in_parts_is_seen_after_a_flush)
     machine_rig_flush(&rig);
     cr_assert_eq(machine_state(rig.machine)->revision, before + 2);
     cr_assert_eq(store_published(rig.store.store)->revision, before + 1,
-                 "what has passed it is not flushed with it");
+                 "entries that overtook the delete are not flushed with it");
 }
 
-Test(background_delete, is_not_passed_when_it_is_short)
+Test(background_delete, is_not_started_for_a_short_delete)
 {
     keyspace_set_slices(rig.keyspace,
                         &(struct keyspace_slices){ .delete_keys = 1, .background_keys_min = 5 });
@@ -246,8 +246,8 @@ Test(background_delete, is_not_passed_when_it_is_short)
     cr_assert_not(machine_start_background_delete(rig.machine));
 }
 
-/* Many deleted keys take long, too. */
-Test(background_delete, is_passed_when_it_takes_many_slices)
+/* Skipping many tombstones also takes time. */
+Test(background_delete, is_started_after_many_slices)
 {
     keyspace_set_slices(rig.keyspace,
                         &(struct keyspace_slices){ .delete_keys = 1, .background_keys_min = 1000 });
@@ -258,29 +258,29 @@ Test(background_delete, is_passed_when_it_takes_many_slices)
     for (; !machine_start_background_delete(rig.machine); slices++)
         cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
     cr_assert_eq(slices, 16);
-    end_delete();
+    finish_delete();
     cr_assert_null(machine_rig_value(&rig, "k23"));
 }
 
-/* There is one long delete at a time. The next one is passed as soon as the first has ended. */
-Test(background_delete, is_passed_after_another_one)
+/* Only one background delete runs at a time. The next can start as soon as the first finishes. */
+Test(background_delete, is_started_once_the_previous_one_finishes)
 {
     fill(&rig, 40);
-    begin_delete("k00", "k05");
+    start_delete("k00", "k05");
     const Holdfastpb__Command *next = delete_of(&rig.arena, "k05", "k40");
     for (int slices = 0; slices < 20; slices++) {
         cr_assert_eq(machine_rig_slice(&rig, next, NULL), MACHINE_MORE);
         cr_assert_not(machine_start_background_delete(rig.machine));
     }
-    end_delete();
+    finish_delete();
     machine_rig_flush(&rig);
     cr_assert_eq(machine_rig_slice(&rig, next, NULL), MACHINE_MORE);
     cr_assert(machine_start_background_delete(rig.machine));
-    end_delete();
+    finish_delete();
     cr_assert_null(machine_rig_value(&rig, "k39"));
 }
 
-Test(background_delete, ends_when_only_deleted_keys_are_left)
+Test(background_delete, finishes_when_only_tombstones_remain)
 {
     enum { KEYS_EACH = 100 };
     for (int i = 0; i < KEYS_EACH; i++)
@@ -296,8 +296,8 @@ Test(background_delete, ends_when_only_deleted_keys_are_left)
     cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_OK);
 }
 
-/* The cluster takes out the one member whose hash differs, and no member ends by itself. */
-Test(background_delete, of_another_number_than_was_counted_shows_in_the_hash)
+/* The member does not abort. The cluster detects the hash mismatch and isolates it. */
+Test(background_delete, a_miscount_changes_the_state_hash)
 {
     fill(&rig, 5);
     fill(&plain, 5);
@@ -306,14 +306,14 @@ Test(background_delete, of_another_number_than_was_counted_shows_in_the_hash)
     cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
     rig.keyspace->background_delete.total++;
     cr_assert(machine_start_background_delete(rig.machine));
-    end_delete();
+    finish_delete();
     cr_assert_null(machine_rig_value(&rig, "k04"));
     cr_assert_neq(machine_state(rig.machine)->state_hash, machine_state(plain.machine)->state_hash);
 }
 
-/* ---- who waits ---- */
+/* ---- conflicts ---- */
 
-Test(background_delete, holds_whatever_it_may_change)
+Test(background_delete, blocks_only_conflicting_entries)
 {
     struct arena *a = &rig.arena;
     make_txn *compares = make_txn_empty(a);
@@ -328,30 +328,30 @@ Test(background_delete, holds_whatever_it_may_change)
         enum machine_err expected;
         const char *user;
     } rows[] = {
-        { "a key of the range", put_of(a, "k03", 0), MACHINE_WAITS, "" },
+        { "a key in the range", put_of(a, "k03", 0), MACHINE_WAITS, "" },
         { "its first key", put_of(a, "k02", 0), MACHINE_WAITS, "" },
         { "a compare", compare, MACHINE_WAITS, "" },
-        { "a range over its end", txn_of(a, make_op_range(a, "k04", "k09"), far), MACHINE_WAITS,
-          "" },
+        { "a range that spans its end", txn_of(a, make_op_range(a, "k04", "k09"), far),
+          MACHINE_WAITS, "" },
         { "the other branch", txn_of(a, far, make_op_put(a, "k03", "v")), MACHINE_WAITS, "" },
-        { "a range over everything", delete_of(a, "a", MAKE_OPEN), MACHINE_WAITS, "" },
-        { "a compaction of its revision", compaction_of(a, 9), MACHINE_WAITS, "" },
-        { "the key behind the range", put_of(a, "k05", 0), MACHINE_OK, "" },
+        { "a range that covers everything", delete_of(a, "a", MAKE_OPEN), MACHINE_WAITS, "" },
+        { "a compaction at its revision", compaction_of(a, 9), MACHINE_WAITS, "" },
+        { "the key after the range", put_of(a, "k05", 0), MACHINE_OK, "" },
         { "the key before the range", put_of(a, "k01", 0), MACHINE_OK, "" },
         { "a range up to its start", delete_of(a, "a", "k02"), MACHINE_OK, "" },
         { "a range from its end", txn_of(a, make_op_range(a, "k05", MAKE_OPEN), far), MACHINE_OK,
           "" },
         { "a new lease", grant_of(a, 2), MACHINE_OK, "" },
-        { "a user's key with the lease of a deleted one", put_of(a, "a", 1), MACHINE_OK,
+        { "a user's put with the lease of a deleted key", put_of(a, "a", 1), MACHINE_OK,
           "somebody" },
-        { "the end of that lease", revoke_of(a, 1), MACHINE_OK, "" },
-        { "a compaction of what was before", compaction_of(a, 8), MACHINE_OK, "" },
+        { "a revoke of that lease", revoke_of(a, 1), MACHINE_OK, "" },
+        { "a compaction at an earlier revision", compaction_of(a, 8), MACHINE_OK, "" },
         { "an alarm", alarm_of(a), MACHINE_OK, "" },
     };
     fill(&rig, 6);
     cr_assert_eq(machine_rig_apply(&rig, grant_of(a, 1), NULL), MACHINE_OK);
     cr_assert_eq(machine_rig_apply(&rig, put_of(a, "k04", 1), NULL), MACHINE_OK);
-    begin_delete("k02", "k05");
+    start_delete("k02", "k05");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         rig.user = rows[i].user;
         uint64_t before = machine_newest(rig.machine)->applied.index;
@@ -362,14 +362,14 @@ Test(background_delete, holds_whatever_it_may_change)
         cr_assert_eq(machine_newest(rig.machine)->applied.index, before + (err == MACHINE_OK));
     }
     rig.user = "";
-    end_delete();
+    finish_delete();
     cr_assert_eq(machine_rig_apply(&rig, rows[0].command, NULL), MACHINE_OK);
     cr_assert_str_eq(machine_rig_value(&rig, "k03"), "v");
 }
 
-/* Between two slices, a flush brings back what was deleted so far: the store does not publish it
- * yet. The lease must not delete such a key once more. */
-Test(background_delete, is_passed_by_the_end_of_a_lease_in_several_slices)
+/* A flush between two slices makes the keys deleted so far visible again, because the store has not
+ * published the delete yet. The revoke must not delete such a key a second time. */
+Test(background_delete, is_overtaken_by_a_revoke_that_takes_several_slices)
 {
     enum { ATTACHED = 2 * KEYSPACE_REVOKE_SLICE_KEYS };
     struct machine_rig *rigs[] = { &rig, &plain };
@@ -386,7 +386,7 @@ Test(background_delete, is_passed_by_the_end_of_a_lease_in_several_slices)
     }
     cr_assert_eq(machine_rig_apply(&plain, delete_of(&plain.arena, "k", "l"), NULL), MACHINE_OK);
     cr_assert_eq(machine_rig_apply(&plain, revoke_of(&plain.arena, 1), NULL), MACHINE_OK);
-    begin_delete("k", "l"); /* k00 is gone */
+    start_delete("k", "l"); /* k00 is deleted */
     cr_assert_eq(machine_rig_slice(&rig, revoke_of(&rig.arena, 1), NULL), MACHINE_MORE);
     machine_rig_flush(&rig);
     cr_assert_eq(machine_rig_apply(&rig, revoke_of(&rig.arena, 1), NULL), MACHINE_OK);
@@ -394,18 +394,19 @@ Test(background_delete, is_passed_by_the_end_of_a_lease_in_several_slices)
                  machine_state_hash(machine_newest(plain.machine)));
 }
 
-/* A flush publishes the state before the delete, so it needs the members of then. */
-Test(background_delete, is_flushed_with_the_members_before_it)
+/* A flush publishes the state from before the delete, so it needs the membership from that
+ * point. */
+Test(background_delete, is_flushed_with_the_preceding_membership)
 {
     struct membership_member added = { .id = 7, .name = "late", .roles = RAFT_VOTER };
     struct slice before, later;
     fill(&rig, 5);
     cr_assert(machine_flush_membership(rig.machine, &rig.arena, &before));
-    begin_delete("k00", "k05");
+    start_delete("k00", "k05");
     cr_assert_eq(membership_put(&rig.membership, &added), MEMBERSHIP_OK);
     cr_assert(machine_flush_membership(rig.machine, &rig.arena, &later));
     cr_assert(slice_equal(before, later));
-    end_delete();
+    finish_delete();
     machine_rig_flush(&rig);
     cr_assert(machine_flush_membership(rig.machine, &rig.arena, &later));
     cr_assert_not(slice_equal(before, later));
@@ -446,7 +447,7 @@ Test(background_delete, hides_its_keys_from_reads_of_newer_revisions)
     fill(&rig, 6);
     int64_t before = machine_state(rig.machine)->revision;
     cr_assert_not(hides("k03", NULL, 0));
-    begin_delete("k02", "k05");
+    start_delete("k02", "k05");
     cr_assert(hides("k03", NULL, 0));
     cr_assert(hides("a", MAKE_OPEN, 0));
     cr_assert(hides("k03", NULL, before + 1));
@@ -456,23 +457,23 @@ Test(background_delete, hides_its_keys_from_reads_of_newer_revisions)
     cr_assert(hash_must_wait(0));
     cr_assert_not(hash_must_wait(before));
     cr_assert_not(must_wait(NULL));
-    end_delete();
+    finish_delete();
     cr_assert_not(hides("k03", NULL, 0));
     cr_assert_not(hash_must_wait(0));
 }
 
-/* ---- any order ---- */
+/* ---- random interleavings ---- */
 
 static struct {
     Holdfastpb__Command *command;
-    uint64_t hash;    /* of the state after it */
-    int64_t revision; /* and its revision */
+    uint64_t hash;    /* state hash after the entry */
+    int64_t revision; /* revision after the entry */
 } entries[1 + ENTRIES];
 
-static void entries_make(struct arena *a, struct prng *chance)
+static void entries_make(struct arena *a, struct prng *prng)
 {
     for (size_t i = 1; i <= ENTRIES; i++) {
-        entries[i].command = any_command(a, chance, machine_state(plain.machine)->revision);
+        entries[i].command = any_command(a, prng, machine_state(plain.machine)->revision);
         cr_assert_eq(machine_rig_apply(&plain, entries[i].command, NULL), MACHINE_OK);
         entries[i].hash = machine_state_hash(machine_state(plain.machine));
         entries[i].revision = machine_state(plain.machine)->revision;
@@ -492,13 +493,13 @@ static bool may_flush(void)
     return !machine_has_partial_entry(m) || machine_wants_flush(m) || machine_may_spill(m);
 }
 
-static void apply_next(struct prng *chance)
+static void apply_next(struct prng *prng)
 {
     uint64_t index = machine_newest(rig.machine)->applied.index + 1;
     enum machine_err err = machine_rig_slice(&rig, entries[index].command, NULL);
     if (err == MACHINE_MORE) {
-        if (prng_below(chance, 4) != 0)
-            IGNORE(machine_start_background_delete(rig.machine), "it may be no delete");
+        if (prng_below(prng, 4) != 0)
+            IGNORE(machine_start_background_delete(rig.machine), "the entry may not be a delete");
         return;
     }
     if (err == MACHINE_WAITS && !machine_has_background_delete(rig.machine))
@@ -515,15 +516,15 @@ static void apply_next(struct prng *chance)
     cr_assert_eq(newest->revision, entries[index].revision);
 }
 
-static void expect_seen(void)
+static void expect_visible(void)
 {
-    const struct machine_state *seen = machine_state(rig.machine);
-    cr_assert_eq(keyspace_history(rig.keyspace)->revision, seen->revision);
-    if (seen->applied.index == 0)
+    const struct machine_state *visible = machine_state(rig.machine);
+    cr_assert_eq(keyspace_history(rig.keyspace)->revision, visible->revision);
+    if (visible->applied.index == 0)
         return;
-    cr_assert_eq(seen->revision, entries[seen->applied.index].revision);
-    cr_assert_eq(machine_state_hash(seen), entries[seen->applied.index].hash);
-    cr_assert_eq(keys_hash(&rig, seen), keys_hash(&plain, seen));
+    cr_assert_eq(visible->revision, entries[visible->applied.index].revision);
+    cr_assert_eq(machine_state_hash(visible), entries[visible->applied.index].hash);
+    cr_assert_eq(keys_hash(&rig, visible), keys_hash(&plain, visible));
 }
 
 static void expect_flushed(void)
@@ -540,38 +541,38 @@ static void expect_flushed(void)
 
 static void run(uint64_t seed)
 {
-    struct prng chance = prng_seeded(seed);
+    struct prng prng = prng_seeded(seed);
     struct arena commands;
-    size_t passed = 0;
+    size_t overtaken = 0;
     arena_init(&commands, 64 << 20);
-    entries_make(&commands, &chance);
+    entries_make(&commands, &prng);
     for (int crashes = 6; machine_state(rig.machine)->applied.index < ENTRIES;) {
         bool deletes = machine_has_background_delete(rig.machine);
         bool is_next = machine_newest(rig.machine)->applied.index < ENTRIES;
-        if (deletes && (!is_next || prng_below(&chance, 3) == 0))
-            IGNORE(delete_on(NULL), "its end is seen in the state");
+        if (deletes && (!is_next || prng_below(&prng, 3) == 0))
+            IGNORE(continue_delete(NULL), "the state shows when it has finished");
         else if (is_next)
-            apply_next(&chance);
+            apply_next(&prng);
         else if (!deletes)
             machine_rig_flush(&rig);
-        passed += deletes;
-        if (prng_below(&chance, 8) == 0 && may_flush()) {
+        overtaken += deletes;
+        if (prng_below(&prng, 8) == 0 && may_flush()) {
             machine_rig_flush(&rig);
             expect_flushed();
         }
-        if (prng_below(&chance, 16) == 0)
-            expect_seen();
-        if (crashes > 0 && prng_below(&chance, 200) == 0) {
+        if (prng_below(&prng, 16) == 0)
+            expect_visible();
+        if (crashes > 0 && prng_below(&prng, 200) == 0) {
             crash();
             crashes--;
         }
     }
-    expect_seen();
-    cr_assert_gt(passed, ENTRIES / 20, "hardly any delete was passed");
+    expect_visible();
+    cr_assert_gt(overtaken, ENTRIES / 20, "too few deletes were overtaken");
     arena_done(&commands);
 }
 
-Test(background_delete, slow_leaves_the_same_state_whatever_passes_it)
+Test(background_delete, slow_produces_the_same_state_whatever_overtakes_it)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         run(seed);

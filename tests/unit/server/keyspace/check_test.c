@@ -36,7 +36,7 @@ static enum etcd_error check(const make_txn *txn)
 
 /* ---- single requests ---- */
 
-Test(check, ranges)
+Test(check, validates_ranges)
 {
     Etcdserverpb__RangeRequest *r = make_range(&arena, "", NULL);
     cr_assert_eq(check_range(r), ETCD_E_EMPTY_KEY);
@@ -53,7 +53,7 @@ Test(check, ranges)
     cr_assert_eq(check_range(r), ETCD_OK);
 }
 
-Test(check, puts_and_deletes)
+Test(check, validates_puts_and_deletes)
 {
     Etcdserverpb__PutRequest *r = make_put(&arena, "", "v");
     cr_assert_eq(check_put(r), ETCD_E_EMPTY_KEY);
@@ -70,14 +70,14 @@ Test(check, puts_and_deletes)
     cr_assert_eq(check_delete_range(make_delete(&arena, "a", "b")), ETCD_OK);
 }
 
-/* ---- the shape of transactions ---- */
+/* ---- transaction structure ---- */
 
-Test(check, empty_transactions_are_fine)
+Test(check, an_empty_transaction_is_valid)
 {
     cr_assert_eq(check(TXN()), ETCD_OK);
 }
 
-Test(check, errors_inside_are_found)
+Test(check, errors_in_compares_and_nested_operations_are_found)
 {
     make_txn *txn = TXN();
     make_if(&arena, txn, "", ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD,
@@ -109,7 +109,7 @@ Test(check, operations_are_counted_by_the_longest_list)
     cr_assert_eq(check(txn), ETCD_E_TOO_MANY_OPS);
 }
 
-Test(check, nested_transactions_have_what_their_parents_left)
+Test(check, nested_transactions_share_the_operation_limit_of_their_parents)
 {
     for (uint32_t depth = OPS_MAX - 1; depth <= OPS_MAX + 1; depth++) {
         make_txn *txn = TXN();
@@ -123,9 +123,9 @@ Test(check, nested_transactions_have_what_their_parents_left)
     }
 }
 
-/* ---- no key twice ---- */
+/* ---- duplicate keys ---- */
 
-Test(check, a_key_twice_in_a_branch)
+Test(check, writing_a_key_twice_in_a_branch_is_rejected)
 {
     static const struct {
         const char *put, *key, *end; /* end "p": a second put instead of a delete */
@@ -149,7 +149,7 @@ Test(check, a_key_twice_in_a_branch)
     }
 }
 
-Test(check, a_put_after_a_nested_put_collides_as_one_before_it_does)
+Test(check, a_put_collides_with_a_nested_put_in_either_order)
 {
     for (int order = 0; order < 2; order++) {
         make_txn *inner = TXN();
@@ -161,7 +161,7 @@ Test(check, a_put_after_a_nested_put_collides_as_one_before_it_does)
     }
 }
 
-Test(check, branches_exclude_each_other)
+Test(check, alternative_branches_do_not_collide)
 {
     make_txn *inner = TXN();
     THEN(inner, PUT("a"));
@@ -170,7 +170,7 @@ Test(check, branches_exclude_each_other)
     THEN(txn, make_op_txn(&arena, inner));
     ELSE(txn, PUT("a"));
     cr_assert_eq(check(txn), ETCD_OK);
-    /* Beside another nested transaction they do not. */
+    /* Branches of different nested transactions are not mutually exclusive. */
     make_txn *other = TXN();
     ELSE(other, PUT("a"));
     THEN(txn, make_op_txn(&arena, other));
@@ -204,7 +204,7 @@ Test(check, a_full_arena_makes_the_request_too_large)
     arena_done(&small);
 }
 
-/* ---- against brute force: every path, every key ---- */
+/* ---- comparison with a brute-force model of every path and key ---- */
 
 static struct prng prng;
 static const char *const keys[] = { "a", "aa", "ab", "b", "ba", "c" };
@@ -241,7 +241,7 @@ static make_txn *any_txn(uint32_t depth)
     return txn;
 }
 
-/* Counts of one path: how often each key is put, and whether a delete covers it. */
+/* For one execution path, how often each key is put and whether a delete covers it. */
 struct tally {
     uint8_t puts[KEYS];
     bool deleted[KEYS];
@@ -256,8 +256,8 @@ static bool tally_collides(const struct tally *t)
     return false;
 }
 
-/* All sets of changes that paths through these operations make: `count` of them. Sets alike are
- * kept once, and lists are short, so this stays small. */
+/* The distinct sets of changes that paths through some operations can make. Deduplication and short
+ * operation lists keep this small. */
 struct tallies {
     struct tally *items;
     size_t count;
@@ -337,9 +337,9 @@ static bool some_path_collides(make_txn *txn)
     return false;
 }
 
-/* The sweep looks at all of the key space, the model at the keys alone: ranges end at keys, so
- * they agree. */
-Test(check, agrees_with_every_path_tried)
+/* The sweep covers the whole key space and the model only the sample keys. They agree because every
+ * range ends at a sample key. */
+Test(check, agrees_with_the_brute_force_model)
 {
     prng = prng_seeded(7);
     size_t collisions = 0;
@@ -354,8 +354,8 @@ Test(check, agrees_with_every_path_tried)
     cr_assert(collisions > RUNS / 10 && collisions < RUNS * 9 / 10, "%zu", collisions);
 }
 
-/* A wide tree under a deep chain: what is remembered grows with its size alone. */
-Test(check, a_large_transaction_takes_memory_by_its_size)
+/* Uses a wide tree below a deep chain. Memory must depend on the size only, not on the depth. */
+Test(check, memory_use_is_proportional_to_transaction_size)
 {
     enum { LEAVES = 120, GROUPS = 256 };
     make_txn *txn = TXN();
@@ -385,9 +385,9 @@ Test(check, a_large_transaction_takes_memory_by_its_size)
     arena_done(&scratch);
 }
 
-/* ---- commands of other members ---- */
+/* ---- commands forwarded by other members ---- */
 
-Test(check, commands)
+Test(check, validates_forwarded_commands)
 {
     Holdfastpb__Command c = HOLDFASTPB__COMMAND__INIT;
     cr_assert_eq(check_command(&c, &arena), ETCD_E_BAD_MESSAGE);
@@ -411,9 +411,9 @@ Test(check, commands)
     cr_assert_eq(check_command(&c, &arena), ETCD_E_BAD_MESSAGE);
 }
 
-/* ---- what kind of transaction ---- */
+/* ---- transaction classification ---- */
 
-Test(check, kinds)
+Test(check, classifies_read_only_and_serializable_transactions)
 {
     make_txn *txn = TXN();
     cr_assert(txn_is_read_only(txn) && txn_is_serializable(txn));

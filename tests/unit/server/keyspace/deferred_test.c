@@ -94,7 +94,7 @@ static make_txn *any_txn(struct prng *p)
     return txn;
 }
 
-Test(deferred, the_answer_is_the_same_as_at_once)
+Test(deferred, a_deferred_response_equals_an_immediate_one)
 {
     struct machine_rig other;
     struct prng p = prng_seeded(1);
@@ -102,9 +102,9 @@ Test(deferred, the_answer_is_the_same_as_at_once)
     for (int round = 0; round < 300; round++) {
         make_txn *txn = any_txn(&p);
         struct slice expected, completed;
-        struct command_reply at_once = apply(&other, txn, a);
-        cr_assert_not(at_once.deferred.count > 0);
-        cr_assert(pb_arena_pack(a, &at_once.txn->base, &expected));
+        struct command_reply immediate = apply(&other, txn, a);
+        cr_assert_not(immediate.deferred.count > 0);
+        cr_assert(pb_arena_pack(a, &immediate.txn->base, &expected));
         struct arena half_full;
         arena_init(&half_full, 32 << 10);
         cr_assert(arena_alloc(&half_full, 17 << 10));
@@ -119,7 +119,7 @@ Test(deferred, the_answer_is_the_same_as_at_once)
     machine_rig_done(&other);
 }
 
-Test(deferred, a_long_range_between_changes_of_its_keys_sees_the_earlier_ones)
+Test(deferred, a_long_range_sees_only_the_earlier_writes_of_its_transaction)
 {
     enum { MANY = 11000 };
     for (uint64_t i = 0; i < MANY; i++)

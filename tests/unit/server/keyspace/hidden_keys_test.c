@@ -36,7 +36,7 @@ static void delete_all(void)
     machine_rig_flush(&rig);
 }
 
-Test(hidden_keys, a_transaction_counts_among_deleted_keys_in_slices)
+Test(hidden_keys, a_transaction_scans_tombstones_in_slices)
 {
     delete_all();
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
@@ -57,7 +57,7 @@ Test(hidden_keys, a_transaction_counts_among_deleted_keys_in_slices)
     cr_assert_null(machine_rig_value(&rig, "hz"));
 }
 
-Test(hidden_keys, a_delete_does_not_count_all_deleted_keys_at_once)
+Test(hidden_keys, a_delete_does_not_scan_all_tombstones_in_one_slice)
 {
     delete_all();
     keyspace_set_slices(rig.keyspace,

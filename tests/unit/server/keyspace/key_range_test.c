@@ -17,12 +17,12 @@ static struct key_range range_from(const char *key)
     return key_range_of(pb(key, strlen(key)), pb("\0", 1));
 }
 
-Test(key_range, has_what_etcd_says)
+Test(key_range, contains_the_same_keys_as_in_etcd)
 {
     static const struct {
         const char *key, *end;
         bool is_open;
-        const char *asked;
+        const char *probe;
         bool has;
     } rows[] = {
         { "b", "", false, "b", true },   { "b", "", false, "a", false },
@@ -36,7 +36,7 @@ Test(key_range, has_what_etcd_says)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct key_range r =
             rows[i].is_open ? range_from(rows[i].key) : range_of(rows[i].key, rows[i].end);
-        cr_assert_eq(key_range_has(&r, slice_of_text(rows[i].asked)), rows[i].has, "row %zu", i);
+        cr_assert_eq(key_range_has(&r, slice_of_text(rows[i].probe)), rows[i].has, "row %zu", i);
     }
 }
 
@@ -47,7 +47,7 @@ Test(key_range, an_end_of_one_zero_byte_is_open_and_longer_ones_are_not)
     cr_assert_not(key_range_of(pb("a", 1), pb("\1", 1)).is_open);
 }
 
-Test(key_range, is_empty)
+Test(key_range, recognizes_empty_ranges)
 {
     struct key_range point = range_of("a", "");
     struct key_range open = range_from("a");

@@ -68,7 +68,7 @@ static struct kv_record record_of(const char *key)
     return record;
 }
 
-Test(keyspace_kv, puts_count_versions_and_keep_the_creation)
+Test(keyspace_kv, puts_increment_the_version_and_keep_the_create_revision)
 {
     cr_assert_eq(put("a", "1"), ETCD_OK);
     cr_assert_eq(put("b", "1"), ETCD_OK);
@@ -80,7 +80,7 @@ Test(keyspace_kv, puts_count_versions_and_keep_the_creation)
     cr_assert_eq(del("a", NULL), 1);
     cr_assert_eq(put("a", "3"), ETCD_OK);
     a = record_of("a");
-    cr_assert_eq(a.create_revision, 6, "a deleted key begins again");
+    cr_assert_eq(a.create_revision, 6, "a deleted key is created afresh");
     cr_assert_eq(a.version, 1);
 }
 
@@ -101,19 +101,19 @@ Test(keyspace_kv, a_put_may_keep_the_value)
     cr_assert_str_eq(machine_rig_value(&rig, "a"), "new");
 }
 
-Test(keyspace_kv, a_lease_that_nobody_granted_is_refused)
+Test(keyspace_kv, a_put_with_an_unknown_lease_is_rejected)
 {
     Etcdserverpb__PutRequest *r = make_put(&rig.arena, "a", "v");
     r->lease = 7;
     uint64_t before = hash_of(&rig);
     cr_assert_eq(machine_rig_put(&rig, r), ETCD_E_LEASE_NOT_FOUND);
     cr_assert_eq(revision(), 1);
-    cr_assert_eq(hash_of(&rig), before, "what changes nothing is not in the hash");
+    cr_assert_eq(hash_of(&rig), before, "a rejected put does not change the hash");
 }
 
 /* ---- deletes ---- */
 
-Test(keyspace_kv, a_delete_of_nothing_makes_no_revision)
+Test(keyspace_kv, an_empty_delete_creates_no_revision)
 {
     cr_assert_eq(del("a", NULL), 0);
     cr_assert_eq(del("a", "z"), 0);
@@ -127,11 +127,12 @@ Test(keyspace_kv, a_delete_of_nothing_makes_no_revision)
 
 /* ---- compaction ---- */
 
-Test(keyspace_kv, compaction_goes_forward_and_not_past_the_present)
+Test(keyspace_kv, compaction_is_monotonic_and_rejects_future_revisions)
 {
     fill(&rig, 5); /* revision 6 */
     cr_assert_eq(machine_rig_compact(&rig, 7), ETCD_E_FUTURE_REVISION);
-    cr_assert_eq(machine_rig_compact(&rig, 0), ETCD_OK, "compacts nothing, once, as in etcd");
+    cr_assert_eq(machine_rig_compact(&rig, 0), ETCD_OK,
+                 "as in etcd, the first compaction at 0 succeeds");
     cr_assert_eq(machine_rig_compact(&rig, 0), ETCD_E_COMPACTED);
     machine_rig_restart(&rig);
     cr_assert_eq(machine_rig_compact(&rig, 0), ETCD_E_COMPACTED);
@@ -144,7 +145,7 @@ Test(keyspace_kv, compaction_goes_forward_and_not_past_the_present)
     cr_assert_eq(revision(), 6);
 }
 
-Test(keyspace_kv, a_prefetch_takes_any_payload)
+Test(keyspace_kv, prefetch_tolerates_any_payload)
 {
     static const char *const payloads[] = {
         "",

@@ -69,7 +69,7 @@ static bool is_allowed(void)
     return allowed;
 }
 
-Test(lease_access, finds_a_key_in_every_gap)
+Test(lease_access, finds_a_forbidden_key_in_every_gap)
 {
     static const char *const allowed[] = { "a1", "a2", "c", "e1", "e2", "z" };
     static const char *const forbidden[] = { "0", "b", "b1", "c1", "d", "f", "zz" };
@@ -88,8 +88,9 @@ Test(lease_access, finds_a_key_in_every_gap)
     }
 }
 
-/* These rows are in the order of their hashes, on both sides of the range's start. */
-Test(lease_access, finds_a_key_among_very_long_ones)
+/* Rows for such long keys are ordered by hash, so keys on both sides of the range's start are
+ * interleaved. */
+Test(lease_access, finds_a_forbidden_key_among_very_long_ones)
 {
     enum { BYTES = 2 * ATTACHED_KEY_HEAD_BYTES, KEYS = 16 };
     char key[BYTES + 2] = { 0 };

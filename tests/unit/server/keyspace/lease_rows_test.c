@@ -14,7 +14,7 @@ static void expect_same(const struct keyspace_lease *found)
     cr_assert_eq(found->remaining_s, lease.remaining_s);
 }
 
-Test(lease_rows, a_lease_goes_to_etcd_and_back)
+Test(lease_rows, a_lease_round_trips_through_the_etcd_format)
 {
     uint8_t key[LEASE_KEY_BYTES];
     uint8_t bytes[LEASE_ROW_BYTES_MAX];
@@ -28,22 +28,23 @@ Test(lease_rows, a_lease_goes_to_etcd_and_back)
     struct slice etcd_key;
     struct slice value;
     arena_init(&arena, 4096);
-    const struct etcd_table *part = keyspace_etcd_tables;
-    while (strcmp(part->bucket, "lease") != 0)
-        part++;
-    cr_assert(part->to_etcd(slice_of(key, sizeof key), row, &arena, &etcd_key, &value));
+    const struct etcd_table *table = keyspace_etcd_tables;
+    while (strcmp(table->bucket, "lease") != 0)
+        table++;
+    cr_assert(table->to_etcd(slice_of(key, sizeof key), row, &arena, &etcd_key, &value));
     found = (struct keyspace_lease){ 0 };
     cr_assert(lease_from_etcd(etcd_key, value, &found));
     expect_same(&found);
     key[0] ^= 1;
-    cr_assert_not(lease_from_etcd(slice_of(key, sizeof key), value, &found), "another's key");
+    cr_assert_not(lease_from_etcd(slice_of(key, sizeof key), value, &found),
+                  "the key of another lease");
     cr_assert_not(lease_from_etcd(etcd_key, slice_of_text("\xff"), &found));
     cr_assert_not(lease_row_decode(slice_of(key, 7), row, &found));
     arena_done(&arena);
 }
 
-/* Members at feature level 2 write such rows, and have to agree on their bytes. */
-Test(lease_rows, one_without_the_index_of_its_grant_is_16_bytes_long)
+/* Members at feature level 2 write such rows, and must agree on their exact bytes. */
+Test(lease_rows, a_row_without_a_grant_index_is_16_bytes_long)
 {
     const struct keyspace_lease old = { .id = 3, .ttl_s = 0x102, .remaining_s = 5 };
     const uint8_t golden[] = { 2, 1, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0 };
@@ -57,7 +58,7 @@ Test(lease_rows, one_without_the_index_of_its_grant_is_16_bytes_long)
     cr_assert_eq(found.ttl_s, old.ttl_s);
 }
 
-Test(lease_rows, a_key_is_found_in_its_row_however_long)
+Test(lease_rows, a_key_of_any_length_can_be_read_from_its_row)
 {
     uint8_t text[2000];
     memset(text, 'k', sizeof text);

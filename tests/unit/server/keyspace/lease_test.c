@@ -1,4 +1,4 @@
-/* Leases: what grants, puts, revocations and checkpoints make of the state. */
+/* Tests how lease grants, puts, revokes and checkpoints affect the state. */
 #include "server/keyspace/lease.h"
 
 #include <criterion/criterion.h>
@@ -90,7 +90,7 @@ static int64_t revision(void)
     return machine_state(rig.machine)->revision;
 }
 
-/* The keys that are attached, each with a space behind it. */
+/* Returns the keys attached to the lease, each followed by a space. */
 static const char *attached(int64_t lease)
 {
     struct kv_view *view;
@@ -126,7 +126,7 @@ static struct keyspace_lease lease_of(int64_t id)
     return lease;
 }
 
-Test(keyspace_lease, is_granted_once)
+Test(keyspace_lease, an_id_can_be_granted_only_once)
 {
     cr_assert_eq(grant(7, 60), ETCD_OK);
     cr_assert_eq(grant(7, 90), ETCD_E_LEASE_EXISTS);
@@ -137,7 +137,7 @@ Test(keyspace_lease, is_granted_once)
     cr_assert_eq(revision(), 1, "no key has changed");
 }
 
-Test(keyspace_lease, a_put_needs_it)
+Test(keyspace_lease, a_put_requires_the_lease_to_exist)
 {
     cr_assert_eq(put("k", 7), ETCD_E_LEASE_NOT_FOUND);
     cr_assert_eq(grant(7, 60), ETCD_OK);
@@ -147,7 +147,7 @@ Test(keyspace_lease, a_put_needs_it)
     cr_assert_eq(revoke((int64_t[]){ 7 }, 1, 0), ETCD_E_LEASE_NOT_FOUND);
 }
 
-Test(keyspace_lease, the_last_put_decides_where_a_key_hangs)
+Test(keyspace_lease, the_last_put_determines_the_lease_of_a_key)
 {
     cr_assert_eq(grant(1, 60), ETCD_OK);
     cr_assert_eq(grant(2, 60), ETCD_OK);
@@ -155,7 +155,7 @@ Test(keyspace_lease, the_last_put_decides_where_a_key_hangs)
     put("b", 1);
     put("c", 2);
     cr_assert_str_eq(attached(1), "a b ");
-    for (int again = 0; again < 2; again++) { /* in memory, and from the store */
+    for (int again = 0; again < 2; again++) { /* first from the memtable, then from the store */
         put("a", 2);
         cr_assert_str_eq(attached(1), "b ");
         cr_assert_str_eq(attached(2), "a c ");
@@ -175,7 +175,7 @@ Test(keyspace_lease, the_last_put_decides_where_a_key_hangs)
     cr_assert_str_eq(attached(2), "");
 }
 
-Test(keyspace_lease, its_end_deletes_its_keys_in_one_revision)
+Test(keyspace_lease, a_revoke_deletes_its_keys_in_one_revision)
 {
     cr_assert_eq(grant(1, 60), ETCD_OK);
     cr_assert_eq(grant(2, 60), ETCD_OK);
@@ -184,7 +184,8 @@ Test(keyspace_lease, its_end_deletes_its_keys_in_one_revision)
     put("c", 1);
     put("d", 0);
     int64_t before = revision();
-    cr_assert_eq(revoke((int64_t[]){ 1, 9, 2 }, 3, 1), ETCD_E_LEASE_NOT_FOUND, "9 is none");
+    cr_assert_eq(revoke((int64_t[]){ 1, 9, 2 }, 3, 1), ETCD_E_LEASE_NOT_FOUND,
+                 "lease 9 does not exist");
     cr_assert_eq(revision(), before + 1);
     cr_assert_null(machine_rig_value(&rig, "a"));
     cr_assert_null(machine_rig_value(&rig, "b"));
@@ -195,7 +196,7 @@ Test(keyspace_lease, its_end_deletes_its_keys_in_one_revision)
     cr_assert_str_eq(attached(1), "");
 }
 
-/* Returns how many slices it takes. */
+/* Revokes the lease and returns the number of slices that it took. */
 static int revoke_slices(int64_t id)
 {
     Holdfastpb__LeaseRevoke r = HOLDFASTPB__LEASE_REVOKE__INIT;
@@ -208,14 +209,14 @@ static int revoke_slices(int64_t id)
     int slices = 1;
     enum machine_err err;
     while ((err = machine_rig_slice(&rig, &command, NULL)) == MACHINE_MORE) {
-        cr_assert_eq(revision(), before, "it shows when all of it is there");
+        cr_assert_eq(revision(), before, "the revoke is invisible until it completes");
         slices++;
     }
     cr_assert_eq(err, MACHINE_OK);
     return slices;
 }
 
-Test(keyspace_lease, many_keys_go_in_slices)
+Test(keyspace_lease, many_keys_are_revoked_in_slices)
 {
     enum { KEYS = 2000 };
     cr_assert_eq(grant(1, 60), ETCD_OK);
@@ -234,9 +235,9 @@ Test(keyspace_lease, many_keys_go_in_slices)
     cr_assert_str_eq(attached(1), "");
 }
 
-/* They are still in the memtable, and a slice goes on among them. Of a long key only a part and
- * checksums are known there. */
-Test(keyspace_lease, keys_that_were_deleted_before_count_as_steps)
+/* The deleted keys are still in the memtable, and a slice must be able to resume among them. For a
+ * long key, only a prefix and checksums are available there. */
+Test(keyspace_lease, already_deleted_keys_count_as_steps)
 {
     enum { KEYS = 1000, LONG = 600 };
     char key[LONG + 1];
@@ -254,8 +255,8 @@ Test(keyspace_lease, keys_that_were_deleted_before_count_as_steps)
     cr_assert_null(machine_rig_value(&rig, "z"));
 }
 
-/* The keys of each lease are in order, those of all leases together are not. */
-Test(keyspace_lease, several_leases_with_many_keys_end_in_parts)
+/* The keys are sorted within each lease, but not across leases. */
+Test(keyspace_lease, revoking_several_large_leases_can_spill)
 {
     enum { KEYS = 1500 };
     int64_t ids[] = { 1, 2, 3 };
@@ -287,8 +288,8 @@ Test(keyspace_lease, several_leases_with_many_keys_end_in_parts)
     cr_assert(counts_are_right(rig.store.store, &error), "%s", error.message);
 }
 
-/* A crash finds a lease of which some keys are gone, but none of them is published. */
-Test(keyspace_lease, one_that_ends_in_parts_ends_after_a_crash)
+/* At the crash, some of the lease's keys have been deleted, but no deletion is published. */
+Test(keyspace_lease, a_spilled_revoke_completes_after_a_crash)
 {
     cr_assert_eq(grant(1, 60), ETCD_OK);
     for (int i = 0; i < 1000; i++) {
@@ -303,7 +304,7 @@ Test(keyspace_lease, one_that_ends_in_parts_ends_after_a_crash)
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
     command.lease_revoke = &r;
     cr_assert_eq(machine_rig_slice(&rig, &command, NULL), MACHINE_MORE);
-    machine_rig_flush(&rig); /* with the keys */
+    machine_rig_flush(&rig); /* also flushes the puts */
     machine_rig_crash(&rig);
     cr_assert_str_eq(machine_rig_value(&rig, "k00000"), "v");
     cr_assert_eq(revoke(r.ids, 1, 0), ETCD_OK);
@@ -311,7 +312,7 @@ Test(keyspace_lease, one_that_ends_in_parts_ends_after_a_crash)
     cr_assert_null(machine_rig_value(&rig, "k00999"));
 }
 
-Test(keyspace_lease, keys_of_any_length_hang_on_it)
+Test(keyspace_lease, keys_of_any_length_can_be_attached)
 {
     cr_assert_eq(grant(1, 60), ETCD_OK);
     char keys[8][1001];
@@ -328,10 +329,11 @@ Test(keyspace_lease, keys_of_any_length_hang_on_it)
         cr_assert_eq(machine_rig_value(&rig, keys[i]) != NULL, i == 5, "key %zu", i);
 }
 
-/* 1. the leader of term 1 finds a lease expired, and loses the lead; 2. the next one renews it. */
-Test(keyspace_lease, what_an_earlier_leader_found_takes_no_effect)
+/* A leader finds a lease expired and then loses leadership. The next leader renews the lease, so
+ * the stale expiry must be ignored. */
+Test(keyspace_lease, an_expiry_from_another_term_is_ignored)
 {
-    cr_assert_eq(grant(1, 600), ETCD_OK); /* the rig's entries are of term 1 */
+    cr_assert_eq(grant(1, 600), ETCD_OK); /* the rig's entries have term 1 */
     cr_assert_eq(revoke((int64_t[]){ 1 }, 1, 2), ETCD_OK);
     cr_assert_eq(lease_of(1).ttl_s, 600);
     checkpoint(1, 300, 2);
@@ -342,9 +344,9 @@ Test(keyspace_lease, what_an_earlier_leader_found_takes_no_effect)
     cr_assert_eq(lease_of(1).id, 0);
 }
 
-/* 1. the leader finds a lease expired; 2. a client ends it, and grants another one with its id;
- * 3. what the leader found is applied. */
-Test(keyspace_lease, what_was_found_of_a_lease_does_not_read_ahead_the_next_one)
+/* The leader finds a lease expired. Before that expiry is applied, a client revokes the lease and
+ * grants a new one with the same ID. */
+Test(keyspace_lease, a_stale_expiry_does_not_affect_a_new_lease_with_the_same_id)
 {
     cr_assert_eq(grant(1, 600), ETCD_OK);
     uint64_t seen_index = machine_state(rig.machine)->applied.index;
@@ -364,7 +366,7 @@ Test(keyspace_lease, what_was_found_of_a_lease_does_not_read_ahead_the_next_one)
     cr_assert_null(machine_rig_value(&rig, "k"));
 }
 
-Test(keyspace_lease, all_of_them_can_be_walked)
+Test(keyspace_lease, a_scan_returns_all_leases)
 {
     for (int64_t id = 1; id <= 50; id++)
         cr_assert_eq(grant(id * 1000, 60 + id), ETCD_OK);

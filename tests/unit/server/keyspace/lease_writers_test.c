@@ -1,4 +1,5 @@
-/* Who may write all keys of a lease, while members look at its keys and others change them. */
+/* Tests the cache of users who may write all keys of a lease, with checks that race against
+ * attachments. */
 #include "server/keyspace/lease_writers.h"
 
 #include <criterion/criterion.h>
@@ -24,34 +25,34 @@ static uint64_t begin(const char *user, uint64_t epoch)
     return lease_writers_begin(writers, LEASE, slice_of_text(user), epoch);
 }
 
-static bool knows(const char *user, uint64_t epoch)
+static bool is_cached(const char *user, uint64_t epoch)
 {
     return lease_writers_has(writers, LEASE, slice_of_text(user), epoch);
 }
 
-Test(lease_writers, a_look_is_remembered_for_its_user_and_epoch)
+Test(lease_writers, a_check_is_cached_per_user_and_epoch)
 {
-    uint64_t look = begin("ann", EPOCH);
-    cr_assert_not(knows("ann", EPOCH));
-    lease_writers_end(writers, LEASE, look);
-    cr_assert(knows("ann", EPOCH));
-    cr_assert_not(knows("ann", EPOCH + 1));
-    cr_assert_not(knows("bob", EPOCH));
+    uint64_t check = begin("ann", EPOCH);
+    cr_assert_not(is_cached("ann", EPOCH));
+    lease_writers_end(writers, LEASE, check);
+    cr_assert(is_cached("ann", EPOCH));
+    cr_assert_not(is_cached("ann", EPOCH + 1));
+    cr_assert_not(is_cached("bob", EPOCH));
     lease_writers_on_attach(writers, LEASE, slice_of_text("ann"));
-    cr_assert(knows("ann", EPOCH));
+    cr_assert(is_cached("ann", EPOCH));
     lease_writers_on_attach(writers, LEASE, slice_of_text("bob"));
-    cr_assert_not(knows("ann", EPOCH));
+    cr_assert_not(is_cached("ann", EPOCH));
 }
 
-/* A client may renew again before the first look has ended. */
-Test(lease_writers, an_older_look_says_nothing_about_a_newer_one)
+/* A client may renew again before the first check has finished. */
+Test(lease_writers, a_stale_check_does_not_complete_a_newer_one)
 {
     uint64_t first = begin("ann", EPOCH);
     lease_writers_on_attach(writers, LEASE, slice_of_text("bob"));
     uint64_t second = begin("ann", EPOCH);
-    lease_writers_end(writers, LEASE, first); /* it has not seen bob's key */
-    cr_assert_not(knows("ann", EPOCH));
+    lease_writers_end(writers, LEASE, first); /* this check did not see bob's key */
+    cr_assert_not(is_cached("ann", EPOCH));
     cr_assert_neq(begin("ann", EPOCH + 1), second);
     lease_writers_end(writers, LEASE, second); /* permissions have changed since */
-    cr_assert_not(knows("ann", EPOCH + 1));
+    cr_assert_not(is_cached("ann", EPOCH + 1));
 }

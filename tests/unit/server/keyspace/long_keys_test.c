@@ -1,4 +1,5 @@
-/* Very long keys cost nothing outside a range, and count as the work that they cause inside it. */
+/* Very long keys cost nothing outside a range. Inside it, they are charged for the work that they
+ * cause. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 
@@ -21,7 +22,7 @@ static void done(void)
 
 TestSuite(long_keys, .init = setup, .fini = done);
 
-/* "k", the letter, and padding. Valid until the next call. */
+/* Returns a key of "k", the letter and padding. It is valid until the next call. */
 static const char *long_key(int letter, size_t bytes)
 {
     static char key[LONG_BYTES + 1];
@@ -68,7 +69,7 @@ static int slices_of_txn(make_txn *txn, enum etcd_error expected)
     return slices_of(&command, expected);
 }
 
-/* The compares hold for any keys. */
+/* Builds a transaction whose compares hold for any keys. */
 static make_txn *compares(int count, const char *key, const char *end)
 {
     make_txn *txn = make_txn_empty(a);
@@ -113,7 +114,7 @@ Test(long_keys, a_key_beyond_the_range_costs_nothing)
         cr_assert_eq(steps_of_read(compares(100, "a", "b"), RANGE_DONE), 100);
         cr_assert_eq(steps_of_read(range_read("a", "b", false), RANGE_DONE), 1);
         cr_assert_eq(steps_of_read(range_read("a", "b", true), RANGE_DONE), 1);
-        /* Only as deep as the end, which is a prefix of the key. */
+        /* The key is read only up to the length of the range end, which is a prefix of it. */
         cr_assert_leq(steps_of_read(compares(1, "a", long_key('a', 4480)), RANGE_DONE), 4);
         machine_rig_flush(&rig);
     }
@@ -125,7 +126,7 @@ Test(long_keys, empty_ranges_end_a_slice)
     cr_assert_geq(slices_of_txn(compares(2000, "b", "a"), ETCD_OK), 4);
 }
 
-Test(long_keys, they_are_not_a_short_read_whether_live_or_deleted)
+Test(long_keys, exceed_a_short_read_whether_live_or_deleted)
 {
     put_long_keys(3, 0);
     for (int deleted = 0; deleted < 2; deleted++) {
@@ -153,7 +154,7 @@ Test(long_keys, each_takes_a_slice_whether_live_or_deleted)
     }
 }
 
-Test(long_keys, a_revocation_takes_a_slice_for_each)
+Test(long_keys, a_revoke_takes_one_slice_per_key)
 {
     int64_t id = 7;
     Holdfastpb__LeaseGrant grant = HOLDFASTPB__LEASE_GRANT__INIT;
@@ -173,7 +174,7 @@ Test(long_keys, a_revocation_takes_a_slice_for_each)
 }
 
 /* Every slice finds the long key again, because it is the next one in the store. */
-Test(long_keys, one_ahead_does_not_shorten_every_slice)
+Test(long_keys, an_upcoming_long_key_does_not_shorten_every_slice)
 {
     put_long_keys(1, 0);
     machine_rig_flush(&rig);
@@ -199,7 +200,7 @@ static void assert_cap(bool is_reached)
 }
 
 /* I5: the outcome does not depend on what a member has flushed or removed so far. */
-Test(long_keys, their_bytes_in_a_transaction_have_a_cap)
+Test(long_keys, key_bytes_per_transaction_are_capped)
 {
     put_long_keys(1, 0);
     assert_cap(true);
@@ -213,7 +214,7 @@ Test(long_keys, their_bytes_in_a_transaction_have_a_cap)
     assert_cap(false);
 }
 
-/* The keys are prefixes of each other, with lengths around the boundaries of layers. */
+/* The keys are prefixes of each other, with lengths around the layer boundaries. */
 Test(long_keys, a_range_ends_exactly_at_its_end)
 {
     static const size_t sizes[] = { 447, 448, 449, 895, 896, 897, 1344, 1345 };
@@ -241,8 +242,8 @@ Test(long_keys, a_range_ends_exactly_at_its_end)
     kv_view_close(context.view);
 }
 
-/* The walk over a lease's keys verifies the row that follows them. Each has another one here, since
- * the same row is not loaded again. */
+/* Scanning a lease's keys verifies the row that follows them. Here each lease is followed by a
+ * different row, because the same row would not be loaded again. */
 Test(long_keys, leases_without_keys_are_charged_for_a_long_key_after_them)
 {
     enum { EMPTY = 5 };
@@ -256,7 +257,7 @@ Test(long_keys, leases_without_keys_are_charged_for_a_long_key_after_them)
         cr_assert_eq(slices_of(&command, ETCD_OK), 1);
         grant.id++;
         cr_assert_eq(slices_of(&command, ETCD_OK), 1);
-        put_long_keys(EMPTY - i, grant.id); /* takes all but one from the lease before */
+        put_long_keys(EMPTY - i, grant.id); /* takes all but one key from the previous lease */
     }
     machine_rig_flush(&rig);
     Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;

@@ -49,7 +49,7 @@ static void done(void)
 
 TestSuite(range, .init = setup, .fini = done);
 
-/* As on the loop and as in a job, in turn. */
+/* Returns a context that alternates between running on the event loop and in a job. */
 static struct range_context context(void)
 {
     static bool on_loop;
@@ -70,13 +70,13 @@ static enum range_outcome run(struct range_context c, const Etcdserverpb__RangeR
     return range_execute(&c, r, ret_response, ret_error, &kv_err);
 }
 
-/* ---- the model's answer ---- */
+/* ---- the reference model ---- */
 
-static const Etcdserverpb__RangeRequest *asked; /* qsort has no owner */
+static const Etcdserverpb__RangeRequest *query; /* global because qsort passes no context */
 
 static int64_t number_of(const struct kv_record *r)
 {
-    switch (asked->sort_target) {
+    switch (query->sort_target) {
     case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VERSION:
         return r->version;
     case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE:
@@ -96,27 +96,27 @@ static int order_of(const void *a, const void *b)
     const struct kv_record *x = *(const struct kv_record *const *)a;
     const struct kv_record *y = *(const struct kv_record *const *)b;
     int order = number_of(x) < number_of(y) ? -1 : number_of(x) > number_of(y);
-    if (asked->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY)
+    if (query->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY)
         order = slice_compare(x->key, y->key);
-    if (asked->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE)
+    if (query->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE)
         order = slice_compare(x->value, y->value);
-    if (asked->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND)
+    if (query->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND)
         order = -order;
     return order;
 }
 
 static bool is_filtered(const struct kv_record *r)
 {
-    return (asked->min_mod_revision && r->mod.main < asked->min_mod_revision) ||
-           (asked->max_mod_revision && r->mod.main > asked->max_mod_revision) ||
-           (asked->min_create_revision && r->create_revision < asked->min_create_revision) ||
-           (asked->max_create_revision && r->create_revision > asked->max_create_revision);
+    return (query->min_mod_revision && r->mod.main < query->min_mod_revision) ||
+           (query->max_mod_revision && r->mod.main > query->max_mod_revision) ||
+           (query->min_create_revision && r->create_revision < query->min_create_revision) ||
+           (query->max_create_revision && r->create_revision > query->max_create_revision);
 }
 
 static bool has_filters(void)
 {
-    return asked->min_mod_revision || asked->max_mod_revision || asked->min_create_revision ||
-           asked->max_create_revision;
+    return query->min_mod_revision || query->max_mod_revision || query->min_create_revision ||
+           query->max_create_revision;
 }
 
 struct expected {
@@ -126,15 +126,16 @@ struct expected {
     bool more;
 };
 
-/* As etcd does it: range, with the limit where nothing else decides; filter; sort; limit. */
+/* Follows etcd: fetch the range (limited early if there is no sort order or filter), then filter,
+ * sort and apply the limit. */
 static struct expected expect(void)
 {
     struct expected e = { .count = 0 };
-    struct key_range keys = key_range_of(asked->key, asked->range_end);
-    int64_t revision = asked->revision > 0 ? asked->revision : kv_model_revision(model);
-    size_t limit = asked->limit > 0 ? (size_t)asked->limit : SIZE_MAX - 1;
+    struct key_range keys = key_range_of(query->key, query->range_end);
+    int64_t revision = query->revision > 0 ? query->revision : kv_model_revision(model);
+    size_t limit = query->limit > 0 ? (size_t)query->limit : SIZE_MAX - 1;
     bool limits_early =
-        asked->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE && !has_filters();
+        query->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE && !has_filters();
     for (size_t i = 0; i < KV_MODEL_KEYS; i++) {
         const struct kv_record *r = kv_model_get(model, model->keys[i], revision);
         if (!r || r->tombstone || !key_range_has(&keys, r->key))
@@ -146,14 +147,14 @@ static struct expected expect(void)
     qsort(e.records, e.count, sizeof e.records[0], order_of);
     e.more = e.count > limit;
     e.count = e.more ? limit : e.count;
-    if (asked->count_only) {
+    if (query->count_only) {
         e.count = 0;
         e.more = false;
     }
     return e;
 }
 
-/* Records that compare equal may come in any order: only what is sorted by is compared then. */
+/* Records with equal sort keys may come in any order, so this compares only the sort target. */
 static void assert_kv(const Mvccpb__KeyValue *got, const struct kv_record *want)
 {
     struct kv_record key = { .key = slice_of_pb(got->key),
@@ -162,14 +163,14 @@ static void assert_kv(const Mvccpb__KeyValue *got, const struct kv_record *want)
                              .create_revision = got->create_revision,
                              .version = got->version };
     const struct kv_record *a = &key;
-    if (asked->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE && asked->keys_only)
+    if (query->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE && query->keys_only)
         return;
     cr_assert_eq(order_of(&a, &want), 0);
 }
 
 static void assert_is_current(const Mvccpb__KeyValue *got)
 {
-    int64_t revision = asked->revision > 0 ? asked->revision : kv_model_revision(model);
+    int64_t revision = query->revision > 0 ? query->revision : kv_model_revision(model);
     const struct kv_record *r = kv_model_get(model, slice_of_pb(got->key), revision);
     cr_assert(r && !r->tombstone && !is_filtered(r));
     cr_assert_eq(got->mod_revision, r->mod.main);
@@ -177,7 +178,7 @@ static void assert_is_current(const Mvccpb__KeyValue *got)
     cr_assert_eq(got->version, r->version);
     cr_assert_eq(got->lease, r->lease);
     cr_assert(
-        slice_equal(slice_of_pb(got->value), asked->keys_only ? slice_of(NULL, 0) : r->value));
+        slice_equal(slice_of_pb(got->value), query->keys_only ? slice_of(NULL, 0) : r->value));
 }
 
 static int64_t any_revision(struct prng *prng)
@@ -223,7 +224,7 @@ Test(range, slow_options_agree_with_the_model)
     for (int i = 0; i < 4000; i++) {
         arena_reset(&arena);
         Etcdserverpb__RangeRequest *r = any_range(&prng);
-        asked = r;
+        query = r;
         struct expected want = expect();
         Etcdserverpb__RangeResponse *got;
         enum etcd_error error;
@@ -269,11 +270,11 @@ Test(range, revisions_are_checked_in_etcds_order)
     }
 }
 
-/* What is behind it is counted, not visited. */
-Test(range, a_page_costs_a_page)
+/* Keys after the page are counted but not visited. */
+Test(range, a_limited_range_visits_only_its_page)
 {
     Etcdserverpb__RangeRequest *r = make_range(&arena, "\x01", MAKE_OPEN);
-    asked = r;
+    query = r;
     size_t total = expect().total;
     cr_assert_gt(total, 8);
     Etcdserverpb__RangeResponse *got;
@@ -282,7 +283,7 @@ Test(range, a_page_costs_a_page)
         struct range_context c = context();
         r->limit = i < 2 ? 3 : 0;
         r->count_only = i >= 2;
-        c.steps_max = i < 2 ? 5 : 1; /* the range, and the keys up to the one behind the page */
+        c.steps_max = i < 2 ? 5 : 1; /* the range, the page and the next key */
         cr_assert_eq(run(c, r, &got, &error), RANGE_DONE);
         cr_assert_eq(got->n_kvs, i < 2 ? 3 : 0);
         cr_assert_eq(got->more, i < 2);
@@ -292,7 +293,8 @@ Test(range, a_page_costs_a_page)
     }
 }
 
-/* What the model's long keys add to one step for the range and one for each live key. */
+/* Returns the extra steps that the model's long keys cost, beyond one for the range and one per
+ * live key. */
 static uint64_t steps_of_long_keys(const Etcdserverpb__RangeRequest *r)
 {
     struct key_range keys = key_range_of(r->key, r->range_end);
@@ -312,7 +314,7 @@ static uint64_t steps_of_long_keys(const Etcdserverpb__RangeRequest *r)
 Test(range, steps_and_memory_are_bounded)
 {
     Etcdserverpb__RangeRequest *r = make_range(&arena, "\x01", MAKE_OPEN);
-    asked = r;
+    query = r;
     size_t total = expect().total;
     cr_assert_gt(total, 4);
     Etcdserverpb__RangeResponse *got;
@@ -338,8 +340,8 @@ Test(range, steps_and_memory_are_bounded)
     }
 }
 
-/* A job counts what is not flushed by walking it, and that takes as long as it takes. */
-Test(range, a_job_counts_however_much_is_not_flushed)
+/* A job counts unflushed keys by iterating over them, with no limit on the steps. */
+Test(range, a_job_counts_any_number_of_unflushed_keys)
 {
     enum { KEYS = 40000 };
     int64_t revision = kv_model_revision(model);
@@ -367,7 +369,7 @@ Test(range, a_job_counts_however_much_is_not_flushed)
     cr_assert_eq(response->n_kvs, 1);
 }
 
-/* ---- more records than are loaded at a time ---- */
+/* ---- ranges larger than one batch ---- */
 
 enum { LONG_KEYS = 3 * KV_BATCH_MAX };
 
@@ -378,8 +380,8 @@ static struct slice long_key(uint32_t number)
     return slice_of_text(key);
 }
 
-/* The value is the key again; every second is in the store, the others in the memtable, and past
- * the middle all are in the store. */
+/* Puts keys whose value equals the key. In the first half they alternate between the store and the
+ * memtable, and in the second half all are in the store. */
 static int64_t long_keys_put(void)
 {
     int64_t revision = kv_model_revision(model);
@@ -404,7 +406,7 @@ static int64_t long_keys_put(void)
     return revision;
 }
 
-Test(range, a_long_one_is_whole_whatever_the_limit)
+Test(range, a_multi_batch_range_is_correct_for_any_limit)
 {
     static const size_t limits[] = { 0,
                                      1,

@@ -38,7 +38,7 @@ static void done(void)
 
 TestSuite(read_ahead, .init = setup, .fini = done);
 
-/* Takes the store's pages out of memory. */
+/* Evicts the store's pages from the page cache. */
 static void make_cold(void)
 {
     MDB_env *env = store_handles(rig.store.store).env;
@@ -53,7 +53,7 @@ static void make_cold(void)
     cr_assert_eq(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
 }
 
-static long waits(void)
+static long major_faults(void)
 {
     struct rusage usage;
     cr_assert_eq(getrusage(RUSAGE_THREAD, &usage), 0);
@@ -73,14 +73,14 @@ static void read_ahead(const Holdfastpb__Command *command)
     arena_done(&scratch);
 }
 
-/* How often applying the command waits for a page. */
-static long waits_to_apply(const Holdfastpb__Command *command)
+/* Returns the number of major page faults that applying the command causes. */
+static long faults_to_apply(const Holdfastpb__Command *command)
 {
     struct command_reply reply = { .arena = &rig.arena };
-    long before = waits();
+    long before = major_faults();
     cr_assert_eq(machine_rig_slice(&rig, command, &reply), MACHINE_OK);
     cr_assert_eq(reply.error, ETCD_OK);
-    return waits() - before;
+    return major_faults() - before;
 }
 
 static Holdfastpb__Command command_of(Holdfastpb__Command__CommandCase which)
@@ -105,7 +105,7 @@ static Holdfastpb__Command delete_of(int i)
     return command;
 }
 
-/* k(i) exists, so the put is carried out. */
+/* Key i exists, so the success branch runs. */
 static Holdfastpb__Command txn_of(int i)
 {
     Holdfastpb__Command command = command_of(HOLDFASTPB__COMMAND__COMMAND_TXN);
@@ -141,7 +141,7 @@ static Holdfastpb__Command range_after_failure_of(int i)
     return command;
 }
 
-Test(read_ahead, what_was_touched_is_applied_without_a_wait)
+Test(read_ahead, a_command_that_was_read_ahead_applies_without_page_faults)
 {
     const struct {
         const char *what;
@@ -151,22 +151,22 @@ Test(read_ahead, what_was_touched_is_applied_without_a_wait)
         { "a delete", delete_of },
         { "a transaction", txn_of },
         { "previous values", delete_with_values_of },
-        { "a compare of a value", value_compare_of },
+        { "a value compare", value_compare_of },
         { "a range", range_after_failure_of },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         Holdfastpb__Command first = rows[i].make(100);
         make_cold();
-        if (waits_to_apply(&first) == 0)
+        if (faults_to_apply(&first) == 0)
             cr_skip_test("this filesystem keeps its files in memory");
         Holdfastpb__Command second = rows[i].make(2000);
         make_cold();
         read_ahead(&second);
-        cr_assert_eq(waits_to_apply(&second), 0, "%s", rows[i].what);
+        cr_assert_eq(faults_to_apply(&second), 0, "%s", rows[i].what);
     }
 }
 
-Test(read_ahead, any_payload_is_fine)
+Test(read_ahead, tolerates_any_payload)
 {
     struct kv_view *view;
     struct arena scratch;

@@ -46,7 +46,7 @@ static bool succeeds(const make_txn *txn)
 #define LESS      ETCDSERVERPB__COMPARE__COMPARE_RESULT__LESS
 #define NOT_EQUAL ETCDSERVERPB__COMPARE__COMPARE_RESULT__NOT_EQUAL
 
-Test(keyspace_txn, compares)
+Test(keyspace_txn, compares_evaluate_every_target_and_operator)
 {
     static const struct {
         const char *key, *end;
@@ -69,12 +69,12 @@ Test(keyspace_txn, compares)
         { "b", NULL, VALUE, LESS, 0, "30", true },
         { "x", NULL, VERSION, EQUAL, 0, NULL, true }, /* absent: zeros */
         { "x", NULL, CREATE, GREATER, 0, NULL, false },
-        { "x", NULL, VALUE, NOT_EQUAL, 0, "3", false }, /* absent: no value compares */
+        { "x", NULL, VALUE, NOT_EQUAL, 0, "3", false }, /* absent: value compares fail */
         { "x", NULL, VALUE, EQUAL, 0, "", false },
         { "a", "c", MOD, GREATER, 1, NULL, true },
         { "a", "c", VERSION, EQUAL, 1, NULL, false },
         { "a", MAKE_OPEN, VALUE, LESS, 0, "4", true },
-        { "x", "z", VERSION, EQUAL, 0, NULL, true }, /* an empty range is as one absent key */
+        { "x", "z", VERSION, EQUAL, 0, NULL, true }, /* an empty range acts as an absent key */
         { "x", "z", VALUE, EQUAL, 0, "", false },
         { "c", "a", MOD, EQUAL, 0, NULL, true },
         { "a", NULL, MOD, 9, 77, NULL, true }, /* an unknown comparison passes */
@@ -105,7 +105,7 @@ Test(keyspace_txn, compares)
     cr_assert_eq(revision(), 4, "nothing was changed");
 }
 
-Test(keyspace_txn, an_operand_of_another_kind_counts_as_zero)
+Test(keyspace_txn, an_operand_of_the_wrong_type_counts_as_zero)
 {
     make_txn *txn = make_txn_empty(a);
     Etcdserverpb__Compare *c = make_if(a, txn, "a", MOD, GREATER);
@@ -114,12 +114,12 @@ Test(keyspace_txn, an_operand_of_another_kind_counts_as_zero)
     cr_assert(succeeds(txn));
     c->target = VALUE;
     c->result = GREATER;
-    cr_assert(succeeds(txn), "and as an empty value");
+    cr_assert(succeeds(txn), "or as an empty value");
 }
 
-/* ---- what is carried out ---- */
+/* ---- execution ---- */
 
-Test(keyspace_txn, all_changes_are_one_revision_and_are_seen_inside)
+Test(keyspace_txn, changes_share_one_revision_and_are_visible_to_later_operations)
 {
     make_txn *txn = make_txn_empty(a);
     make_then(a, txn, make_op_range(a, "a", MAKE_OPEN));
@@ -145,7 +145,7 @@ Test(keyspace_txn, all_changes_are_one_revision_and_are_seen_inside)
     cr_assert_str_eq(machine_rig_value(&rig, "c"), "new");
 }
 
-Test(keyspace_txn, a_delete_takes_many_keys_after_other_changes)
+Test(keyspace_txn, a_large_delete_sees_earlier_changes)
 {
     for (int i = 0; i < 700; i++) {
         char *key = arena_zalloc(a, 8);
@@ -169,11 +169,11 @@ Test(keyspace_txn, a_delete_takes_many_keys_after_other_changes)
     int64_t first = reply.txn->responses[1]->response_delete_range->deleted;
     int64_t second = reply.txn->responses[2]->response_delete_range->deleted;
     cr_assert_eq(first, 128);
-    cr_assert_eq(first + second, 700, "none is deleted twice");
+    cr_assert_eq(first + second, 700, "no key is deleted twice");
     cr_assert_eq(reply.txn->responses[3]->response_range->count, 1);
 }
 
-Test(keyspace_txn, nested_compares_see_the_state_before)
+Test(keyspace_txn, nested_compares_see_the_state_before_the_transaction)
 {
     make_txn *inner = make_txn_empty(a);
     Etcdserverpb__Compare *c = make_if(a, inner, "a", VERSION, EQUAL);
@@ -190,7 +190,7 @@ Test(keyspace_txn, nested_compares_see_the_state_before)
     cr_assert_eq(revision(), 5);
 }
 
-Test(keyspace_txn, a_refused_one_changes_nothing)
+Test(keyspace_txn, a_rejected_transaction_changes_nothing)
 {
     for (int kind = 0; kind < 4; kind++) {
         make_txn *inner = make_txn_empty(a);
@@ -217,14 +217,14 @@ Test(keyspace_txn, a_refused_one_changes_nothing)
         cr_assert_eq(machine_rig_txn(&rig, txn, &succeeded), want, "kind %d", kind);
         cr_assert_null(machine_rig_value(&rig, "first"));
         cr_assert_eq(revision(), 4);
-        /* On the branch that is not taken it does not matter. */
+        /* An error on the branch that is not taken is ignored. */
         txn = make_txn_empty(a);
         make_else(a, txn, make_op_txn(a, inner));
         cr_assert(succeeds(txn));
     }
 }
 
-/* ---- reading ---- */
+/* ---- read-only transactions ---- */
 
 static enum range_outcome read_txn(const make_txn *txn, uint64_t steps_max,
                                    Etcdserverpb__TxnResponse **ret_response)
@@ -241,12 +241,12 @@ static enum range_outcome read_txn(const make_txn *txn, uint64_t steps_max,
     return outcome;
 }
 
-Test(keyspace_txn, a_reader_has_steps_for_compares_and_ranges)
+Test(keyspace_txn, a_read_is_charged_steps_for_compares_and_ranges)
 {
     make_txn *txn = make_txn_empty(a);
-    make_if(a, txn, "a", MOD, NOT_EQUAL)->range_end = make_bytes(MAKE_OPEN); /* 2 keys, its end */
+    make_if(a, txn, "a", MOD, NOT_EQUAL)->range_end = make_bytes(MAKE_OPEN); /* 2 keys + end */
     make_if(a, txn, "a", MOD, NOT_EQUAL);                                    /* 1 */
-    make_then(a, txn, make_op_range(a, "a", MAKE_OPEN));                     /* itself, 2 keys */
+    make_then(a, txn, make_op_range(a, "a", MAKE_OPEN));                     /* range + 2 keys */
     make_then(a, txn, make_op_range(a, "b", NULL));                          /* 1 */
     for (uint64_t steps = 0; steps < 10; steps++) {
         Etcdserverpb__TxnResponse *r = NULL;
@@ -261,7 +261,7 @@ Test(keyspace_txn, a_reader_has_steps_for_compares_and_ranges)
     }
 }
 
-/* A page of an old revision is counted by taking back what changed since. */
+/* A page at an old revision is counted by undoing the later changes. */
 Test(keyspace_txn, a_compare_puts_no_limit_on_the_count_of_a_later_range)
 {
     for (int i = 0; i < 3000; i++) {
@@ -281,10 +281,11 @@ Test(keyspace_txn, a_compare_puts_no_limit_on_the_count_of_a_later_range)
     cr_assert_eq(r->responses[0]->response_range->count, 2);
 
     make_then(a, txn, make_op_put(a, "c", "new"));
-    cr_assert(succeeds(txn), "the client gets its answer");
+    cr_assert(succeeds(txn), "the client gets its response");
 }
 
-/* Otherwise a short read could hold up the loop: keys stay deleted until a compaction. */
+/* Otherwise a short read could stall the event loop, because tombstones remain until a
+ * compaction. */
 Test(keyspace_txn, deleted_keys_take_steps_too)
 {
     int64_t deleted;
@@ -306,7 +307,7 @@ Test(keyspace_txn, deleted_keys_take_steps_too)
         cr_assert_eq(r->responses[0]->response_range->count, 0);
         cr_assert_eq(read_txn(compare, 256, &r), RANGE_TOO_LONG);
         cr_assert_eq(read_txn(compare, UINT64_MAX, &r), RANGE_DONE);
-        cr_assert(r->succeeded, "no key is there");
+        cr_assert(r->succeeded, "the range has no live keys");
         machine_rig_flush(&rig);
     }
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
@@ -331,8 +332,8 @@ static void fill_many(struct machine_rig *r)
     }
 }
 
-/* If all keys have version 1: puts, deletes all, reads that nothing is left, and in a nested
- * transaction deletes what it has put. */
+/* Builds a transaction that, if all "m" keys have version 1, puts "x", deletes them all, reads the
+ * now empty range, and deletes "o" in a nested transaction. */
 static Holdfastpb__Command *long_txn(void)
 {
     make_txn *txn = make_txn_empty(a);
@@ -364,7 +365,8 @@ Test(keyspace_txn, many_keys_take_several_slices)
         slices++;
         cr_assert_eq(revision(), before);
         cr_assert_not(machine_may_spill(rig.machine));
-        cr_assert_str_eq(machine_rig_value(&rig, "m0000"), "v", "not before the end");
+        cr_assert_str_eq(machine_rig_value(&rig, "m0000"), "v",
+                         "visible until the transaction completes");
     }
     cr_assert_eq(err, MACHINE_OK);
     cr_assert_geq(slices, 2 * MANY / 500, "compares and deletes");
@@ -379,7 +381,6 @@ Test(keyspace_txn, many_keys_take_several_slices)
     cr_assert_str_eq(machine_rig_value(&rig, "x"), "v");
 }
 
-/* What it deletes stays in memory until its end. Ranges that overlap count twice. */
 static const Mvccpb__KeyValue *first_of(const Etcdserverpb__ResponseOp *op)
 {
     cr_assert_eq(op->response_range->count, MANY);
@@ -387,8 +388,8 @@ static const Mvccpb__KeyValue *first_of(const Etcdserverpb__ResponseOp *op)
     return op->response_range->kvs[0];
 }
 
-/* What a range sees does not depend on when it is read. */
-Test(keyspace_txn, long_ranges_are_read_later_at_their_revision)
+/* A deferred range returns the same result whenever it is read. */
+Test(keyspace_txn, long_ranges_are_deferred_and_read_at_their_revision)
 {
     fill_many(&rig);
     int64_t before = revision();
@@ -424,7 +425,8 @@ Test(keyspace_txn, long_ranges_are_read_later_at_their_revision)
     kv_view_close(view);
 }
 
-Test(keyspace_txn, one_that_deletes_too_many_keys_is_refused)
+/* Deletions stay in memory until the transaction completes. Overlapping ranges count twice. */
+Test(keyspace_txn, deleting_too_many_keys_is_rejected)
 {
     fill_many(&rig);
     make_txn *txn = make_txn_empty(a);
@@ -439,8 +441,8 @@ Test(keyspace_txn, one_that_deletes_too_many_keys_is_refused)
     cr_assert_null(machine_rig_value(&rig, "m0000"));
 }
 
-/* The compares of several ranges count together. */
-Test(keyspace_txn, one_that_compares_too_many_keys_is_refused)
+/* The limit applies to all of the transaction's compares together. */
+Test(keyspace_txn, comparing_too_many_keys_is_rejected)
 {
     fill_many(&rig);
     int64_t before = revision();
@@ -465,7 +467,7 @@ static void put_large(const char *key)
     cr_assert_eq(machine_rig_put(&rig, make_put(a, key, value)), ETCD_OK);
 }
 
-/* Applies the transaction with little memory for each slice. */
+/* Applies the transaction with little scratch memory, and returns the number of slices. */
 static int slices_of(make_txn *txn, enum etcd_error expected)
 {
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
@@ -533,7 +535,7 @@ Test(keyspace_txn, many_deletes_take_slices_even_if_they_find_nothing)
     cr_assert_geq(slices_of(txn, ETCD_OK), checks + 4);
 }
 
-/* Later slices get a payload that would not unpack. */
+/* Later slices are given a payload that would fail to unpack. */
 Test(keyspace_txn, an_entry_is_unpacked_once)
 {
     fill_many(&rig);
@@ -544,8 +546,8 @@ Test(keyspace_txn, an_entry_is_unpacked_once)
     machine_batch_end(rig.machine);
 }
 
-/* The memory that a view has shown is used again when the view has ended. */
-Test(keyspace_txn, an_answer_outlives_its_slice)
+/* Memory returned by a view is reused after the view closes, so the response must hold copies. */
+Test(keyspace_txn, a_response_outlives_its_slice)
 {
     fill_many(&rig);
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "key", "value")), ETCD_OK);
@@ -560,28 +562,28 @@ Test(keyspace_txn, an_answer_outlives_its_slice)
     cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_OK);
     const Mvccpb__KeyValue *kv = reply.txn->responses[0]->response_range->kvs[0];
     struct kv_view *view;
-    struct kv_record shown;
+    struct kv_record viewed;
     bool found;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
     cr_assert_eq(
-        kv_view_get(view, slice_of_text("key"), revision(), true, &rig.arena, &shown, &found),
+        kv_view_get(view, slice_of_text("key"), revision(), true, &rig.arena, &viewed, &found),
         KV_OK);
     cr_assert(slice_equal(slice_of_pb(kv->key), slice_of_text("key")));
     cr_assert(slice_equal(slice_of_pb(kv->value), slice_of_text("value")));
-    cr_assert_neq(kv->key.data, shown.key.data);
-    cr_assert_neq(kv->value.data, shown.value.data);
+    cr_assert_neq(kv->key.data, viewed.key.data);
+    cr_assert_neq(kv->value.data, viewed.value.data);
     kv_view_close(view);
 }
 
-Test(keyspace_txn, a_client_may_leave_between_slices)
+Test(keyspace_txn, a_client_may_cancel_between_slices)
 {
     fill_many(&rig);
     struct arena callers;
     arena_init(&callers, 1 << 20);
     struct command_reply reply = { .arena = &callers };
-    for (int i = 0; i < 5; i++) /* into the delete */
+    for (int i = 0; i < 5; i++) /* far enough to reach the delete */
         cr_assert_eq(machine_rig_slice(&rig, long_txn(), &reply), MACHINE_MORE);
-    arena_done(&callers); /* its memory is gone */
+    arena_done(&callers); /* frees the response memory */
     cr_assert_eq(machine_rig_apply(&rig, long_txn(), NULL), MACHINE_OK);
     cr_assert_null(machine_rig_value(&rig, "m1699"));
     struct command_reply next = { .arena = a };
@@ -589,7 +591,7 @@ Test(keyspace_txn, a_client_may_leave_between_slices)
     cr_assert_not(next.txn->succeeded, "no key has version 1 now");
 }
 
-Test(keyspace_txn, a_compare_ends_when_its_client_has_left)
+Test(keyspace_txn, a_compare_stops_when_its_client_cancels)
 {
     make_txn *txn = make_txn_empty(a);
     make_if(a, txn, "a", MOD, NOT_EQUAL)->range_end = make_bytes(MAKE_OPEN);
@@ -608,9 +610,9 @@ Test(keyspace_txn, a_compare_ends_when_its_client_has_left)
     kv_view_close(view);
 }
 
-/* Damage is told from a store that cannot be read: a node repairs the first, and ends for good at
- * the second. */
-Test(keyspace_txn, a_range_that_meets_damage_says_so)
+/* Corruption must be distinguished from an unreadable store: a node repairs the former, but exits
+ * permanently on the latter. */
+Test(keyspace_txn, a_range_over_damaged_data_reports_corruption)
 {
     machine_rig_flush(&rig);
     store_rig_lose_record(&rig.store, 4);
@@ -624,7 +626,7 @@ Test(keyspace_txn, a_range_that_meets_damage_says_so)
     cr_assert_eq(machine_rig_apply(&rig, &command, &reply), MACHINE_E_CORRUPT);
 }
 
-/* ---- changes of another cluster ---- */
+/* ---- changes replayed from another cluster ---- */
 
 static enum etcd_error replay(int64_t at, make_txn *txn)
 {
@@ -639,7 +641,7 @@ static enum etcd_error replay(int64_t at, make_txn *txn)
     return reply.error;
 }
 
-Test(keyspace_txn, a_replayed_change_is_the_next_revision_or_nothing)
+Test(keyspace_txn, a_replayed_change_applies_only_as_the_next_revision)
 {
     make_txn *txn = make_txn_empty(a);
     make_then(a, txn, make_op_put(a, "c", "new"));
@@ -652,5 +654,5 @@ Test(keyspace_txn, a_replayed_change_is_the_next_revision_or_nothing)
     cr_assert_eq(revision(), 5);
     cr_assert_str_eq(machine_rig_value(&rig, "c"), "new");
     cr_assert_null(machine_rig_value(&rig, "a"));
-    cr_assert_eq(replay(5, txn), ETCD_E_NOT_NEXT_REVISION, "it arrived twice");
+    cr_assert_eq(replay(5, txn), ETCD_E_NOT_NEXT_REVISION, "a duplicate");
 }

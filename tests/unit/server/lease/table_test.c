@@ -28,7 +28,7 @@ static struct lease_entry *add(int64_t id, uint64_t expires_ms)
     return e;
 }
 
-/* The id of what is due; 0: nothing. */
+/* Returns the ID of the next lease that is due, or 0 if there is none. */
 static int64_t due(uint64_t now_ms)
 {
     uint32_t steps = UINT32_MAX;
@@ -36,7 +36,7 @@ static int64_t due(uint64_t now_ms)
     return e ? e->id : 0;
 }
 
-Test(lease_table, gives_out_what_is_due_and_not_before)
+Test(lease_table, returns_a_lease_when_it_is_due_and_not_before)
 {
     cr_assert_eq(lease_table_next_ms(table), UINT64_MAX);
     add(7, 1002000);
@@ -45,20 +45,20 @@ Test(lease_table, gives_out_what_is_due_and_not_before)
     cr_assert(next_ms >= 1002000 && next_ms <= 1002000 + LEASE_SLOT_MS);
     cr_assert_eq(due(next_ms), 7);
     cr_assert_eq(due(next_ms), 0, "once");
-    cr_assert_not_null(lease_table_find(table, 7), "it is there until it is removed");
+    cr_assert_not_null(lease_table_find(table, 7), "it stays in the table until it is removed");
     lease_table_remove(table, lease_table_find(table, 7));
     cr_assert_null(lease_table_find(table, 7));
     cr_assert_eq(table->count, 0);
 }
 
-Test(lease_table, a_renewal_only_writes_down_the_time)
+Test(lease_table, a_renewal_only_updates_the_expiry_time)
 {
     add(7, 1002000)->expires_ms = 1009000;
     cr_assert_eq(due(1008000), 0);
     cr_assert_eq(due(1009000 + LEASE_SLOT_MS), 7);
 }
 
-Test(lease_table, the_checkpoint_may_come_first)
+Test(lease_table, a_checkpoint_may_be_due_before_the_expiry)
 {
     add(7, 1900000);
     struct lease_entry *e = lease_table_find(table, 7);
@@ -78,13 +78,13 @@ Test(lease_table, steps_are_bounded)
     uint32_t steps = 60;
     cr_assert_null(lease_table_due(table, 1005000, &steps));
     cr_assert_eq(steps, 0);
-    cr_assert_leq(lease_table_next_ms(table), 1005000, "there is more to look at");
+    cr_assert_leq(lease_table_next_ms(table), 1005000, "there are more entries to scan");
     steps = 60;
     cr_assert_null(lease_table_due(table, 1005000, &steps));
     cr_assert_eq(steps, 20);
 }
 
-/* Times of all sizes, renewals, ends, a clock that moves in leaps: against a plain list. */
+/* Checks short and long TTLs, renewals, revokes and clock jumps against a plain list. */
 Test(lease_table, agrees_with_a_plain_list)
 {
     enum { IDS = 300 };
@@ -95,15 +95,15 @@ Test(lease_table, agrees_with_a_plain_list)
         uint64_t i = prng_below(&p, IDS);
         struct lease_entry *e = lease_table_find(table, (int64_t)i + 1);
         cr_assert_eq(e != NULL, expires_ms[i] > 0);
-        uint64_t lasts_ms = 1 + prng_below(&p, prng_below(&p, 10) == 0 ? 5000000 : 20000);
+        uint64_t ttl_ms = 1 + prng_below(&p, prng_below(&p, 10) == 0 ? 5000000 : 20000);
         if (!e) {
-            expires_ms[i] = now_ms + lasts_ms;
+            expires_ms[i] = now_ms + ttl_ms;
             add((int64_t)i + 1, expires_ms[i]);
         } else if (prng_below(&p, 4) == 0) {
             lease_table_remove(table, e);
             expires_ms[i] = 0;
-        } else if (now_ms + lasts_ms > e->expires_ms) {
-            e->expires_ms = expires_ms[i] = now_ms + lasts_ms;
+        } else if (now_ms + ttl_ms > e->expires_ms) {
+            e->expires_ms = expires_ms[i] = now_ms + ttl_ms;
         }
         now_ms += prng_below(&p, prng_below(&p, 2000) == 0 ? 2000000 : 60);
         int64_t id;
@@ -117,7 +117,7 @@ Test(lease_table, agrees_with_a_plain_list)
             if (expires_ms[k] == 0)
                 continue;
             cr_assert(expires_ms[k] + LEASE_SLOT_MS > now_ms, "always");
-            cr_assert(expires_ms[k] + LEASE_SLOT_MS >= next_ms, "in time");
+            cr_assert(expires_ms[k] + LEASE_SLOT_MS >= next_ms, "the next wakeup is not late");
         }
     }
 }

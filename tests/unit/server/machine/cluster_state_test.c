@@ -18,7 +18,7 @@ static void done(void)
 
 TestSuite(machine_cluster_state, .init = setup, .fini = done);
 
-/* Whether the alarm was there, or is now. */
+/* Returns true if the alarm is now raised or, when clearing it, if it was raised. */
 static bool alarm_change(struct machine_rig *r, uint64_t member, uint32_t type, bool is_on)
 {
     Holdfastpb__AlarmChange change = HOLDFASTPB__ALARM_CHANGE__INIT;
@@ -44,17 +44,17 @@ static struct machine_state state(void)
     return *machine_state(rig.machine);
 }
 
-Test(machine_cluster_state, an_alarm_is_of_a_member_and_a_type)
+Test(machine_cluster_state, an_alarm_is_identified_by_member_and_type)
 {
     cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true));
-    cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true), "again: it is on");
+    cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true), "raising it again succeeds");
     cr_assert(alarm_change(&rig, 3, MACHINE_ALARM_CORRUPT, true));
     cr_assert_not(alarm_change(&rig, 3, MACHINE_ALARM_NONE, true));
-    cr_assert_not(alarm_change(&rig, 3, 9, true), "a type that nobody knows");
+    cr_assert_not(alarm_change(&rig, 3, 9, true), "an unknown type");
     cr_assert_eq(machine_alarms(rig.machine)->count, 2);
     cr_assert(is_on(0, MACHINE_ALARM_NOSPACE) && is_on(7, MACHINE_ALARM_NOSPACE));
     cr_assert_not(is_on(3, MACHINE_ALARM_NOSPACE));
-    cr_assert_not(alarm_change(&rig, 3, MACHINE_ALARM_NOSPACE, false), "it was not on");
+    cr_assert_not(alarm_change(&rig, 3, MACHINE_ALARM_NOSPACE, false), "it was not raised");
     cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, false));
     cr_assert_not(is_on(0, MACHINE_ALARM_NOSPACE));
     cr_assert(is_on(3, MACHINE_ALARM_CORRUPT));
@@ -67,7 +67,7 @@ Test(machine_cluster_state, a_removed_member_gets_no_alarm)
     cr_assert_not(is_on(0, MACHINE_ALARM_NOSPACE));
 }
 
-Test(machine_cluster_state, without_space_nothing_is_put)
+Test(machine_cluster_state, nospace_rejects_puts_but_allows_deletes_and_compaction)
 {
     struct arena *a = &rig.arena;
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "v")), ETCD_OK);
@@ -96,8 +96,8 @@ static enum etcd_error revoke(uint64_t expired_in_term)
     return reply.error;
 }
 
-/* Leases end all the same, or their keys would live for ever. */
-Test(machine_cluster_state, behind_another_cluster_clients_change_nothing)
+/* Leases still expire, or their keys would live forever. */
+Test(machine_cluster_state, moved_rejects_all_client_writes)
 {
     struct arena *a = &rig.arena;
     int64_t deleted;
@@ -112,7 +112,7 @@ Test(machine_cluster_state, behind_another_cluster_clients_change_nothing)
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "w")), ETCD_OK);
 }
 
-Test(machine_cluster_state, a_start_brings_the_rows_back)
+Test(machine_cluster_state, alarms_survive_a_restart)
 {
     for (uint64_t member = 20; member > 0; member--)
         alarm_change(&rig, member, member % 2 ? MACHINE_ALARM_NOSPACE : MACHINE_ALARM_CORRUPT,
@@ -139,7 +139,7 @@ Test(machine_cluster_state, alarms_have_a_cap)
     cr_assert_eq(machine_alarms(rig.machine)->count, MACHINE_ALARMS_MAX);
 }
 
-Test(machine_cluster_state, each_hash_has_its_own_part_of_the_state)
+Test(machine_cluster_state, each_hash_covers_its_own_part_of_the_state)
 {
     struct machine_state before = state();
     alarm_change(&rig, 7, MACHINE_ALARM_NOSPACE, true);
@@ -152,7 +152,7 @@ Test(machine_cluster_state, each_hash_has_its_own_part_of_the_state)
     cr_assert_eq(state().cluster_hash, before.cluster_hash);
 }
 
-Test(machine_cluster_state, what_members_say_of_themselves_is_in_the_hash)
+Test(machine_cluster_state, member_attributes_are_in_the_cluster_hash)
 {
     Holdfastpb__MemberAttributes attributes = HOLDFASTPB__MEMBER_ATTRIBUTES__INIT;
     attributes.member_id = 1;
@@ -168,8 +168,8 @@ Test(machine_cluster_state, what_members_say_of_themselves_is_in_the_hash)
 
 /* ---- the feature level ---- */
 
-/* Every command of this release needs level 1, so the test starts below that. */
-Test(machine_cluster_state, what_the_level_does_not_have_takes_no_effect)
+/* Every command in this release needs level 1, so the test starts at level 0. */
+Test(machine_cluster_state, a_command_above_the_feature_level_has_no_effect)
 {
     machine_close(rig.machine);
     struct machine_state below = { .revision = 1, .feature_level = 0 };
@@ -186,7 +186,7 @@ Test(machine_cluster_state, what_the_level_does_not_have_takes_no_effect)
     cr_assert_eq(machine_alarms(rig.machine)->count, 0);
 }
 
-Test(machine_cluster_state, a_payload_says_which_level_it_needs)
+Test(machine_cluster_state, the_required_level_is_derived_from_the_payload)
 {
     struct slice payload;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;

@@ -41,7 +41,7 @@ static enum machine_err raise_level(uint32_t to)
     return machine_rig_apply(&rig, &command, NULL);
 }
 
-/* Applies the command that needs the new level, for a revision that has passed. */
+/* Applies the command that needs the new level, with a revision that is already in the past. */
 static enum etcd_error replay(void)
 {
     Holdfastpb__Replay change = HOLDFASTPB__REPLAY__INIT;
@@ -72,7 +72,7 @@ Test(machine_level, raising_it_changes_only_the_cluster_hash)
     cr_assert_neq(machine_state(rig.machine)->cluster_hash, before.cluster_hash);
 }
 
-Test(machine_level, never_falls)
+Test(machine_level, never_decreases)
 {
     cr_assert_eq(raise_level(old_level + 1), MACHINE_OK);
     cr_assert_eq(raise_level(old_level), MACHINE_OK);

@@ -1,4 +1,4 @@
-/* How far the consumers of the log are: what moves a slot, and what does not. */
+/* Tests replication slots, which record how far each consumer has read the log. */
 #include "server/machine/log_slot.h"
 
 #include <criterion/criterion.h>
@@ -43,7 +43,7 @@ static const struct machine_log_slot *slot(const char *name)
     return machine_log_slot_find(machine_log_slots(rig.machine), name);
 }
 
-Test(log_slot, moves_forward_on_the_timeline_that_it_has)
+Test(log_slot, advances_only_on_its_current_timeline)
 {
     static const struct {
         const char *what;
@@ -53,10 +53,10 @@ Test(log_slot, moves_forward_on_the_timeline_that_it_has)
         uint64_t expected;
     } rows[] = {
         { "forward", "a", "a", 20, 20 },
-        { "back, by a leader that was deposed", "a", "a", 15, 20 },
-        { "on a line that ended", "b", "b", 30, 20 },
-        { "to a new line, which may begin earlier", "a", "b", 12, 12 },
-        { "on the old line, late", "a", "a", 40, 12 },
+        { "backward, by a deposed leader", "a", "a", 15, 20 },
+        { "on a timeline that has ended", "b", "b", 30, 20 },
+        { "to a new timeline, which may start earlier", "a", "b", 12, 12 },
+        { "a late update on the old timeline", "a", "a", 40, 12 },
     };
     move("archive", "", "a", 10);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -66,7 +66,7 @@ Test(log_slot, moves_forward_on_the_timeline_that_it_has)
     cr_assert_str_eq(slot("archive")->timeline, "b");
 }
 
-Test(log_slot, the_slowest_consumer_holds_the_log)
+Test(log_slot, the_slowest_consumer_retains_the_log)
 {
     static const char *const names[] = { "archive", "standby" };
     cr_assert_eq(machine_log_slots_next(machine_log_slots(rig.machine), names, 2), UINT64_MAX);
@@ -76,7 +76,7 @@ Test(log_slot, the_slowest_consumer_holds_the_log)
     cr_assert_eq(machine_log_slots_next(machine_log_slots(rig.machine), &names[1], 1), 31);
 }
 
-Test(log_slot, is_there_after_a_restart)
+Test(log_slot, survives_a_restart)
 {
     move("standby", "", "", 30);
     move("archive", "", "line", 20);
@@ -88,7 +88,7 @@ Test(log_slot, is_there_after_a_restart)
     cr_assert_str_eq(slot("archive")->timeline, "line");
 }
 
-Test(log_slot, there_are_only_so_many)
+Test(log_slot, the_number_of_slots_is_capped)
 {
     char name[16];
     for (int i = 0; i < LOG_SLOTS_MAX + 1; i++) {
@@ -109,10 +109,10 @@ Test(log_slot, a_restored_cluster_continues_no_timeline)
     machine_batch_end(rig.machine);
     cr_assert(users_auth(keyspace_users(rig.keyspace))->revision & AUTH_RANGE_ENDED);
     cr_assert(slot("archive")->has_ended);
-    cr_assert_eq(slot("archive")->index, applied_index, "the next line continues it from there");
+    cr_assert_eq(slot("archive")->index, applied_index, "the next timeline continues from there");
     cr_assert_eq(machine_state(rig.machine)->revision, revision + 1000);
     cr_assert_eq(machine_state(rig.machine)->compact_revision, revision + 1000);
-    cr_assert_not(slot("archive")->is_failover, "the cluster before it may still be needed");
+    cr_assert_not(slot("archive")->is_failover, "the old cluster may still be needed");
     machine_rig_restart(&rig);
     cr_assert(slot("archive")->has_ended);
     move("archive", "line", "next", 25);
@@ -133,7 +133,7 @@ static struct history_id noop_apply(uint64_t term, uint64_t wall_ms)
     return machine_log_slots(rig.machine)->history;
 }
 
-Test(log_slot, each_era_begins_a_later_history_even_if_the_clock_is_behind)
+Test(log_slot, each_era_starts_a_later_history_even_if_the_clock_is_behind)
 {
     const struct history_id first = noop_apply(1, 3000);
     move("archive", "", "line", 20);

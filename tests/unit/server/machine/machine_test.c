@@ -66,7 +66,7 @@ static Holdfastpb__Command *delete_command(struct machine_rig *r, bool prev_kv)
     return command;
 }
 
-Test(machine, a_large_delete_comes_in_slices_and_shows_at_the_end)
+Test(machine, a_large_delete_runs_in_slices_and_becomes_visible_at_the_end)
 {
     enum { KEYS = 1777 };
     fill(&rig, KEYS);
@@ -79,7 +79,8 @@ Test(machine, a_large_delete_comes_in_slices_and_shows_at_the_end)
     while ((err = machine_rig_slice(&rig, command, &reply)) == MACHINE_MORE) {
         slices++;
         cr_assert_eq(revision(), before);
-        cr_assert_str_eq(machine_rig_value(&rig, "k00000"), "v", "not before all are gone");
+        cr_assert_str_eq(machine_rig_value(&rig, "k00000"), "v",
+                         "visible until the delete completes");
     }
     cr_assert_eq(err, MACHINE_OK);
     cr_assert_geq(slices, 3);
@@ -97,9 +98,9 @@ Test(machine, a_large_delete_comes_in_slices_and_shows_at_the_end)
     cr_assert_null(machine_rig_value(&rig, "k01776"));
 }
 
-/* The arena is full in the middle of the first slice: later slices must not go on filling in an
- * array that has not grown with them. */
-Test(machine, previous_values_that_do_not_fit_are_left_for_later)
+/* The arena fills up in the middle of the first slice. Later slices must not keep writing to an
+ * array that could not grow. */
+Test(machine, previous_values_that_do_not_fit_are_deferred)
 {
     for (size_t bytes = 4096; bytes <= 1 << 20; bytes += 14000) {
         struct machine_rig other;
@@ -112,16 +113,16 @@ Test(machine, previous_values_that_do_not_fit_are_left_for_later)
         cr_assert_eq(reply.error, ETCD_OK);
         cr_assert_eq(reply.delete_range->n_prev_kvs, reply.deferred.count > 0 ? 0 : 1100);
         cr_assert_null(machine_rig_value(&other, "k01099"));
-        bool was_answered = reply.deferred.count == 0;
+        bool was_immediate = reply.deferred.count == 0;
         arena_done(&small);
         machine_rig_done(&other);
-        if (was_answered)
+        if (was_immediate)
             return;
     }
     cr_assert(false, "a megabyte is enough for all of them");
 }
 
-Test(machine, whoever_waits_may_go_between_slices)
+Test(machine, a_client_may_cancel_between_slices)
 {
     fill(&rig, 1777);
     struct arena callers;
@@ -129,14 +130,14 @@ Test(machine, whoever_waits_may_go_between_slices)
     struct command_reply reply = { .arena = &callers };
     Holdfastpb__Command *command = delete_command(&rig, true);
     cr_assert_eq(machine_rig_slice(&rig, command, &reply), MACHINE_MORE);
-    arena_done(&callers); /* cancelled: its memory is gone */
+    arena_done(&callers); /* cancellation frees the response memory */
     cr_assert_eq(machine_rig_apply(&rig, command, NULL), MACHINE_OK);
     cr_assert_eq(del("k", "l"), 0);
     cr_assert_eq(put("k1", "v"), ETCD_OK);
-    cr_assert_eq(del("k", "l"), 1, "nothing is left over of the slices");
+    cr_assert_eq(del("k", "l"), 1, "no state is left over from the slices");
 }
 
-Test(machine, somebody_who_comes_between_slices_gets_no_half_answer)
+Test(machine, a_client_that_attaches_between_slices_gets_no_partial_response)
 {
     fill(&rig, 1777);
     Holdfastpb__Command *command = delete_command(&rig, true);
@@ -147,11 +148,11 @@ Test(machine, somebody_who_comes_between_slices_gets_no_half_answer)
     cr_assert_eq(reply.delete_range->n_prev_kvs, 0);
 }
 
-/* ---- entries that change more than memory holds ---- */
+/* ---- entries that spill ---- */
 
 enum { MANY = 2600 };
 
-/* The last put is flushed together with the first part of a delete. */
+/* The last put is flushed together with the first spill of a delete. */
 static void fill_many(struct machine_rig *r)
 {
     fill(r, MANY);
@@ -160,15 +161,15 @@ static void fill_many(struct machine_rig *r)
 }
 
 /* Applies the command, with a flush after each slice. */
-static void apply_in_parts(struct machine_rig *r, const Holdfastpb__Command *command,
-                           struct command_reply *reply)
+static void apply_with_spills(struct machine_rig *r, const Holdfastpb__Command *command,
+                              struct command_reply *reply)
 {
     int64_t before = machine_state(r->machine)->revision;
     enum machine_err err;
     while ((err = machine_rig_slice(r, command, reply)) == MACHINE_MORE) {
         machine_rig_flush(r);
         cr_assert_eq(machine_state(r->machine)->revision, before);
-        cr_assert_str_eq(machine_rig_value(r, "k00000"), "v", "not before all are gone");
+        cr_assert_str_eq(machine_rig_value(r, "k00000"), "v", "visible until the delete completes");
     }
     cr_assert_eq(err, MACHINE_FLUSH);
     cr_assert_str_eq(machine_rig_value(r, "k00000"), "v");
@@ -198,14 +199,14 @@ static void expect_equal(struct machine_rig *a, struct machine_rig *b)
     cr_assert(counts_are_right(a->store.store, &error), "%s", error.message);
 }
 
-Test(machine, a_delete_that_is_flushed_in_parts_shows_at_the_end)
+Test(machine, a_spilled_delete_becomes_visible_at_the_end)
 {
     struct machine_rig other;
     machine_rig_init(&other);
     fill_many(&rig);
     fill_many(&other);
     struct command_reply reply = { .arena = &rig.arena };
-    apply_in_parts(&rig, delete_command(&rig, false), &reply);
+    apply_with_spills(&rig, delete_command(&rig, false), &reply);
     cr_assert_eq(reply.delete_range->deleted, MANY);
     cr_assert_null(machine_rig_value(&rig, "k00000"));
     cr_assert_null(machine_rig_value(&rig, "k02599"));
@@ -216,17 +217,17 @@ Test(machine, a_delete_that_is_flushed_in_parts_shows_at_the_end)
     machine_rig_done(&other);
 }
 
-/* A crash after each part: the entry is applied again from its beginning, over the rows that its
- * parts have left. */
-Test(machine, a_crash_between_the_parts_changes_nothing)
+/* Crashes after each spill. The entry is reapplied from the start, on top of the rows that its
+ * spills left. */
+Test(machine, a_crash_between_spills_does_not_change_the_result)
 {
     struct machine_rig other;
     machine_rig_init(&other);
     fill_many(&rig);
     fill_many(&other);
     Holdfastpb__Command *command = delete_command(&rig, false);
-    for (int parts = 1; parts <= MANY / 500; parts++) {
-        for (int i = 0; i < parts; i++) {
+    for (int spills = 1; spills <= MANY / 500; spills++) {
+        for (int i = 0; i < spills; i++) {
             cr_assert_eq(machine_rig_slice(&rig, command, NULL), MACHINE_MORE);
             machine_rig_flush(&rig);
         }
@@ -235,13 +236,13 @@ Test(machine, a_crash_between_the_parts_changes_nothing)
         struct error error;
         cr_assert(counts_are_right(rig.store.store, &error), "%s", error.message);
     }
-    apply_in_parts(&rig, command, NULL);
+    apply_with_spills(&rig, command, NULL);
     cr_assert_eq(machine_rig_apply(&other, command, NULL), MACHINE_OK);
     expect_equal(&rig, &other);
     machine_rig_done(&other);
 }
 
-Test(machine, a_delete_that_finds_nothing_is_flushed_in_parts_too)
+Test(machine, a_delete_that_finds_nothing_can_also_spill)
 {
     fill_many(&rig);
     Holdfastpb__Command *command = delete_command(&rig, false);
@@ -257,7 +258,7 @@ Test(machine, a_delete_that_finds_nothing_is_flushed_in_parts_too)
 
 /* ---- other commands ---- */
 
-Test(machine, members_say_who_they_are)
+Test(machine, members_publish_their_attributes)
 {
     char *url = "http://c:2379";
     Holdfastpb__MemberAttributes attributes = HOLDFASTPB__MEMBER_ATTRIBUTES__INIT;
@@ -285,7 +286,7 @@ Test(machine, members_say_who_they_are)
     cr_assert_eq(membership_by_id(&rig.membership, 1)->client.count, 1);
 }
 
-Test(machine, a_member_has_one_disk)
+Test(machine, a_member_keeps_its_first_incarnation)
 {
     uint8_t disks[2][MEMBERSHIP_INCARNATION_BYTES] = { { 1 }, { 2 } };
     Holdfastpb__MemberAttributes attributes = HOLDFASTPB__MEMBER_ATTRIBUTES__INIT;
@@ -297,12 +298,12 @@ Test(machine, a_member_has_one_disk)
     const struct membership_member *member = membership_by_id(&rig.membership, 1);
     attributes.incarnation = (ProtobufCBinaryData){ 15, disks[1] };
     cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
-    cr_assert_not(member->has_incarnation, "not one");
+    cr_assert_not(member->has_incarnation, "an incarnation of the wrong size is ignored");
     for (int i = 0; i < 2; i++) {
         attributes.incarnation = (ProtobufCBinaryData){ sizeof disks[i], disks[i] };
         cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
         cr_assert(member->has_incarnation);
-        cr_assert_eq(member->incarnation[0], 1, "the first counts");
+        cr_assert_eq(member->incarnation[0], 1, "the first incarnation is kept");
         cr_assert_str_eq(member->name, "n1");
     }
 }
@@ -340,26 +341,26 @@ Test(machine, a_configuration_takes_effect)
     membership_done(&next);
 }
 
-static void change_members(uint64_t comes, uint64_t goes, bool begins_cluster)
+static void change_members(uint64_t added, uint64_t removed, bool begins_cluster)
 {
     struct membership next;
-    struct membership_member member = { .id = comes, .name = "", .roles = RAFT_VOTER };
+    struct membership_member member = { .id = added, .name = "", .roles = RAFT_VOTER };
     struct slice payload;
     membership_init(&next);
     cr_assert_eq(membership_copy(&next, &rig.membership), MEMBERSHIP_OK);
-    if (comes != 0)
+    if (added != 0)
         cr_assert_eq(membership_put(&next, &member), MEMBERSHIP_OK);
-    cr_assert_eq(membership_remove(&next, goes), goes != 0);
+    cr_assert_eq(membership_remove(&next, removed), removed != 0);
     next.begins_cluster = begins_cluster;
     cr_assert(membership_encode(&next, &rig.arena, &payload));
     cr_assert_eq(apply_config(payload), MACHINE_OK);
     membership_done(&next);
 }
 
-/* One member comes, and one goes; 0: none does. */
-static void members_change(uint64_t comes, uint64_t goes)
+/* Adds one member and removes another. Either ID may be 0 for none. */
+static void members_change(uint64_t added, uint64_t removed)
 {
-    change_members(comes, goes, false);
+    change_members(added, removed, false);
 }
 
 static void raise_alarm(uint64_t member, enum machine_alarm_type type)
@@ -374,8 +375,8 @@ static void raise_alarm(uint64_t member, enum machine_alarm_type type)
     cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
 }
 
-/* Its members may be removed one after the other, or replaced by spares. */
-Test(machine, a_cluster_that_has_moved_takes_no_writes_until_all_members_are_others)
+/* The alarm must survive even if the members are removed one by one or replaced by spares. */
+Test(machine, a_moved_cluster_rejects_writes_until_a_promotion)
 {
     const struct machine_alarms *alarms = machine_alarms(rig.machine);
     members_change(2, 0);
@@ -386,13 +387,12 @@ Test(machine, a_cluster_that_has_moved_takes_no_writes_until_all_members_are_oth
     cr_assert_eq(put("k", "v"), ETCD_E_MOVED);
     members_change(0, 2);
     cr_assert_eq(put("k", "v"), ETCD_E_MOVED);
-    change_members(4, 3, true); /* a standby has taken over */
+    change_members(4, 3, true); /* a standby is promoted */
     cr_assert_eq(put("k", "v"), ETCD_OK);
 }
 
-/* A restart between the take-over and the first file in the archive must not lead it on in the old
- * line. */
-Test(machine, the_archives_lines_end_with_the_cluster)
+/* A restart between a promotion and the first archived file must not continue the old timeline. */
+Test(machine, a_promotion_ends_the_timelines_of_the_archives)
 {
     const struct machine_log_slots *slots = machine_log_slots(rig.machine);
     Holdfastpb__LogSlot slot = HOLDFASTPB__LOG_SLOT__INIT;
@@ -413,7 +413,7 @@ Test(machine, the_archives_lines_end_with_the_cluster)
     cr_assert_eq(machine_log_slot_find(slots, "archive")->index, 1);
 }
 
-Test(machine, what_is_not_known_stops_it)
+Test(machine, an_unknown_command_or_level_is_fatal)
 {
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_E_UNKNOWN);
@@ -424,10 +424,11 @@ Test(machine, what_is_not_known_stops_it)
     cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_E_UNKNOWN);
     level.level = 1;
     cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
-    cr_assert_eq(machine_state(rig.machine)->feature_level, machine_level_max(), "never lower");
+    cr_assert_eq(machine_state(rig.machine)->feature_level, machine_level_max(),
+                 "the level never decreases");
 }
 
-Test(machine, entries_come_one_after_the_other, .signal = SIGABRT)
+Test(machine, a_gap_in_the_entries_aborts, .signal = SIGABRT)
 {
     struct entry_header header = { .type = RAFT_ENTRY_NOOP, .pos = { 1, 2 } };
     cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
@@ -474,7 +475,7 @@ static Holdfastpb__Command *any_command(struct arena *a, struct prng *prng)
     return c;
 }
 
-Test(machine, replicas_agree_whatever_they_flush_and_whoever_waits)
+Test(machine, replicas_agree_regardless_of_flushes_and_waiting_clients)
 {
     struct machine_rig other;
     machine_rig_init(&other);

@@ -1,7 +1,7 @@
-/* Formation under crashes, wipes, lost connections and messages that arrive long after their
- * sender is gone, in any order between connections; and members that the log adds, whose disks it
- * records first come, first served. What the links guarantee (formation.h, "needs
- * of the caller") is modelled as rpc/peer/peer.h does it; all else is left to the seed. */
+/* Simulates formation under crashes, wipes and lost connections. Messages may arrive long after
+ * their sender has died, and in any order across connections. Members may also be added through the
+ * log, which records the first disk proposed for each. The link guarantees that formation.h
+ * requires of its caller are modeled after rpc/peer/peer.h. Everything else is left to the seed. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,22 +37,22 @@ struct queue {
     struct item items[QUEUE_MAX];
 };
 
-/* One dialled connection between two processes. */
+/* A connection from one process (the dialer) to another (the acceptor). */
 struct conn {
     bool used;
-    bool slow;     /* what is sent takes long, and outlives its sender */
-    bool up;       /* the dialler has seen the answer */
-    bool accepted; /* the acceptor has seen the Hello */
-    uint32_t dialler, acceptor;
-    uint64_t dialler_process, acceptor_process;
-    struct queue to_acceptor, to_dialler;
+    bool slow;     /* messages are delayed and outlive their sender */
+    bool up;       /* the dialer has received the response */
+    bool accepted; /* the acceptor has received the Hello */
+    uint32_t dialer, acceptor;
+    uint64_t dialer_process, acceptor_process;
+    struct queue to_acceptor, to_dialer;
 };
 
 struct node {
     bool alive;
-    bool fatal; /* the process ended itself; another start comes only in chaos */
+    bool fatal; /* the process exited; only chaos restarts it */
     uint64_t process;
-    uint32_t applied; /* of the log */
+    uint32_t applied; /* number of log entries applied */
     bool met[MEMBERS_MAX];
     uint8_t met_incarnations[MEMBERS_MAX][MEMBERSHIP_INCARNATION_BYTES];
     struct formation formation;
@@ -60,7 +60,7 @@ struct node {
     bool saving_formed;
     uint8_t saving_bytes[FORMATION_BYTES_MAX];
     size_t saving_size;
-    /* The disk. */
+    /* Durable state. */
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
     bool formed;
     uint8_t saved[FORMATION_BYTES_MAX];
@@ -72,10 +72,10 @@ struct world {
     struct prng prng;
     uint64_t next;
     uint32_t count;
-    uint32_t joiners; /* the last ones of them: added by the log */
+    uint32_t joiners; /* the last `joiners` nodes are added through the log */
     struct membership initial;
-    struct membership nobody;
-    /* The log, all of it committed: entry k records a disk for a joiner. */
+    struct membership no_members;
+    /* The log, which is fully committed. Each entry records the disk of one joiner. */
     uint32_t log_count;
     struct {
         uint32_t joiner;
@@ -85,10 +85,10 @@ struct world {
     struct conn conns[CONNS_MAX];
 };
 
-/* Over all runs: that the interesting things happen at all. */
+/* Totals over all runs, to confirm that the interesting cases occur. */
 struct coverage {
-    uint32_t fatal;       /* members that were told that they are wiped */
-    uint32_t formed_runs; /* runs in which some formed amid the chaos */
+    uint32_t fatal;       /* members that learned that they were wiped */
+    uint32_t formed_runs; /* runs in which a member formed during chaos */
 };
 
 static uint64_t below(struct world *w, uint64_t bound)
@@ -129,8 +129,8 @@ static void announce(struct world *w, uint32_t from, uint32_t to, struct slice b
 {
     for (size_t i = 0; i < CONNS_MAX; i++) {
         struct conn *c = &w->conns[i];
-        if (!c->used || !c->up || c->dialler != from || c->acceptor != to ||
-            c->dialler_process != w->nodes[from].process)
+        if (!c->used || !c->up || c->dialer != from || c->acceptor != to ||
+            c->dialer_process != w->nodes[from].process)
             continue;
         struct item item = { .type = ITEM_ANNOUNCE, .size = bytes.size };
         memcpy(item.bytes, bytes.data, bytes.size);
@@ -138,7 +138,7 @@ static void announce(struct world *w, uint32_t from, uint32_t to, struct slice b
     }
 }
 
-/* A dead process: what it has sent may still arrive, what is sent to it does not. */
+/* Kills a process. Messages that it sent may still arrive, but messages to it are lost. */
 static void node_kill(struct world *w, uint32_t i)
 {
     w->nodes[i].alive = false;
@@ -147,8 +147,8 @@ static void node_kill(struct world *w, uint32_t i)
         struct conn *c = &w->conns[k];
         if (c->used && c->acceptor == i)
             conn_close(c);
-        else if (c->used && c->dialler == i)
-            c->to_dialler.count = 0;
+        else if (c->used && c->dialer == i)
+            c->to_dialer.count = 0;
     }
 }
 
@@ -156,7 +156,7 @@ static void effects_run(struct world *w, uint32_t i, const struct formation_effe
 {
     struct node *n = &w->nodes[i];
     if (e->save) {
-        cr_assert_not(n->saving, "seed %lu: two saves at once", w->seed);
+        cr_assert_not(n->saving, "seed %lu: two concurrent saves", w->seed);
         n->saving = true;
         n->saving_formed = e->save_formed;
         n->saving_size = e->save_bytes.size;
@@ -169,15 +169,15 @@ static void effects_run(struct world *w, uint32_t i, const struct formation_effe
     if (e->announce_to != 0)
         announce(w, i, (uint32_t)e->announce_to - 1, e->announce);
     if (e->formed_now)
-        cr_assert(n->formed, "seed %lu: a voice before it is durable", w->seed);
+        cr_assert(n->formed, "seed %lu: may vote before its record is durable", w->seed);
     if (e->fatal) {
-        cr_assert_not(n->formed, "seed %lu: a formed member gives up", w->seed);
+        cr_assert_not(n->formed, "seed %lu: a formed member exits", w->seed);
         n->fatal = true;
         node_kill(w, i);
     }
 }
 
-/* What a node that has formed applies: the members, and the disks that the log has given so far. */
+/* Applies the next log entry on a formed node: the members, with the disks recorded so far. */
 static void step_apply(struct world *w, uint32_t i)
 {
     struct node *n = &w->nodes[i];
@@ -194,7 +194,7 @@ static void step_apply(struct world *w, uint32_t i)
             member.has_incarnation = true;
             memcpy(member.incarnation, w->log[e].incarnation, sizeof member.incarnation);
         }
-        /* Initial ones are in the membership with what this one has formed with. */
+        /* Initial members have the disks that this node formed with. */
         const struct formation_record *r = &n->formation.durable;
         for (uint32_t d = 0; d < r->count && k < w->count - w->joiners; d++) {
             if (r->disks[d].member != k + 1)
@@ -210,7 +210,8 @@ static void step_apply(struct world *w, uint32_t i)
     effects_run(w, i, &e);
 }
 
-/* Node i proposes the disk of a joiner that it has met, perhaps long ago: the first one counts. */
+/* Node i proposes the disk of a joiner that it has met, perhaps long ago. The first proposal
+ * wins. */
 static void step_propose(struct world *w, uint32_t i, uint32_t joiner)
 {
     struct node *n = &w->nodes[i];
@@ -229,7 +230,7 @@ static void step_propose(struct world *w, uint32_t i, uint32_t joiner)
 static void node_start(struct world *w, uint32_t i)
 {
     struct node *n = &w->nodes[i];
-    n->applied = (uint32_t)below(w, n->applied + 1); /* what was not flushed is replayed */
+    n->applied = (uint32_t)below(w, n->applied + 1); /* unflushed entries are replayed */
     memset(n->met, 0, sizeof n->met);
     n->alive = true;
     n->fatal = false;
@@ -237,7 +238,7 @@ static void node_start(struct world *w, uint32_t i)
     struct formation_options options = {
         .own_id = i + 1,
         .incarnation = n->incarnation,
-        .initial = i < w->count - w->joiners ? &w->initial : &w->nobody,
+        .initial = i < w->count - w->joiners ? &w->initial : &w->no_members,
         .joins = i >= w->count - w->joiners,
         .saved = slice_of(n->saved, n->saved_size),
     };
@@ -255,7 +256,7 @@ static void node_wipe(struct world *w, uint32_t i)
     put_le64(n->incarnation, ++w->next);
 }
 
-static void save_land(struct node *n)
+static void save_persist(struct node *n)
 {
     n->formed = n->saving_formed;
     n->saved_size = n->saving_size;
@@ -268,7 +269,7 @@ static void step_saved(struct world *w, uint32_t i)
     if (!n->alive || !n->saving)
         return;
     n->saving = false;
-    save_land(n);
+    save_persist(n);
     struct formation_effects e;
     formation_on_saved(&n->formation, &e);
     effects_run(w, i, &e);
@@ -284,23 +285,23 @@ static void step_dial(struct world *w, uint32_t from, uint32_t to)
         struct conn *c = &w->conns[i];
         if (!c->used)
             free_slot = c;
-        else if (c->dialler_process == n->process && c->acceptor == to)
+        else if (c->dialer_process == n->process && c->acceptor == to)
             return;
     }
     if (!free_slot)
         return;
     *free_slot = (struct conn){ .used = true,
                                 .slow = below(w, 3) == 0,
-                                .dialler = from,
+                                .dialer = from,
                                 .acceptor = to,
-                                .dialler_process = n->process,
+                                .dialer_process = n->process,
                                 .acceptor_process = w->nodes[to].process };
     struct item hello = hello_of(n);
     item_push(&free_slot->to_acceptor, &hello);
 }
 
-/* `member`, as process, has shown itself to node i: connections with its older ones are closed,
- * and so is an older one that it dialled. */
+/* Called when `process` of `member` has identified itself to node i. Closes connections to the
+ * member's older processes, and any older connection that the member dialed. */
 static void links_renew(struct world *w, uint32_t i, uint32_t member, uint64_t process,
                         const struct conn *fresh)
 {
@@ -308,10 +309,10 @@ static void links_renew(struct world *w, uint32_t i, uint32_t member, uint64_t p
         struct conn *c = &w->conns[k];
         if (!c->used || c == fresh)
             continue;
-        bool is_in = c->acceptor == i && c->dialler == member && c->accepted;
-        bool is_out = c->dialler == i && c->acceptor == member && c->up;
+        bool is_in = c->acceptor == i && c->dialer == member && c->accepted;
+        bool is_out = c->dialer == i && c->acceptor == member && c->up;
         bool replaced = is_in && fresh->acceptor == i;
-        if (replaced || (is_in && c->dialler_process != process) ||
+        if (replaced || (is_in && c->dialer_process != process) ||
             (is_out && c->acceptor_process != process))
             conn_close(c);
     }
@@ -323,43 +324,43 @@ static void deliver_to_acceptor(struct world *w, struct conn *c)
     struct node *n = &w->nodes[c->acceptor];
     struct formation_effects e;
     if (item.type == ITEM_ANNOUNCE) {
-        cr_assert(formation_on_announce(&n->formation, c->dialler + 1,
+        cr_assert(formation_on_announce(&n->formation, c->dialer + 1,
                                         slice_of(item.bytes, item.size), &e));
         effects_run(w, c->acceptor, &e);
         return;
     }
     uint32_t acceptor = c->acceptor;
     if (item.type == ITEM_REFUSAL) {
-        uint32_t dialler = c->dialler;
+        uint32_t dialer = c->dialer;
         conn_close(c);
-        formation_on_refused(&n->formation, dialler + 1, item.is_final, &e);
+        formation_on_refused(&n->formation, dialer + 1, item.is_final, &e);
         effects_run(w, acceptor, &e);
         return;
     }
     bool is_final = false;
-    const char *why = formation_on_hello(&n->formation, c->dialler + 1, item.incarnation,
+    const char *why = formation_on_hello(&n->formation, c->dialer + 1, item.incarnation,
                                          slice_of(item.hash, item.hash_bytes), &is_final, &e);
-    struct item answer = hello_of(n);
+    struct item response = hello_of(n);
     if (why) {
-        answer.type = ITEM_REFUSAL;
-        answer.is_final = is_final;
+        response.type = ITEM_REFUSAL;
+        response.is_final = is_final;
     } else {
         c->accepted = true;
-        n->met[c->dialler] = true;
-        memcpy(n->met_incarnations[c->dialler], item.incarnation, sizeof item.incarnation);
-        links_renew(w, c->acceptor, c->dialler, c->dialler_process, c);
+        n->met[c->dialer] = true;
+        memcpy(n->met_incarnations[c->dialer], item.incarnation, sizeof item.incarnation);
+        links_renew(w, c->acceptor, c->dialer, c->dialer_process, c);
     }
-    item_push(&c->to_dialler, &answer);
+    item_push(&c->to_dialer, &response);
     effects_run(w, acceptor, &e);
 }
 
-static void deliver_to_dialler(struct world *w, struct conn *c)
+static void deliver_to_dialer(struct world *w, struct conn *c)
 {
-    struct item item = item_pop(&c->to_dialler);
-    uint32_t i = c->dialler;
+    struct item item = item_pop(&c->to_dialer);
+    uint32_t i = c->dialer;
     uint32_t other = c->acceptor;
     struct node *n = &w->nodes[i];
-    if (!n->alive || n->process != c->dialler_process)
+    if (!n->alive || n->process != c->dialer_process)
         return;
     struct formation_effects e;
     if (item.type == ITEM_REFUSAL) {
@@ -385,7 +386,7 @@ static void deliver_to_dialler(struct world *w, struct conn *c)
     effects_run(w, i, &e);
 }
 
-/* NULL when there is none. */
+/* Returns a random open connection, or NULL if there is none. */
 static struct conn *conn_pick(struct world *w)
 {
     struct conn *used[CONNS_MAX];
@@ -402,14 +403,14 @@ static void step_deliver(struct world *w)
     struct conn *c = conn_pick(w);
     if (!c || (c->slow && below(w, SLOW_ONE_IN) > 0))
         return;
-    bool dialler_gone =
-        !w->nodes[c->dialler].alive || w->nodes[c->dialler].process != c->dialler_process;
-    if (c->to_acceptor.count > 0 && (c->to_dialler.count == 0 || below(w, 2) == 0))
+    bool dialer_gone =
+        !w->nodes[c->dialer].alive || w->nodes[c->dialer].process != c->dialer_process;
+    if (c->to_acceptor.count > 0 && (c->to_dialer.count == 0 || below(w, 2) == 0))
         deliver_to_acceptor(w, c);
-    else if (c->to_dialler.count > 0 && !dialler_gone)
-        deliver_to_dialler(w, c);
-    else if (dialler_gone)
-        conn_close(c); /* the acceptor reads the end of the stream */
+    else if (c->to_dialer.count > 0 && !dialer_gone)
+        deliver_to_dialer(w, c);
+    else if (dialer_gone)
+        conn_close(c); /* the acceptor reads EOF */
 }
 
 static void step_chaos(struct world *w, uint32_t wiped_from)
@@ -425,7 +426,7 @@ static void step_chaos(struct world *w, uint32_t wiped_from)
         if (!n->alive)
             break;
         if (n->saving && below(w, 2) == 0)
-            save_land(n);
+            save_persist(n);
         node_kill(w, i);
         break;
     case 3:
@@ -460,8 +461,8 @@ static void step_quiet(struct world *w)
     }
 }
 
-/* No two living disks have formed with different sets; a joiner that has formed is the disk that
- * the log names. */
+/* Checks that no two live disks have formed with different sets, and that a formed joiner has the
+ * disk that the log records. */
 static void check_safety(const struct world *w)
 {
     const struct node *first = NULL;
@@ -472,14 +473,14 @@ static void check_safety(const struct world *w)
         if (first && w->joiners == 0)
             cr_assert(slice_equal(slice_of(first->saved, first->saved_size),
                                   slice_of(n->saved, n->saved_size)),
-                      "seed %lu: two sets", w->seed);
+                      "seed %lu: two different sets have formed", w->seed);
         first = n;
         bool is_logged = i < w->count - w->joiners;
         for (uint32_t e = 0; e < w->log_count && !is_logged; e++)
             is_logged = w->log[e].joiner == i &&
                         memcmp(w->log[e].incarnation, n->incarnation, sizeof n->incarnation) == 0;
-        cr_assert(is_logged, "seed %lu: a disk that the log does not name votes", w->seed);
-        /* A voter is the very disk that the set names. */
+        cr_assert(is_logged, "seed %lu: a disk that is not in the log may vote", w->seed);
+        /* A voter must have exactly the disk that its set names. */
         bool named = memmem(n->saved, n->saved_size, n->incarnation, sizeof n->incarnation);
         cr_assert(named, "seed %lu: a wiped disk votes", w->seed);
     }
@@ -504,7 +505,7 @@ static void run(uint64_t seed, uint32_t count, uint32_t joiners, bool wipes, str
     w->count = count;
     w->joiners = joiners;
     membership_init(&w->initial);
-    membership_init(&w->nobody);
+    membership_init(&w->no_members);
     for (uint32_t i = 0; i < count; i++) {
         struct membership_member m = { .id = i + 1, .name = "n", .roles = RAFT_VOTER };
         if (i < count - joiners)
@@ -541,17 +542,17 @@ static void run(uint64_t seed, uint32_t count, uint32_t joiners, bool wipes, str
     free(w);
 }
 
-Test(formation_sim, slow_one_set_whatever_happens)
+Test(formation_sim, slow_only_one_set_forms_under_any_faults)
 {
     struct coverage cover = { 0 };
     for (uint64_t seed = 1; seed <= RUNS; seed++)
         run(seed, 2 + (uint32_t)(seed % 4), 0, true, &cover);
-    cr_assert_gt(cover.fatal, 40, "%u wiped members were told so", cover.fatal);
+    cr_assert_gt(cover.fatal, 40, "%u wiped members were detected", cover.fatal);
     cr_assert_gt(cover.formed_runs, 100, "%u runs formed early", cover.formed_runs);
     cr_assert_lt(cover.formed_runs, RUNS - 100, "%u runs formed early", cover.formed_runs);
 }
 
-Test(formation_sim, slow_nobody_gives_up_when_nobody_is_wiped)
+Test(formation_sim, slow_no_member_exits_unless_one_is_wiped)
 {
     struct coverage cover = { 0 };
     for (uint64_t seed = 1; seed <= RUNS / 4; seed++)
@@ -559,13 +560,13 @@ Test(formation_sim, slow_nobody_gives_up_when_nobody_is_wiped)
     cr_assert_eq(cover.fatal, 0);
 }
 
-/* Disks of added members are wiped at any time; those of initial members that have formed are not,
- * since with them the log would be gone. */
+/* Disks of added members may be wiped at any time. Those of initial members are not, because the
+ * log would be lost with them. */
 Test(formation_sim, slow_added_members_have_one_disk_each)
 {
     struct coverage cover = { 0 };
     for (uint64_t seed = 1; seed <= RUNS; seed++)
         run(seed, 4 + (uint32_t)(seed % 2), 1 + (uint32_t)(seed / 2 % 2), true, &cover);
-    cr_assert_gt(cover.fatal, 8, "%u wiped members were told so", cover.fatal);
+    cr_assert_gt(cover.fatal, 8, "%u wiped members were detected", cover.fatal);
     cr_assert_gt(cover.formed_runs, 100, "%u runs formed early", cover.formed_runs);
 }

@@ -10,7 +10,7 @@ static const uint8_t disk_b[DISK_BYTES] = { 0xb };
 static const uint8_t disk_c[DISK_BYTES] = { 0xc };
 static const uint8_t disk_new[DISK_BYTES] = { 0xff };
 
-/* Members 1 .. count, named n1 .. */
+/* Creates members 1..count, named n1, n2 and so on. */
 static void initial_fill(struct membership *m, uint32_t count)
 {
     membership_init(m);
@@ -57,14 +57,14 @@ static struct formation_effects saved(struct formation *f)
     return effects;
 }
 
-static struct formation_effects told(struct formation *f, uint64_t member, struct slice bytes)
+static struct formation_effects announced(struct formation *f, uint64_t member, struct slice bytes)
 {
     struct formation_effects effects;
     cr_assert(formation_on_announce(f, member, bytes, &effects));
     return effects;
 }
 
-/* What the three disks a, b, c announce, by a member that has met them all. */
+/* Returns the record for disks a, b and c, as announced by a member that has met all three. */
 static struct slice abc(uint8_t bytes[FORMATION_BYTES_MAX], bool formed)
 {
     struct formation f;
@@ -77,8 +77,8 @@ static struct slice abc(uint8_t bytes[FORMATION_BYTES_MAX], bool formed)
     if (!formed)
         return s;
     saved(&f);
-    told(&f, 2, s);
-    e = told(&f, 3, s);
+    announced(&f, 2, s);
+    e = announced(&f, 3, s);
     cr_assert(e.save_formed);
     memcpy(bytes, e.save_bytes.data, e.save_bytes.size);
     return slice_of(bytes, e.save_bytes.size);
@@ -98,7 +98,7 @@ Test(formation, golden_record)
     cr_assert_arr_eq(s.data, golden, sizeof golden);
 }
 
-Test(formation, the_steps_of_one_of_three)
+Test(formation, one_of_three_members_saves_announces_and_forms)
 {
     uint8_t bytes[FORMATION_BYTES_MAX];
     struct slice s = abc(bytes, false);
@@ -106,7 +106,7 @@ Test(formation, the_steps_of_one_of_three)
     struct formation_effects e = opened(&f, 1, disk_a, 3, (struct slice){ 0 });
     cr_assert_not(e.save || e.formed_now);
     e = meet(&f, 2, disk_b);
-    cr_assert_not(e.save, "one is missing");
+    cr_assert_not(e.save, "one member is still missing");
     formation_on_link_up(&f, 2, &e);
     cr_assert_eq(e.announce_to, 0, "nothing is durable yet");
     e = meet(&f, 3, disk_c);
@@ -118,17 +118,18 @@ Test(formation, the_steps_of_one_of_three)
     cr_assert(slice_equal(e.announce, s));
     formation_on_link_up(&f, 2, &e);
     cr_assert_eq(e.announce_to, 2);
-    e = told(&f, 2, s);
-    cr_assert_not(e.save, "one has not announced");
-    e = told(&f, 3, s);
-    cr_assert(e.save && e.save_formed && !e.formed_now, "no voice before it is durable");
+    e = announced(&f, 2, s);
+    cr_assert_not(e.save, "one member has not announced");
+    e = announced(&f, 3, s);
+    cr_assert(e.save && e.save_formed && !e.formed_now,
+              "may not vote before the record is durable");
     cr_assert_not(formation_is_formed(&f));
     e = saved(&f);
     cr_assert(e.formed_now && e.announce_all && formation_is_formed(&f));
     cr_assert_eq(formation_hello_hash(&f).size, 0);
 }
 
-Test(formation, announcements_before_the_own_save_count)
+Test(formation, announcements_count_before_the_local_save_completes)
 {
     uint8_t bytes[FORMATION_BYTES_MAX];
     struct slice s = abc(bytes, false);
@@ -136,13 +137,13 @@ Test(formation, announcements_before_the_own_save_count)
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
     meet(&f, 2, disk_b);
     meet(&f, 3, disk_c);
-    cr_assert_not(told(&f, 2, s).save);
-    cr_assert_not(told(&f, 3, s).save);
+    cr_assert_not(announced(&f, 2, s).save);
+    cr_assert_not(announced(&f, 3, s).save);
     struct formation_effects e = saved(&f);
     cr_assert(e.announce_all && e.save && e.save_formed);
 }
 
-Test(formation, a_cluster_of_one_forms_at_once)
+Test(formation, a_cluster_of_one_forms_immediately)
 {
     struct formation f;
     struct formation_effects e = opened(&f, 1, disk_a, 1, (struct slice){ 0 });
@@ -158,12 +159,12 @@ Test(formation, a_restart_resumes)
     cr_assert_not(e.formed_now || e.save);
     formation_on_link_up(&f, 2, &e);
     cr_assert_eq(e.announce_to, 2);
-    told(&f, 2, abc(bytes, false));
-    cr_assert(told(&f, 3, abc(bytes, false)).save_formed);
+    announced(&f, 2, abc(bytes, false));
+    cr_assert(announced(&f, 3, abc(bytes, false)).save_formed);
     e = opened(&f, 1, disk_a, 3, abc(bytes, true));
     cr_assert(e.formed_now && formation_is_formed(&f));
     e = opened(&f, 1, disk_a, 0, abc(bytes, true));
-    cr_assert(e.formed_now, "once formed the flags are history");
+    cr_assert(e.formed_now, "once formed, the flags are ignored");
 }
 
 Test(formation, a_new_disk_replaces_the_old_one_until_formed)
@@ -172,32 +173,33 @@ Test(formation, a_new_disk_replaces_the_old_one_until_formed)
     struct slice s = abc(bytes, false);
     struct formation f;
     opened(&f, 1, disk_a, 3, s);
-    told(&f, 2, s);
+    announced(&f, 2, s);
     struct formation_effects e = meet(&f, 3, disk_new);
     cr_assert(e.save && !e.save_formed);
-    cr_assert_not(told(&f, 3, s).save, "the old disk's announcement counts no more");
+    cr_assert_not(announced(&f, 3, s).save, "the old disk's announcement no longer counts");
     e = saved(&f);
     cr_assert(e.announce_all && !e.save);
     cr_assert_not(slice_equal(e.announce, s));
 }
 
-/* Step 4 of formation.c: 3 was c, announced s, was wiped; then a Hello that c had sent long ago
- * arrives. What c announced before the new disk's Hello counts no more. */
-Test(formation, a_hello_from_the_past_brings_no_announcement_back)
+/* Covers step 4 in formation.c. Member 3 had disk c, announced s, and was wiped. Then a
+ * long-delayed Hello from c arrives. What c announced before the new disk's Hello no longer
+ * counts. */
+Test(formation, a_stale_hello_does_not_revive_an_announcement)
 {
     uint8_t bytes[FORMATION_BYTES_MAX];
     struct slice s = abc(bytes, false);
     struct formation f;
     opened(&f, 1, disk_a, 3, s);
-    told(&f, 3, s);
+    announced(&f, 3, s);
     cr_assert(meet(&f, 3, disk_new).save);
     meet(&f, 3, disk_c);
     saved(&f);
     saved(&f);
-    cr_assert_not(told(&f, 2, s).save);
+    cr_assert_not(announced(&f, 2, s).save);
 }
 
-Test(formation, a_disk_that_changes_while_a_save_is_out_is_saved_next)
+Test(formation, a_disk_change_during_a_save_is_saved_next)
 {
     struct formation f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
@@ -209,15 +211,15 @@ Test(formation, a_disk_that_changes_while_a_save_is_out_is_saved_next)
     cr_assert(saved(&f).announce_all);
 }
 
-Test(formation, a_member_left_behind_adopts_what_formed)
+Test(formation, a_lagging_member_adopts_the_formed_record)
 {
     uint8_t bytes[FORMATION_BYTES_MAX];
     struct slice s = abc(bytes, true);
     struct formation f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
-    cr_assert_not(told(&f, 2, s).save, "nothing from whom we have not met");
+    cr_assert_not(announced(&f, 2, s).save, "ignored from a member that has not said Hello");
     meet(&f, 2, disk_b);
-    struct formation_effects e = told(&f, 2, s);
+    struct formation_effects e = announced(&f, 2, s);
     cr_assert(e.save && e.save_formed && !e.fatal);
     cr_assert(slice_equal(e.save_bytes, s));
     cr_assert(saved(&f).formed_now);
@@ -229,21 +231,21 @@ Test(formation, a_wiped_disk_under_an_old_name_is_fatal)
     struct formation f;
     opened(&f, 1, disk_new, 3, (struct slice){ 0 });
     meet(&f, 2, disk_b);
-    struct formation_effects e = told(&f, 2, abc(bytes, true));
+    struct formation_effects e = announced(&f, 2, abc(bytes, true));
     cr_assert_str_eq(e.fatal,
                      "member n1 (1): this data directory is blank, but the cluster formed with "
                      "another disk for this member; use the old data directory or, if it is lost, "
                      "replace the member with `holdfastctl member replace NAME`");
     cr_assert_not(e.save);
     formation_on_refused(&f, 2, false, &e);
-    cr_assert_null(e.fatal, "a refusal that may pass");
+    cr_assert_null(e.fatal, "a transient refusal");
     formation_on_refused(&f, 9, true, &e);
-    cr_assert_null(e.fatal, "from somebody who cannot know");
+    cr_assert_null(e.fatal, "a refusal from an unknown member");
     formation_on_refused(&f, 2, true, &e);
     cr_assert_not_null(e.fatal);
 }
 
-Test(formation, a_formed_member_refuses_another_disk_and_stays)
+Test(formation, a_formed_member_refuses_another_disk_and_keeps_running)
 {
     uint8_t bytes[FORMATION_BYTES_MAX];
     struct formation f;
@@ -255,24 +257,24 @@ Test(formation, a_formed_member_refuses_another_disk_and_stays)
     cr_assert(is_final && !e.save);
     cr_assert_null(formation_on_hello(&f, 3, disk_c, (struct slice){ 0 }, &is_final, &e));
     cr_assert_null(formation_on_hello(&f, 7, disk_c, (struct slice){ 0 }, &is_final, &e),
-                   "later members are judged by the membership");
+                   "later members are checked against the membership");
     formation_on_refused(&f, 2, true, &e);
     cr_assert_null(e.fatal);
-    cr_assert_not(told(&f, 2, abc(bytes, false)).save);
+    cr_assert_not(announced(&f, 2, abc(bytes, false)).save);
 }
 
-Test(formation, a_blank_member_meets_its_initial_cluster_alone)
+Test(formation, a_blank_member_accepts_only_its_initial_cluster)
 {
     struct formation f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
     struct formation_effects e;
     bool is_final = true;
     cr_assert_not_null(formation_on_hello(&f, 7, disk_b, formation_hello_hash(&f), &is_final, &e),
-                       "a stranger");
+                       "an unknown member");
     cr_assert_not(is_final);
     cr_assert_not_null(formation_on_hello(&f, 2, disk_b, slice_of_text("otherone"), &is_final, &e));
     cr_assert_null(formation_on_hello(&f, 2, disk_b, (struct slice){ 0 }, &is_final, &e),
-                   "formed members send none");
+                   "formed members send no hash");
 }
 
 Test(formation, bad_records_are_refused)
@@ -304,7 +306,7 @@ Test(formation, bad_records_are_refused)
     membership_done(&initial);
 }
 
-Test(formation, no_bytes_of_a_member_can_hurt)
+Test(formation, malformed_announcements_are_harmless)
 {
     uint8_t bytes[FORMATION_BYTES_MAX];
     struct slice s = abc(bytes, true);
@@ -313,7 +315,7 @@ Test(formation, no_bytes_of_a_member_can_hurt)
         opened(&f, 1, disk_a, 3, (struct slice){ 0 });
         meet(&f, 2, disk_b);
         struct formation_effects e;
-        bool is_shorter = size > 2 && (size - 2) % 22 == 0; /* a record of fewer members */
+        bool is_shorter = size > 2 && (size - 2) % 22 == 0; /* a valid record with fewer members */
         cr_assert_eq(formation_on_announce(&f, 2, slice_of(s.data, size), &e), is_shorter, "%zu",
                      size);
     }
@@ -328,7 +330,7 @@ Test(formation, no_bytes_of_a_member_can_hurt)
         struct formation_effects e;
         formed += formation_on_announce(&f, 2, slice_of(copy, s.size), &e) && e.save_formed;
     }
-    /* Flips in the third disk alone leave a record that is one; frames have checksums. */
+    /* Flips within the third disk leave a valid record. Frame checksums catch those. */
     cr_assert_lt(formed, s.size * 8 / 2);
 }
 
@@ -344,13 +346,14 @@ static void restored(struct formation *f, uint64_t own, const uint8_t *disk, uin
     membership_done(&initial);
 }
 
-/* Two members are restored from a snapshot, or from different ones, or one is blank. */
-Test(formation, only_of_members_that_begin_with_equal_stores)
+/* Covers two members restored from the same snapshot, from different snapshots, and one blank
+ * member. */
+Test(formation, members_must_start_with_identical_stores)
 {
     static const struct {
         uint64_t ours;
         uint64_t theirs;
-        bool is_welcome;
+        bool is_accepted;
     } cases[] = {
         { 0, 0, true }, { 7, 7, true }, { 7, 8, false }, { 7, 0, false }, { 0, 7, false }
     };
@@ -363,7 +366,7 @@ Test(formation, only_of_members_that_begin_with_equal_stores)
         bool is_final = true;
         const char *why =
             formation_on_hello(&f, 2, disk_b, formation_hello_hash(&other), &is_final, &effects);
-        cr_assert_eq(why == NULL, cases[i].is_welcome);
+        cr_assert_eq(why == NULL, cases[i].is_accepted);
         cr_assert_not(is_final);
     }
 }
@@ -372,13 +375,13 @@ Test(formation, only_of_members_that_begin_with_equal_stores)
 
 static struct formation_effects joined(struct formation *f, const uint8_t *disk, struct slice saved)
 {
-    struct membership nobody;
-    membership_init(&nobody);
+    struct membership no_members;
+    membership_init(&no_members);
     struct formation_effects effects;
     struct formation_options options = {
         .own_id = 4,
         .incarnation = disk,
-        .initial = &nobody,
+        .initial = &no_members,
         .joins = true,
         .saved = saved,
     };
@@ -386,7 +389,7 @@ static struct formation_effects joined(struct formation *f, const uint8_t *disk,
     return effects;
 }
 
-/* A restart of member 1 of the three that have formed. */
+/* Restarts member 1 of a formed three-member cluster. */
 static void formed_open(struct formation *f)
 {
     uint8_t bytes[FORMATION_BYTES_MAX];
@@ -395,7 +398,7 @@ static void formed_open(struct formation *f)
     cr_assert(opened(f, 1, disk_a, 3, s).formed_now);
 }
 
-/* As the log has it: the initial three, and member 4 with its disk. */
+/* Returns the membership in the log: the initial three, and member 4 with `disk`. */
 static struct membership members_of_log(const uint8_t *disk)
 {
     static const uint8_t *const disks[] = { disk_a, disk_b, disk_c };
@@ -410,7 +413,7 @@ static struct membership members_of_log(const uint8_t *disk)
     return m;
 }
 
-static struct formation_effects log_says(struct formation *f, const uint8_t *disk, uint64_t index)
+static struct formation_effects log_apply(struct formation *f, const uint8_t *disk, uint64_t index)
 {
     struct membership m = members_of_log(disk);
     struct formation_effects e;
@@ -419,37 +422,39 @@ static struct formation_effects log_says(struct formation *f, const uint8_t *dis
     return e;
 }
 
-Test(formation, a_member_that_joins_waits_to_be_told)
+Test(formation, a_joiner_waits_for_a_record_that_names_its_disk)
 {
     struct formation f, g;
     struct formation_effects e = joined(&f, disk_new, (struct slice){ 0 });
-    cr_assert_not(e.save || e.formed_now, "it is no cluster of one");
+    cr_assert_not(e.save || e.formed_now, "a joiner does not form a cluster of one");
     cr_assert_eq(formation_hello_hash(&f).size, 0);
     cr_assert_not(meet(&f, 1, disk_a).save);
     formation_on_link_up(&f, 1, &e);
     cr_assert_eq(e.announce_to, 0);
     formed_open(&g);
-    cr_assert_null(log_says(&g, NULL, 7).save_bytes.data, "its disk is not known yet");
+    cr_assert_null(log_apply(&g, NULL, 7).save_bytes.data, "its disk is not known yet");
     formation_on_link_up(&g, 4, &e);
     cr_assert_eq(e.announce_to, 0);
-    e = log_says(&g, disk_new, 8);
+    e = log_apply(&g, disk_new, 8);
     cr_assert(e.save && e.save_formed && !e.announce_all, "durable before announced");
     e = saved(&g);
     cr_assert(e.announce_all);
-    e = told(&f, 1, e.announce);
+    e = announced(&f, 1, e.announce);
     cr_assert(e.save && e.save_formed && !e.formed_now);
     uint8_t bytes[FORMATION_BYTES_MAX];
     size_t size = e.save_bytes.size;
     memcpy(bytes, e.save_bytes.data, size);
     cr_assert(saved(&f).formed_now);
     cr_assert_eq(formation_saved_count(slice_of(bytes, size), 4), 4);
-    cr_assert(joined(&f, disk_new, slice_of(bytes, size)).formed_now, "and after a restart");
+    cr_assert(joined(&f, disk_new, slice_of(bytes, size)).formed_now,
+              "still formed after a restart");
     formation_on_link_up(&g, 4, &e);
     cr_assert_eq(e.announce_to, 4);
 }
 
-/* 1. a cluster of one adds a learner; 2. its store is damaged; 3. a start that took the learner for
- * somebody who can give it back would discard the store, and then nobody can be elected. */
+/* A single-member cluster adds a learner, and then its store is damaged. If startup counted the
+ * learner as a member that can repair it, it would discard the store, and no leader could ever be
+ * elected. */
 Test(formation, learners_do_not_count_as_voters_after_a_restart)
 {
     struct formation f;
@@ -463,8 +468,10 @@ Test(formation, learners_do_not_count_as_voters_after_a_restart)
         m.members[i].roles = i == 3 ? RAFT_LEARNER | RAFT_VOTER_OUTGOING : RAFT_LEARNER;
     formation_on_members(&f, &m, 9, &e);
     cr_assert(e.save, "no disk has changed, but roles have");
-    cr_assert_eq(formation_saved_count(e.save_bytes, 1), 2, "who leaves a joint one votes still");
-    cr_assert_eq(formation_saved_count(e.save_bytes, 2), 3, "a learner, and the voters beside it");
+    cr_assert_eq(formation_saved_count(e.save_bytes, 1), 2,
+                 "an outgoing voter in a joint config still votes");
+    cr_assert_eq(formation_saved_count(e.save_bytes, 2), 3,
+                 "a learner counts itself and the voters");
     saved(&f);
     m.members[3].roles = RAFT_LEARNER;
     formation_on_members(&f, &m, 10, &e);
@@ -475,20 +482,21 @@ Test(formation, learners_do_not_count_as_voters_after_a_restart)
     membership_done(&m);
 }
 
-Test(formation, what_does_not_name_a_joining_disk_gives_no_voice)
+Test(formation, a_joiner_may_not_vote_unless_the_record_names_its_disk)
 {
     uint8_t bytes[FORMATION_BYTES_MAX];
     struct formation f;
     joined(&f, disk_new, (struct slice){ 0 });
-    cr_assert_not(told(&f, 1, abc(bytes, true)).save, "not named at all");
-    cr_assert_not(told(&f, 1, abc(bytes, false)).save);
+    cr_assert_not(announced(&f, 1, abc(bytes, true)).save,
+                  "the record does not include the joiner");
+    cr_assert_not(announced(&f, 1, abc(bytes, false)).save);
     struct formation g;
     formed_open(&g);
-    log_says(&g, disk_b, 8);
+    log_apply(&g, disk_b, 8);
     struct formation_effects e = saved(&g);
-    cr_assert_not(told(&f, 5, e.announce).fatal, "a sender that is no member itself");
-    e = told(&f, 1, e.announce);
-    cr_assert_not_null(e.fatal, "another disk is named");
+    cr_assert_not(announced(&f, 5, e.announce).fatal, "the sender is not a member");
+    e = announced(&f, 1, e.announce);
+    cr_assert_not_null(e.fatal, "the record names another disk");
     cr_assert_not(e.save);
     formation_on_refused(&f, 9, true, &e);
     cr_assert_not_null(e.fatal);
@@ -498,30 +506,30 @@ Test(formation, an_older_state_of_the_log_changes_nothing)
 {
     struct formation f;
     formed_open(&f);
-    cr_assert(log_says(&f, disk_new, 8).save);
+    cr_assert(log_apply(&f, disk_new, 8).save);
     saved(&f);
-    cr_assert_not(log_says(&f, NULL, 7).save);
-    cr_assert_not(log_says(&f, disk_new, 9).save, "the same");
-    cr_assert(log_says(&f, NULL, 10).save);
+    cr_assert_not(log_apply(&f, NULL, 7).save);
+    cr_assert_not(log_apply(&f, disk_new, 9).save, "nothing has changed");
+    cr_assert(log_apply(&f, NULL, 10).save);
     saved(&f);
     bool is_final = false;
     struct formation_effects e;
     cr_assert_null(formation_on_hello(&f, 4, disk_b, (struct slice){ 0 }, &is_final, &e));
-    log_says(&f, disk_new, 11);
+    log_apply(&f, disk_new, 11);
     cr_assert_not_null(formation_on_hello(&f, 4, disk_b, (struct slice){ 0 }, &is_final, &e));
-    cr_assert(is_final, "also while the record is on its way to the disk");
+    cr_assert(is_final, "even while the record is being saved");
 }
 
-/* The others have formed and added a member before this one heard of it. */
+/* The others formed and added a member before this one learned of either. */
 Test(formation, an_initial_member_adopts_a_later_record)
 {
     struct formation f, g;
     opened(&f, 2, disk_b, 3, (struct slice){ 0 });
     meet(&f, 1, disk_a);
     formed_open(&g);
-    log_says(&g, disk_new, 8);
+    log_apply(&g, disk_new, 8);
     struct formation_effects e = saved(&g);
-    e = told(&f, 1, e.announce);
+    e = announced(&f, 1, e.announce);
     cr_assert(e.save && e.save_formed);
     cr_assert(saved(&f).formed_now);
 }

@@ -13,7 +13,7 @@ enum {
     CHANGES = 5
 };
 
-/* Members 1 .. by role; 0: not a member. Started ones have a disk. */
+/* The roles of members 1..MEMBERS, or 0 for a nonmember. Started members have a disk. */
 struct roles {
     unsigned of[MEMBERS];
 };
@@ -57,10 +57,10 @@ static void roles_equal(const struct membership *m, struct roles want, const cha
 struct row {
     const char *rule;
     struct roles present;
-    struct member_change changes[CHANGES]; /* up to the first with id 0 */
+    struct member_change changes[CHANGES]; /* terminated by ID 0 */
     enum etcd_error error;
-    struct roles next;  /* the step to take */
-    struct roles final; /* after a joint one is left */
+    struct roles next;  /* after the change */
+    struct roles final; /* after leaving the joint config */
 };
 
 #define PEER(url) \
@@ -96,46 +96,76 @@ struct row {
     }
 
 static const struct row rows[] = {
-    { "a learner is one step", { { V, V, V } }, { ADD_L(4) }, 0, { { V, V, V, L } }, { { 0 } } },
-    { "a voter is one step", { { V, V, V } }, { ADD_V(4) }, 0, { { V, V, V, V } }, { { 0 } } },
+    { "adding a learner is one step",
+      { { V, V, V } },
+      { ADD_L(4) },
+      0,
+      { { V, V, V, L } },
+      { { 0 } } },
+    { "adding a voter is one step",
+      { { V, V, V } },
+      { ADD_V(4) },
+      0,
+      { { V, V, V, V } },
+      { { 0 } } },
     { "promotion is one step", { { V, L } }, { PROMOTE(2) }, 0, { { V, V } }, { { 0 } } },
     { "demotion is one step", { { V, V } }, { DEMOTE(1) }, 0, { { L, V } }, { { 0 } } },
     { "a removal is one step", { { V, V, V } }, { REMOVE(3) }, 0, { { V, V } }, { { 0 } } },
-    { "learners go at once", { { V, L, L } }, { REMOVE(2), REMOVE(3) }, 0, { { V } }, { { 0 } } },
-    { "replacing one is joint",
+    { "removing learners is one step",
+      { { V, L, L } },
+      { REMOVE(2), REMOVE(3) },
+      0,
+      { { V } },
+      { { 0 } } },
+    { "replacing a voter is joint",
       { { V, V, V } },
       { REMOVE(1), ADD_V(4) },
       0,
       { { OUT, V | OUT, V | OUT, V } },
       { { 0, V, V, V } } },
-    { "two voters are joint",
+    { "adding two voters is joint",
       { { V } },
       { ADD_V(2), ADD_V(3) },
       0,
       { { V | OUT, V, V } },
       { { V, V, V } } },
-    { "all replaced",
+    { "replacing all voters",
       { { V, V, L, L } },
       { REMOVE(1), DEMOTE(2), PROMOTE(3), PROMOTE(4) },
       0,
       { { OUT, L | OUT, V, V } },
       { { 0, L, V, V } } },
-    { "a learner goes while voters change",
+    { "removing a learner while voters change",
       { { V, V, V, L } },
       { REMOVE(4), REMOVE(3), REMOVE(2) },
       0,
       { { V | OUT, OUT, OUT } },
       { { V } } },
-    { "URLs alone", { { V, V } }, { URLS(2, "http://other:1") }, 0, { { V, V } }, { { 0 } } },
-    { "the own URLs again", { { V, V } }, { URLS(2, "http://h2:1") }, 0, { { V, V } }, { { 0 } } },
+    { "only URLs change", { { V, V } }, { URLS(2, "http://other:1") }, 0, { { V, V } }, { { 0 } } },
+    { "the member's current URLs",
+      { { V, V } },
+      { URLS(2, "http://h2:1") },
+      0,
+      { { V, V } },
+      { { 0 } } },
 
-    { "known id", { { V } }, { ADD_V(1) }, ETCD_E_MEMBER_EXIST, { { 0 } }, { { 0 } } },
-    { "out and in again", { { V, V } }, { REMOVE(2), ADD_V(2) }, ETCD_E_MEMBER_EXIST, {}, {} },
+    { "an existing ID", { { V } }, { ADD_V(1) }, ETCD_E_MEMBER_EXIST, { { 0 } }, { { 0 } } },
+    { "remove and re-add", { { V, V } }, { REMOVE(2), ADD_V(2) }, ETCD_E_MEMBER_EXIST, {}, {} },
     { "no such member", { { V } }, { REMOVE(2) }, ETCD_E_MEMBER_NOT_FOUND, {}, {} },
     { "no such learner", { { V } }, { PROMOTE(2) }, ETCD_E_MEMBER_NOT_FOUND, {}, {} },
-    { "URLs of nobody", { { V } }, { URLS(2, "http://x:1") }, ETCD_E_MEMBER_NOT_FOUND, {}, {} },
+    { "URLs for an unknown member",
+      { { V } },
+      { URLS(2, "http://x:1") },
+      ETCD_E_MEMBER_NOT_FOUND,
+      {},
+      {} },
     { "promote a voter", { { V } }, { PROMOTE(1) }, ETCD_E_MEMBER_NOT_LEARNER, {}, {} },
-    { "a URL of another", { { V, V } }, { URLS(2, "http://h1:1") }, ETCD_E_PEER_URL_EXIST, {}, {} },
+    { "another member's URL",
+      { { V, V } },
+      { URLS(2, "http://h1:1") },
+      ETCD_E_PEER_URL_EXIST,
+      {},
+      {} },
     { "no URL",
       { { V } },
       { { .type = MEMBER_ADD_VOTER, .id = 2 } },
@@ -157,7 +187,7 @@ static const struct row rows[] = {
     { "the last voter", { { V, L } }, { REMOVE(1) }, ETCD_E_NOT_ENOUGH_STARTED, {}, {} },
 };
 
-Test(membership_change, steps)
+Test(membership_change, each_change_yields_the_expected_configuration)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct row *r = &rows[i];
@@ -175,7 +205,7 @@ Test(membership_change, steps)
         cr_assert_eq(membership_is_joint(&next), is_joint, "%s", r->rule);
         if (is_joint) {
             cr_assert_eq(next.removed_count, r->present.of[3] == L && r->next.of[3] == 0,
-                         "%s: who still decides was not removed", r->rule);
+                         "%s: an outgoing voter is not yet removed", r->rule);
             cr_assert_eq(membership_leave_joint(&next, &next), MEMBERSHIP_OK);
             roles_equal(&next, r->final, r->rule);
         }
@@ -188,7 +218,7 @@ Test(membership_change, steps)
     }
 }
 
-Test(membership_change, both_halves_count_against_the_cap)
+Test(membership_change, both_halves_of_a_joint_config_count_against_the_cap)
 {
     struct membership m, next;
     membership_init(&m);
@@ -204,7 +234,7 @@ Test(membership_change, both_halves_count_against_the_cap)
     membership_done(&m);
 }
 
-Test(membership_change, who_replaces_somebody_does_it_in_one_step)
+Test(membership_change, a_replacement_is_swapped_in_with_one_change)
 {
     struct membership m, next;
     membership_init(&next);
@@ -224,7 +254,7 @@ Test(membership_change, who_replaces_somebody_does_it_in_one_step)
     membership_done(&m);
 }
 
-Test(membership_change, a_voter_to_come_is_no_learner_to_the_cap)
+Test(membership_change, a_future_voter_does_not_count_against_the_learner_cap)
 {
     struct membership m, next;
     membership_init(&next);
@@ -238,53 +268,58 @@ Test(membership_change, a_voter_to_come_is_no_learner_to_the_cap)
     membership_done(&m);
 }
 
-/* ---- is it wise? ---- */
+/* ---- quorum safety ---- */
 
 struct safe_row {
     const char *rule;
     struct roles present;
     struct roles next;
-    uint32_t new_ids; /* bit id: not started */
-    uint32_t active;  /* bit id */
+    uint32_t new_ids; /* bitmap of IDs that have not started */
+    uint32_t active;  /* bitmap of active IDs */
     enum etcd_error error;
 };
 
 static const struct safe_row safe_rows[] = {
-    { "a fourth, all well", { { V, V, V } }, { { V, V, V, V } }, 0x10, 0xe, ETCD_OK },
-    { "a fourth, one down", { { V, V, V } }, { { V, V, V, V } }, 0x10, 0x6, ETCD_E_UNHEALTHY },
-    { "two new beside three", { { V, V, V } }, { { V, V, V, V, V } }, 0x30, 0xe, ETCD_OK },
-    { "two new beside two",
-      { { V, V } },
-      { { V, V, V, V } },
-      0x18,
-      0x6,
-      ETCD_E_NOT_ENOUGH_STARTED },
-    { "a second beside one", { { V } }, { { V, V } }, 0x4, 0x2, ETCD_E_NOT_ENOUGH_STARTED },
-    { "one that gets its vote later", { { V } }, { { V, W } }, 0x4, 0x2, ETCD_OK },
-    { "a third before it has started",
+    { "add a fourth, all healthy", { { V, V, V } }, { { V, V, V, V } }, 0x10, 0xe, ETCD_OK },
+    { "add a fourth, one down", { { V, V, V } }, { { V, V, V, V } }, 0x10, 0x6, ETCD_E_UNHEALTHY },
+    { "add two to three", { { V, V, V } }, { { V, V, V, V, V } }, 0x30, 0xe, ETCD_OK },
+    { "add two to two", { { V, V } }, { { V, V, V, V } }, 0x18, 0x6, ETCD_E_NOT_ENOUGH_STARTED },
+    { "add a second voter", { { V } }, { { V, V } }, 0x4, 0x2, ETCD_E_NOT_ENOUGH_STARTED },
+    { "add a second that votes later", { { V } }, { { V, W } }, 0x4, 0x2, ETCD_OK },
+    { "add a third before the second has started",
       { { V, W } },
       { { V, W, W } },
       0xc,
       0x2,
       ETCD_E_NOT_ENOUGH_STARTED },
-    { "a third when it has", { { V, V } }, { { V, V, W } }, 0x8, 0x6, ETCD_OK },
-    { "it gets its vote", { { V, W } }, { { V, V } }, 0, 0x6, ETCD_OK },
-    { "as etcd: a fourth, one down",
+    { "add a third after the second has started",
+      { { V, V } },
+      { { V, V, W } },
+      0x8,
+      0x6,
+      ETCD_OK },
+    { "promote the second", { { V, W } }, { { V, V } }, 0, 0x6, ETCD_OK },
+    { "as in etcd: add a fourth, one down",
       { { V, V, V } },
       { { V, V, V, W } },
       0x10,
       0x6,
       ETCD_E_UNHEALTHY },
-    { "a learner that runs beside one", { { V, L } }, { { V, V } }, 0, 0x6, ETCD_OK },
-    { "two beside one", { { V } }, { { V, V, V } }, 0xc, 0x2, ETCD_E_NOT_ENOUGH_STARTED },
-    { "the dead one goes", { { V, V, V } }, { { V, V } }, 0, 0x6, ETCD_OK },
-    { "a living one goes while one is down",
+    { "promote a running learner next to one voter", { { V, L } }, { { V, V } }, 0, 0x6, ETCD_OK },
+    { "add two to one", { { V } }, { { V, V, V } }, 0xc, 0x2, ETCD_E_NOT_ENOUGH_STARTED },
+    { "remove the dead member", { { V, V, V } }, { { V, V } }, 0, 0x6, ETCD_OK },
+    { "remove a live member while one is down",
       { { V, V, V } },
       { { V, 0, V } },
       0,
       0x6,
       ETCD_E_UNHEALTHY },
-    { "a learner, whatever is down", { { V, V, V } }, { { V, V, V, L } }, 0x10, 0x2, ETCD_OK },
+    { "add a learner, regardless of failures",
+      { { V, V, V } },
+      { { V, V, V, L } },
+      0x10,
+      0x2,
+      ETCD_OK },
 };
 
 static bool is_in_bits(void *owner, uint64_t id)
@@ -292,7 +327,7 @@ static bool is_in_bits(void *owner, uint64_t id)
     return *(const uint32_t *)owner >> id & 1;
 }
 
-Test(membership_change, a_majority_has_to_remain)
+Test(membership_change, a_change_must_preserve_quorum)
 {
     for (size_t i = 0; i < sizeof safe_rows / sizeof safe_rows[0]; i++) {
         const struct safe_row *r = &safe_rows[i];
@@ -309,32 +344,32 @@ Test(membership_change, a_majority_has_to_remain)
     }
 }
 
-/* ---- taking effect ---- */
+/* ---- applying a configuration ---- */
 
-Test(membership_change, what_members_said_of_themselves_stays)
+Test(membership_change, applying_a_config_keeps_published_member_attributes)
 {
     struct arena a;
     arena_init(&a, 1 << 20);
-    struct membership said, m;
-    fill(&said, (struct roles){ { V, V, L } });
-    said.members[0].name = "older";
-    said.members[0].client.count = 0;
-    said.members[0].has_incarnation = false;
-    said.members[0].peer.urls[0] = "http://moved:1";
+    struct membership proposed, m;
+    fill(&proposed, (struct roles){ { V, V, L } });
+    proposed.members[0].name = "older";
+    proposed.members[0].client.count = 0;
+    proposed.members[0].has_incarnation = false;
+    proposed.members[0].peer.urls[0] = "http://moved:1";
     struct slice payload;
-    cr_assert(membership_encode(&said, &a, &payload));
+    cr_assert(membership_encode(&proposed, &a, &payload));
     fill(&m, (struct roles){ { V, V, 0, V } });
     m.members[1].name = "";
     m.members[1].client.count = 0;
     m.members[1].has_incarnation = false;
     cr_assert_eq(membership_apply(&m, payload, 42), MEMBERSHIP_OK);
     cr_assert_eq(m.config_index, 42);
-    roles_equal(&m, (struct roles){ { V, V, L } }, "the entry decides who is a member");
+    roles_equal(&m, (struct roles){ { V, V, L } }, "the entry determines the members");
     cr_assert_str_eq(m.members[0].name, "n1");
     cr_assert_str_eq(m.members[0].peer.urls[0], "http://moved:1");
     cr_assert_eq(m.members[0].client.count, 1);
     cr_assert(m.members[0].has_incarnation);
-    cr_assert_str_eq(m.members[1].name, "n2", "unknown here, so as the entry has it");
+    cr_assert_str_eq(m.members[1].name, "n2", "unknown locally, so taken from the entry");
     cr_assert_eq(m.members[1].client.count, 1);
     cr_assert_eq(m.members[1].incarnation[0], 2);
     cr_assert_str_eq(m.members[2].name, "n3");
@@ -342,6 +377,6 @@ Test(membership_change, what_members_said_of_themselves_stays)
     cr_assert_eq(membership_apply(&m, slice_of(bad, 1), 43), MEMBERSHIP_E_MALFORMED);
     cr_assert_eq(m.config_index, 42);
     membership_done(&m);
-    membership_done(&said);
+    membership_done(&proposed);
     arena_done(&a);
 }

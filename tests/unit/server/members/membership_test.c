@@ -17,7 +17,7 @@ static struct membership parsed(const char *text, const char *token)
     return m;
 }
 
-Test(membership, initial_cluster_is_read)
+Test(membership, parses_the_initial_cluster)
 {
     struct membership m =
         parsed("n2=http://b:2380, n1=http://a:2381 ,n1=http://a:2380,,n3=http://[::1]:9", "t");
@@ -39,7 +39,7 @@ Test(membership, initial_cluster_is_read)
 static const struct {
     const char *text;
     enum membership_err err;
-    const char *why; /* how it begins */
+    const char *why; /* prefix of the error message */
 } bad_texts[] = {
     { "", MEMBERSHIP_E_TEXT, "initial cluster unset" },
     { " , ,", MEMBERSHIP_E_TEXT, "initial cluster unset" },
@@ -69,7 +69,7 @@ Test(membership, bad_initial_clusters_are_refused)
     }
 }
 
-/* count members "n0=http://h0:1,..." or count URLs of one. */
+/* Parses `count` members ("n0=http://h0:1,..."), or one member with `count` URLs. */
 static enum membership_err parse_many(uint32_t count, bool one_name, struct error *error)
 {
     char text[4096] = "";
@@ -84,7 +84,7 @@ static enum membership_err parse_many(uint32_t count, bool one_name, struct erro
     return err;
 }
 
-Test(membership, the_caps_are_kept)
+Test(membership, enforces_limits_on_members_urls_and_names)
 {
     struct error error;
     cr_assert_eq(parse_many(RAFT_MEMBERS_MAX, false, &error), MEMBERSHIP_OK);
@@ -102,7 +102,7 @@ Test(membership, the_caps_are_kept)
     membership_done(&m);
 }
 
-Test(membership, ids_depend_on_urls_and_token_alone)
+Test(membership, ids_depend_only_on_urls_and_token)
 {
     struct membership m = parsed("n1=http://a:1,n1=http://b:1,n2=http://c:1", "t");
     struct membership same = parsed("x=http://c:1,y=http://b:1,y=http://a:1", "t");
@@ -117,16 +117,16 @@ Test(membership, ids_depend_on_urls_and_token_alone)
     uint8_t hash[MEMBERSHIP_HASH_BYTES], hash_same[MEMBERSHIP_HASH_BYTES];
     membership_initial_hash(&m, hash);
     membership_initial_hash(&same, hash_same);
-    cr_assert_arr_eq(hash, hash_same, sizeof hash, "names are no part of it");
+    cr_assert_arr_eq(hash, hash_same, sizeof hash, "the hash does not cover names");
     membership_initial_hash(&other_url, hash_same);
-    cr_assert_arr_neq(hash, hash_same, sizeof hash, "URLs are");
+    cr_assert_arr_neq(hash, hash_same, sizeof hash, "the hash covers URLs");
     membership_done(&m);
     membership_done(&same);
     membership_done(&other_token);
     membership_done(&other_url);
 }
 
-/* Ids are on disks: they never change for the same flags. */
+/* IDs are stored on disk, so the same flags must always produce the same IDs. */
 Test(membership, golden_ids)
 {
     struct membership m = parsed("n1=http://127.0.0.1:2380,n2=http://127.0.0.1:2382", "holdfast");
@@ -203,7 +203,7 @@ Test(membership, put_adds_replaces_and_keeps_the_order)
     struct membership_member own = *membership_by_id(&m, 3);
     own.name = "renamed";
     own.roles = RAFT_LEARNER;
-    cr_assert_eq(membership_put(&m, &own), MEMBERSHIP_OK, "its URLs are m's own");
+    cr_assert_eq(membership_put(&m, &own), MEMBERSHIP_OK, "the new URLs may point into m");
     cr_assert_eq(m.member_count, 4);
     cr_assert_str_eq(membership_by_id(&m, 3)->name, "renamed");
     cr_assert_str_eq(membership_by_id(&m, 3)->peer.urls[1], "http://b:1");
@@ -217,7 +217,7 @@ Test(membership, put_adds_replaces_and_keeps_the_order)
     membership_done(&m);
 }
 
-Test(membership, what_is_refused_changes_nothing)
+Test(membership, a_rejected_put_changes_nothing)
 {
     struct membership m;
     membership_init(&m);
@@ -267,7 +267,7 @@ static struct membership membership_sample(void)
     return m;
 }
 
-Test(membership, encoding_comes_back)
+Test(membership, encoding_round_trips)
 {
     struct arena a;
     arena_init(&a, 1 << 20);
@@ -314,7 +314,7 @@ Test(membership, golden_encoding)
     arena_done(&a);
 }
 
-/* One changed byte of the golden encoding above: offset, new value. */
+/* Single-byte corruptions of the golden encoding above, as offset and new value. */
 static const struct {
     const char *rule;
     size_t at;
@@ -326,7 +326,7 @@ static const struct {
     { "an incarnation of 15 bytes", 17, 15 },
 };
 
-Test(membership, no_bytes_can_hurt_the_decoder)
+Test(membership, the_decoder_tolerates_corrupt_input)
 {
     struct arena a;
     arena_init(&a, 1 << 20);
@@ -376,11 +376,11 @@ Test(membership, contradictions_are_malformed)
     memcpy(twice, golden, 36);
     memcpy(twice + 36, golden + 2, 34);
     cr_assert_eq(membership_decode(&m, slice_of(twice, sizeof twice)), MEMBERSHIP_E_MALFORMED,
-                 "ids that do not ascend");
+                 "IDs are not ascending");
     membership_done(&m);
 }
 
-Test(membership, who_was_removed_is_remembered)
+Test(membership, removed_members_are_remembered)
 {
     struct arena a;
     arena_init(&a, 1 << 20);
@@ -405,7 +405,8 @@ Test(membership, who_was_removed_is_remembered)
     cr_assert_arr_eq(copy.removed_ids, m.removed_ids, sizeof m.removed_ids);
     copy.removed_ids[5] = 99;
     cr_assert(membership_encode(&copy, &a, &bytes));
-    cr_assert_eq(membership_decode(&back, bytes), MEMBERSHIP_E_MALFORMED, "a removed member");
+    cr_assert_eq(membership_decode(&back, bytes), MEMBERSHIP_E_MALFORMED,
+                 "a current member is listed as removed");
     membership_done(&copy);
     membership_done(&back);
     membership_done(&m);
@@ -414,7 +415,7 @@ Test(membership, who_was_removed_is_remembered)
 
 Test(membership, the_largest_membership_fits_into_the_store_and_a_snapshot)
 {
-    /* A KiB for each member covers its other fields, and its share of the removed ids. */
+    /* One KiB per member covers its other fields and its share of the removed IDs. */
     size_t member_bytes = 2 * MEMBERSHIP_URLS_MAX * (MEMBERSHIP_URL_BYTES_MAX + 4) + 1024;
     cr_assert_leq(member_bytes * RAFT_MEMBERS_MAX, STORE_MEMBERSHIP_BYTES_MAX);
     cr_assert_leq((size_t)STORE_MEMBERSHIP_BYTES_MAX + 1024, SNAPSHOT_META_BYTES_MAX);

@@ -2,7 +2,7 @@
 
 #include <criterion/criterion.h>
 
-#define WELL(zone)       \
+#define HEALTHY(zone)    \
     {                    \
         zone, true, true \
     }
@@ -10,7 +10,7 @@
     {                     \
         zone, true, false \
     }
-#define LEARNS(zone)      \
+#define LEARNER(zone)     \
     {                     \
         zone, false, true \
     }
@@ -22,41 +22,45 @@ static const struct {
     uint32_t lost;
     bool holds;
 } rows[] = {
-    { "one of three", { WELL(""), WELL(""), WELL("") }, 3, 1, true },
-    { "two of three", { WELL(""), WELL(""), WELL("") }, 3, 3, false },
-    { "one beside one that is down", { DOWN(""), WELL(""), WELL("") }, 3, 2, false },
-    { "the one that is down", { DOWN(""), WELL(""), WELL("") }, 3, 1, true },
-    { "learners do not help", { WELL(""), WELL(""), LEARNS("") }, 3, 1, false },
-    { "the only one", { WELL("") }, 1, 1, false },
-    { "two of five", { WELL(""), WELL(""), WELL(""), WELL(""), WELL("") }, 5, 0x11, true },
+    { "one of three", { HEALTHY(""), HEALTHY(""), HEALTHY("") }, 3, 1, true },
+    { "two of three", { HEALTHY(""), HEALTHY(""), HEALTHY("") }, 3, 3, false },
+    { "one while another is down", { DOWN(""), HEALTHY(""), HEALTHY("") }, 3, 2, false },
+    { "the one that is down", { DOWN(""), HEALTHY(""), HEALTHY("") }, 3, 1, true },
+    { "learners do not help", { HEALTHY(""), HEALTHY(""), LEARNER("") }, 3, 1, false },
+    { "the only member", { HEALTHY("") }, 1, 1, false },
+    { "two of five",
+      { HEALTHY(""), HEALTHY(""), HEALTHY(""), HEALTHY(""), HEALTHY("") },
+      5,
+      0x11,
+      true },
 };
 
-Test(survival, takes_a_majority_of_the_voters)
+Test(survival, requires_a_majority_of_the_voters)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         cr_assert_eq(survival_holds(rows[i].members, rows[i].count, rows[i].lost), rows[i].holds,
                      "%s", rows[i].what);
 }
 
-Test(survival, a_zone_falls_as_a_whole)
+Test(survival, a_zone_fails_as_a_whole)
 {
-    static const struct survival_member five[] = { WELL("a"), WELL("b"), WELL("a"), WELL("c"),
-                                                   WELL("") };
+    static const struct survival_member five[] = { HEALTHY("a"), HEALTHY("b"), HEALTHY("a"),
+                                                   HEALTHY("c"), HEALTHY("") };
     cr_assert_eq(survival_zone_of(five, 5, 0), 0x5);
     cr_assert_eq(survival_zone_of(five, 5, 2), 0x5);
     cr_assert_eq(survival_zone_of(five, 5, 1), 0x2);
-    cr_assert_eq(survival_zone_of(five, 5, 4), 0x10, "one without a zone stands alone");
+    cr_assert_eq(survival_zone_of(five, 5, 4), 0x10, "a member without a zone fails alone");
 }
 
-Test(survival, a_replacement_keeps_what_was_survived)
+Test(survival, a_replacement_must_not_reduce_fault_tolerance)
 {
-    static const struct survival_member apart[] = { WELL("a"), WELL("b"), WELL("c") };
-    static const struct survival_member together[] = { WELL("a"), WELL("a"), WELL("c") };
-    static const struct survival_member elsewhere[] = { WELL("a"), WELL("d"), WELL("c") };
-    static const struct survival_member nowhere[] = { WELL("a"), WELL(""), WELL("c") };
-    cr_assert(survival_is_kept(apart, 3, elsewhere, 3));
-    cr_assert(survival_is_kept(apart, 3, nowhere, 3));
-    cr_assert_not(survival_is_kept(apart, 3, together, 3), "zone a would take the quorum with it");
-    cr_assert(survival_is_kept(together, 3, together, 3), "nor did it before");
-    cr_assert(survival_is_kept(together, 3, apart, 3));
+    static const struct survival_member spread[] = { HEALTHY("a"), HEALTHY("b"), HEALTHY("c") };
+    static const struct survival_member colocated[] = { HEALTHY("a"), HEALTHY("a"), HEALTHY("c") };
+    static const struct survival_member elsewhere[] = { HEALTHY("a"), HEALTHY("d"), HEALTHY("c") };
+    static const struct survival_member no_zone[] = { HEALTHY("a"), HEALTHY(""), HEALTHY("c") };
+    cr_assert(survival_is_kept(spread, 3, elsewhere, 3));
+    cr_assert(survival_is_kept(spread, 3, no_zone, 3));
+    cr_assert_not(survival_is_kept(spread, 3, colocated, 3), "losing zone a would lose quorum");
+    cr_assert(survival_is_kept(colocated, 3, colocated, 3), "no worse than before");
+    cr_assert(survival_is_kept(colocated, 3, spread, 3));
 }

@@ -2,8 +2,9 @@
 
 #include <criterion/criterion.h>
 
-/* All members apply the transaction. So it must not read the queue, which may have any length. */
-Test(queue, joining_names_no_key_but_its_own)
+/* Every member applies the transaction, so it must not read the queue, whose length is
+ * unbounded. */
+Test(queue, joining_accesses_only_its_own_key)
 {
     ProtobufCBinaryData key = { .len = 1, .data = (uint8_t *)"k" };
     struct queue_txn txn;

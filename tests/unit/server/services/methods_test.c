@@ -3,7 +3,7 @@
 
 #include "server/services/methods.h"
 
-Test(service_methods, rows_are_whole_and_in_order)
+Test(service_methods, rows_are_complete_and_sorted)
 {
     size_t count;
     const struct api_method *m = service_methods(&count);

@@ -10,9 +10,9 @@
 enum { NODES = 400, BUCKETS = 100, TAIL_BYTES_MAX = 4, KINDS = 2 };
 enum { KEY_BYTES_MAX = RANGE_INDEX_PREFIX_BYTES + TAIL_BYTES_MAX };
 
-static size_t shared_bytes; /* with which all keys begin */
+static size_t shared_bytes; /* length of the prefix common to all keys */
 
-/* ---- beside a list of all ranges ---- */
+/* ---- comparison with a plain list of ranges ---- */
 
 struct item {
     struct range_node node;
@@ -96,7 +96,7 @@ static void compare_with_a_list(size_t shared, int steps)
     free(items);
 }
 
-Test(range_index, matches_what_a_list_would)
+Test(range_index, matches_the_same_ranges_as_a_list)
 {
     compare_with_a_list(0, 20000);
 }
@@ -107,7 +107,7 @@ Test(range_index, matches_keys_that_differ_around_the_end_of_the_prefix)
         compare_with_a_list(RANGE_INDEX_PREFIX_BYTES - short_by, 1000);
 }
 
-/* ---- the cost ---- */
+/* ---- performance ---- */
 
 enum { MANY = 50000 };
 
@@ -120,8 +120,8 @@ static int height(const struct range_node *node)
     return 1 + (left > right ? left : right);
 }
 
-/* In ascending order, where a plain tree would become a list. */
-Test(range_index, stays_flat)
+/* Inserts in ascending order, which would degenerate an unbalanced tree into a list. */
+Test(range_index, stays_balanced)
 {
     static struct range_node nodes[MANY];
     static char keys[MANY + 1][8];
@@ -138,7 +138,7 @@ Test(range_index, stays_flat)
     cr_assert_lt(height(index.root), 60);
 }
 
-/* All ends begin with the same page, and the rest is unreadable while the index changes. */
+/* All range ends share their first page. The rest is made unreadable while the index changes. */
 Test(range_index, never_reads_the_rest_of_other_ranges)
 {
     enum { LONG = 1000 };
@@ -167,7 +167,7 @@ Test(range_index, never_reads_the_rest_of_other_ranges)
     munmap(end, 2 * page);
 }
 
-/* However many keys there are, a bucket has only a few. */
+/* Buckets stay short regardless of the number of keys. */
 Test(range_index, buckets_grow_with_the_keys)
 {
     static struct range_node nodes[MANY];

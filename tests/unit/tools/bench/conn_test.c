@@ -1,4 +1,4 @@
-/* Against a real gRPC server of ours, in a thread. */
+/* Runs against Holdfast's real gRPC server in a separate thread. */
 #include "tools/bench/conn.h"
 
 #include <criterion/criterion.h>
@@ -51,7 +51,8 @@ static void turn(struct rig *rig)
     struct epoll_event event;
     while (!list_is_empty(&rig->env.dirty))
         bench_conn_flush(LIST_ENTRY(rig->env.dirty.next, struct bench_conn, dirty));
-    cr_assert_eq(epoll_wait(rig->env.epoll_fd, &event, 1, WAIT_MS), 1, "nothing happens");
+    cr_assert_eq(epoll_wait(rig->env.epoll_fd, &event, 1, WAIT_MS), 1,
+                 "timed out waiting for an event");
     bench_conn_on_events(event.data.ptr, event.events);
 }
 
@@ -92,7 +93,7 @@ static void begin(struct rig *rig, unsigned i, const char *path, struct slice fr
     bench_conn_begin(&rig->conn, &rig->calls[i]);
 }
 
-Test(bench_conn, answers_errors_and_large_requests)
+Test(bench_conn, handles_responses_errors_and_large_requests)
 {
     static struct rig rig;
     static const uint8_t small[] = { 0, 0, 0, 0, 3, 'a', 'b', 'c' };
@@ -134,7 +135,7 @@ Test(bench_conn, resumes_after_the_socket_has_blocked_with_a_full_buffer)
     rig_close(&rig);
 }
 
-Test(bench_conn, a_call_given_up_may_begin_again_at_once)
+Test(bench_conn, a_cancelled_call_can_be_restarted_immediately)
 {
     static struct rig rig;
     static const uint8_t frame[] = { 0, 0, 0, 0, 1, 'x' };
@@ -155,7 +156,7 @@ Test(bench_conn, a_call_given_up_may_begin_again_at_once)
     rig_close(&rig);
 }
 
-Test(bench_conn, a_connection_that_ends_ends_its_calls_and_is_dialled_again)
+Test(bench_conn, a_lost_connection_fails_its_calls_and_can_be_redialed)
 {
     static struct rig rig;
     static const uint8_t frame[] = { 0, 0, 0, 0, 1, 'x' };
@@ -178,8 +179,8 @@ Test(bench_conn, a_connection_that_ends_ends_its_calls_and_is_dialled_again)
     rig_close(&rig);
 }
 
-/* Nobody listens there: the port is that of a server that has gone. */
-Test(bench_conn, a_dial_that_fails_says_why)
+/* Dials the port of a server that has been closed. */
+Test(bench_conn, a_failed_dial_reports_the_reason)
 {
     static struct rig rig;
     rig_open(&rig);

@@ -6,7 +6,7 @@
 
 enum { WORDS_MAX = 16 };
 
-/* A line split at its spaces. The line's copy stays, since the options point into it. */
+/* Parses a command line, split at spaces. The copy is static because the options point into it. */
 static bool parse(const char *line, struct bench_options *options, struct error *error)
 {
     static char text[512];
@@ -32,7 +32,7 @@ Test(bench_flags, every_workload_has_a_name)
     }
 }
 
-Test(bench_flags, values_and_defaults)
+Test(bench_flags, parses_values_and_applies_defaults)
 {
     struct bench_options o;
     struct error error;
@@ -54,7 +54,7 @@ Test(bench_flags, values_and_defaults)
     cr_assert_str_eq(o.json, "");
 }
 
-Test(bench_flags, the_user_and_the_password)
+Test(bench_flags, parses_the_user_and_password)
 {
     static const struct {
         const char *line, *name, *password;
@@ -73,7 +73,7 @@ Test(bench_flags, the_user_and_the_password)
     }
 }
 
-Test(bench_flags, help_asks_for_nothing_else)
+Test(bench_flags, help_needs_no_other_arguments)
 {
     struct bench_options o;
     struct error error;
@@ -81,7 +81,7 @@ Test(bench_flags, help_asks_for_nothing_else)
     cr_assert(o.help);
 }
 
-Test(bench_flags, mistakes_are_named)
+Test(bench_flags, errors_identify_the_mistake)
 {
     static const struct {
         const char *line, *text;

@@ -4,19 +4,19 @@
 
 static struct bench_hist hist; /* zeroed in each test's process */
 
-Test(bench_hist, empty)
+Test(bench_hist, an_empty_histogram_reports_zero)
 {
     cr_assert_eq(bench_hist_at(&hist, 0.5), 0);
     cr_assert_eq(bench_hist_mean(&hist), 0.0);
 }
 
-Test(bench_hist, every_value_is_kept_to_three_digits)
+Test(bench_hist, values_keep_three_significant_digits)
 {
     for (uint64_t ns = 1; ns < UINT64_C(100) * 1000000000; ns += ns / 7 + 1) {
         struct bench_hist *h = &hist;
         *h = (struct bench_hist){ 0 };
         bench_hist_add(h, ns);
-        bench_hist_add(h, 4 * ns); /* so that the largest value does not stand in */
+        bench_hist_add(h, 4 * ns); /* so that the result is not clamped to the maximum */
         uint64_t found = bench_hist_at(h, 0.5);
         cr_assert_geq(found, ns);
         cr_assert_leq(found - ns, ns / 1024, "%llu: %llu", (unsigned long long)ns,
@@ -24,7 +24,7 @@ Test(bench_hist, every_value_is_kept_to_three_digits)
     }
 }
 
-Test(bench_hist, percentiles_of_a_thousand)
+Test(bench_hist, computes_percentiles_of_a_thousand_values)
 {
     static const struct {
         double fraction;
@@ -39,7 +39,7 @@ Test(bench_hist, percentiles_of_a_thousand)
     cr_assert_eq(bench_hist_mean(&hist), 500.5);
 }
 
-Test(bench_hist, what_is_too_long_counts_as_the_longest)
+Test(bench_hist, an_out_of_range_value_goes_in_the_last_bucket)
 {
     bench_hist_add(&hist, 1);
     bench_hist_add(&hist, UINT64_MAX);

@@ -25,7 +25,7 @@ static struct bench_load_request next(struct bench_load *l, size_t slot)
     return r;
 }
 
-/* Of a put or range, whose first field is the key. */
+/* Returns the key number of a put or range request, whose first field is the key. */
 static uint64_t key_of(struct bench_load_request r)
 {
     char digits[DIGITS + 1] = "";
@@ -34,7 +34,7 @@ static uint64_t key_of(struct bench_load_request r)
     return strtoul(digits, NULL, 10);
 }
 
-Test(bench_load, put_goes_through_the_keys_in_order)
+Test(bench_load, put_writes_the_keys_in_order)
 {
     struct bench_options options = options_of(BENCH_PUT);
     struct bench_load l;
@@ -45,7 +45,7 @@ Test(bench_load, put_goes_through_the_keys_in_order)
     bench_load_close(&l);
 }
 
-Test(bench_load, load_puts_each_key_once_in_no_order)
+Test(bench_load, load_puts_each_key_once_in_shuffled_order)
 {
     struct bench_options options = options_of(BENCH_LOAD);
     struct bench_load l;
@@ -64,7 +64,7 @@ Test(bench_load, load_puts_each_key_once_in_no_order)
     bench_load_close(&l);
 }
 
-Test(bench_load, pages_are_full_ones)
+Test(bench_load, range_reads_only_full_pages)
 {
     struct bench_options options = options_of(BENCH_RANGE);
     struct bench_load l;
@@ -74,7 +74,7 @@ Test(bench_load, pages_are_full_ones)
     bench_load_close(&l);
 }
 
-Test(bench_load, nine_of_ten_are_reads)
+Test(bench_load, mixed_is_90_percent_reads)
 {
     struct bench_options options = options_of(BENCH_MIXED);
     struct bench_load l;
@@ -86,10 +86,10 @@ Test(bench_load, nine_of_ten_are_reads)
     bench_load_close(&l);
 }
 
-Test(bench_load, slots_have_keys_of_their_own_and_learn_revisions)
+Test(bench_load, txn_slots_have_disjoint_keys_and_track_revisions)
 {
     static const uint8_t put_at_300[] = { 0x0a, 3, 0x18, 0xac, 0x02, 0x10, 1 };
-    static const uint8_t not_there[] = { 0x0a, 2, 0x18, 5 };
+    static const uint8_t key_missing[] = { 0x0a, 2, 0x18, 5 };
     struct bench_options options = options_of(BENCH_TXN);
     struct bench_load l;
     bool seen[KEYS] = { false };
@@ -105,14 +105,14 @@ Test(bench_load, slots_have_keys_of_their_own_and_learn_revisions)
     uint64_t key = l.slots[1].key;
     cr_assert_eq(bench_load_answer(&l, 1, slice_of(put_at_300, sizeof put_at_300)), BENCH_DONE);
     cr_assert_eq(l.revisions[key], 300);
-    cr_assert_eq(bench_load_answer(&l, 1, slice_of(not_there, sizeof not_there)),
+    cr_assert_eq(bench_load_answer(&l, 1, slice_of(key_missing, sizeof key_missing)),
                  BENCH_COMPARE_FAILED);
     cr_assert_eq(l.revisions[key], 0);
     cr_assert_eq(bench_load_answer(&l, 1, slice_of("x", 1)), BENCH_NOT_UNDERSTOOD);
     bench_load_close(&l);
 }
 
-Test(bench_load, objects_come_and_go)
+Test(bench_load, kubernetes_creates_deletes_and_lists_objects)
 {
     static const uint8_t done_at_300[] = { 0x0a, 3, 0x18, 0xac, 0x02, 0x10, 1 };
     struct bench_options options = options_of(BENCH_KUBERNETES);
@@ -139,7 +139,7 @@ Test(bench_load, objects_come_and_go)
     bench_load_close(&l);
 }
 
-Test(bench_load, a_lock_is_given_back)
+Test(bench_load, lock_alternates_between_locking_and_unlocking)
 {
     struct bench_options options = options_of(BENCH_LOCK);
     struct bench_load l;

@@ -11,7 +11,7 @@ static uint64_t take(struct bench_pace *p, uint64_t now_ns)
     return start_ns;
 }
 
-Test(bench_pace, a_closed_loop_starts_whenever_it_is_asked)
+Test(bench_pace, a_closed_loop_starts_requests_on_demand)
 {
     struct bench_pace p = { .begin_ns = BEGIN_NS };
     cr_assert_eq(take(&p, BEGIN_NS + 7), BEGIN_NS + 7);
@@ -19,7 +19,7 @@ Test(bench_pace, a_closed_loop_starts_whenever_it_is_asked)
     cr_assert_eq(bench_pace_late(&p, BEGIN_NS + 100 * MS), 0);
 }
 
-Test(bench_pace, an_open_loop_starts_at_even_distances)
+Test(bench_pace, an_open_loop_starts_requests_at_fixed_intervals)
 {
     struct bench_pace p = { .rate = 1000, .begin_ns = BEGIN_NS };
     uint64_t unused;
@@ -29,8 +29,9 @@ Test(bench_pace, an_open_loop_starts_at_even_distances)
     cr_assert_eq(take(&p, BEGIN_NS + MS), BEGIN_NS + MS);
 }
 
-/* What could not start in time keeps its start, so that its latency has the wait in it. */
-Test(bench_pace, a_standstill_moves_no_start)
+/* A delayed request keeps its scheduled start, so its latency includes the wait. This avoids
+ * coordinated omission. */
+Test(bench_pace, a_stall_does_not_shift_the_schedule)
 {
     struct bench_pace p = { .rate = 1000, .begin_ns = BEGIN_NS };
     uint64_t now_ns = BEGIN_NS + 2 * MS + MS / 2;
@@ -42,7 +43,7 @@ Test(bench_pace, a_standstill_moves_no_start)
     cr_assert_eq(bench_pace_late(&p, now_ns), 0);
 }
 
-Test(bench_pace, a_rate_that_divides_nothing_does_not_drift)
+Test(bench_pace, a_rate_with_a_fractional_interval_does_not_drift)
 {
     struct bench_pace p = { .rate = 300007, .begin_ns = BEGIN_NS, .taken = 300007ULL * 86400 };
     cr_assert_eq(bench_pace_next_ns(&p), BEGIN_NS + UINT64_C(86400000000000));

@@ -24,13 +24,13 @@ static struct slice slice_of_pb(ProtobufCBinaryData bytes)
     return slice_of(bytes.data, bytes.len);
 }
 
-static void is_text(ProtobufCBinaryData bytes, const char *text)
+static void expect_text(ProtobufCBinaryData bytes, const char *text)
 {
     cr_assert(slice_equal(slice_of_pb(bytes), slice_of_text(text)), "%.*s", (int)bytes.len,
               (const char *)bytes.data);
 }
 
-/* The message within gRPC's prefix, unpacked by the generated code. */
+/* Checks the gRPC prefix, and unpacks the message after it with the generated code. */
 static void *unpack(const struct bench_request *r, const ProtobufCMessageDescriptor *type)
 {
     cr_assert_geq(r->bytes.size, GRPC_PREFIX_BYTES);
@@ -42,7 +42,7 @@ static void *unpack(const struct bench_request *r, const ProtobufCMessageDescrip
     return message;
 }
 
-Test(bench_request, empty)
+Test(bench_request, encodes_an_empty_request)
 {
     struct bench_request r = { 0 };
     cr_assert(bench_request_empty(&r));
@@ -51,7 +51,7 @@ Test(bench_request, empty)
     bench_request_done(&r);
 }
 
-Test(bench_request, a_put_and_its_next_keys)
+Test(bench_request, a_put_can_be_retargeted_to_other_keys)
 {
     struct bench_request r = { 0 };
     cr_assert(bench_request_put(&r, &prefixed, value));
@@ -60,14 +60,14 @@ Test(bench_request, a_put_and_its_next_keys)
         snprintf(key, sizeof key, "a\xff%04u", (unsigned)i);
         bench_request_aim(&r, &prefixed, i);
         Etcdserverpb__PutRequest *put = unpack(&r, &etcdserverpb__put_request__descriptor);
-        is_text(put->key, key);
+        expect_text(put->key, key);
         cr_assert(slice_equal(slice_of_pb(put->value), value));
         protobuf_c_message_free_unpacked(&put->base, NULL);
     }
     bench_request_done(&r);
 }
 
-Test(bench_request, ranges)
+Test(bench_request, encodes_ranges)
 {
     static const struct {
         const struct bench_keys *keys;
@@ -95,7 +95,7 @@ Test(bench_request, ranges)
         struct bench_request r = { 0 };
         cr_assert(bench_request_range(&r, rows[i].keys, &rows[i].range));
         Etcdserverpb__RangeRequest *range = unpack(&r, &etcdserverpb__range_request__descriptor);
-        is_text(range->key, rows[i].key);
+        expect_text(range->key, rows[i].key);
         cr_assert(
             slice_equal(slice_of_pb(range->range_end), slice_of(rows[i].end, rows[i].end_size)));
         cr_assert_eq((uint64_t)range->limit, rows[i].range.limit);
@@ -120,14 +120,14 @@ Test(bench_request, a_transaction_compares_puts_or_reads)
         cr_assert_eq(compare->target, ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD);
         cr_assert_eq(compare->target_union_case, ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION);
         cr_assert_eq((uint64_t)compare->mod_revision, revisions[i]);
-        is_text(compare->key, "00000042");
+        expect_text(compare->key, "00000042");
         cr_assert_eq(txn->n_success, 1);
         const Etcdserverpb__PutRequest *put = txn->success[0]->request_put;
-        is_text(put->key, "00000042");
+        expect_text(put->key, "00000042");
         cr_assert(slice_equal(slice_of_pb(put->value), value));
         cr_assert_eq(txn->n_failure, 1);
         const Etcdserverpb__RangeRequest *range = txn->failure[0]->request_range;
-        is_text(range->key, "00000042");
+        expect_text(range->key, "00000042");
         cr_assert(range->keys_only);
         protobuf_c_message_free_unpacked(&txn->base, NULL);
     }
@@ -140,12 +140,12 @@ Test(bench_request, a_transaction_deletes)
     cr_assert(bench_request_txn(&r, &plain, &(struct bench_txn){ 42, 7, value, .deletes = true }));
     Etcdserverpb__TxnRequest *txn = unpack(&r, &etcdserverpb__txn_request__descriptor);
     cr_assert_eq(txn->n_success, 1);
-    is_text(txn->success[0]->request_delete_range->key, "00000042");
+    expect_text(txn->success[0]->request_delete_range->key, "00000042");
     protobuf_c_message_free_unpacked(&txn->base, NULL);
     bench_request_done(&r);
 }
 
-Test(bench_request, leases)
+Test(bench_request, encodes_lease_requests)
 {
     struct bench_request r = { 0 };
     cr_assert(bench_request_grant(&r, 60, 300));
@@ -154,14 +154,14 @@ Test(bench_request, leases)
     cr_assert(grant->ttl == 60 && grant->id == 300);
     free(grant);
     cr_assert(bench_request_keep_alive(&r, 300));
-    Etcdserverpb__LeaseKeepAliveRequest *kept =
+    Etcdserverpb__LeaseKeepAliveRequest *keep_alive =
         unpack(&r, &etcdserverpb__lease_keep_alive_request__descriptor);
-    cr_assert_eq(kept->id, 300);
-    free(kept);
+    cr_assert_eq(keep_alive->id, 300);
+    free(keep_alive);
     bench_request_done(&r);
 }
 
-Test(bench_request, a_log_in)
+Test(bench_request, encodes_a_login)
 {
     struct bench_request r = { 0 };
     cr_assert(bench_request_log_in(&r, slice_of_text("ann"), slice_of_text("a:b")));
@@ -173,23 +173,23 @@ Test(bench_request, a_log_in)
     bench_request_done(&r);
 }
 
-Test(bench_request, a_lock_and_its_key)
+Test(bench_request, an_unlock_names_the_key_of_its_lock)
 {
     struct bench_request r = { 0 };
     struct bench_lock lock = { 42, 300 };
     cr_assert(bench_request_lock(&r, &plain, &lock));
-    V3lockpb__LockRequest *taken = unpack(&r, &v3lockpb__lock_request__descriptor);
-    is_text(taken->name, "00000042");
-    cr_assert_eq(taken->lease, 300);
-    protobuf_c_message_free_unpacked(&taken->base, NULL);
+    V3lockpb__LockRequest *lock_request = unpack(&r, &v3lockpb__lock_request__descriptor);
+    expect_text(lock_request->name, "00000042");
+    cr_assert_eq(lock_request->lease, 300);
+    protobuf_c_message_free_unpacked(&lock_request->base, NULL);
     cr_assert(bench_request_unlock(&r, &plain, &lock));
-    V3lockpb__UnlockRequest *given = unpack(&r, &v3lockpb__unlock_request__descriptor);
-    is_text(given->key, "00000042/12c");
-    protobuf_c_message_free_unpacked(&given->base, NULL);
+    V3lockpb__UnlockRequest *unlock_request = unpack(&r, &v3lockpb__unlock_request__descriptor);
+    expect_text(unlock_request->key, "00000042/12c");
+    protobuf_c_message_free_unpacked(&unlock_request->base, NULL);
     bench_request_done(&r);
 }
 
-Test(bench_request, watches)
+Test(bench_request, encodes_prefix_watches)
 {
     struct bench_request r = { 0 };
     cr_assert(bench_request_watches(&r, &prefixed,
@@ -198,16 +198,16 @@ Test(bench_request, watches)
     for (size_t i = 0; i < 3; i++) {
         struct bench_request one = { .bytes = { .data = r.bytes.data + i * size, .size = size } };
         Etcdserverpb__WatchRequest *watch = unpack(&one, &etcdserverpb__watch_request__descriptor);
-        is_text(watch->create_request->key, "a\xff"
-                                            "0000");
-        is_text(watch->create_request->range_end, "b");
+        expect_text(watch->create_request->key, "a\xff"
+                                                "0000");
+        expect_text(watch->create_request->range_end, "b");
         cr_assert_eq(watch->create_request->start_revision, 9);
         protobuf_c_message_free_unpacked(&watch->base, NULL);
     }
     bench_request_done(&r);
 }
 
-Test(bench_request, watches_of_one_key_each)
+Test(bench_request, encodes_single_key_watches)
 {
     static const char *const keys[] = { "00000008", "00000009", "00000000", "00000001" };
     const struct bench_watches watches = {
@@ -219,24 +219,24 @@ Test(bench_request, watches_of_one_key_each)
     for (size_t i = 0; i < 4; i++) {
         struct bench_request one = { .bytes = { .data = r.bytes.data + i * size, .size = size } };
         Etcdserverpb__WatchRequest *watch = unpack(&one, &etcdserverpb__watch_request__descriptor);
-        is_text(watch->create_request->key, keys[i]);
+        expect_text(watch->create_request->key, keys[i]);
         cr_assert_eq(watch->create_request->range_end.len, 0);
         protobuf_c_message_free_unpacked(&watch->base, NULL);
     }
     bench_request_done(&r);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-enum { ANSWER_BYTES_MAX = 512 };
+enum { RESPONSE_BYTES_MAX = 512 };
 
 static struct slice pack(const ProtobufCMessage *message, uint8_t *to)
 {
-    cr_assert_leq(protobuf_c_message_get_packed_size(message), ANSWER_BYTES_MAX);
+    cr_assert_leq(protobuf_c_message_get_packed_size(message), RESPONSE_BYTES_MAX);
     return slice_of(to, protobuf_c_message_pack(message, to));
 }
 
-struct answer {
+struct response {
     Etcdserverpb__ResponseHeader header;
     Mvccpb__KeyValue kv;
     Mvccpb__KeyValue *kvs[1];
@@ -247,9 +247,9 @@ struct answer {
     Etcdserverpb__TxnResponse txn;
 };
 
-static void answer_init(struct answer *a)
+static void response_init(struct response *a)
 {
-    *a = (struct answer){
+    *a = (struct response){
         .header = ETCDSERVERPB__RESPONSE_HEADER__INIT,
         .kv = MVCCPB__KEY_VALUE__INIT,
         .range = ETCDSERVERPB__RANGE_RESPONSE__INIT,
@@ -274,26 +274,26 @@ static void answer_init(struct answer *a)
     a->txn.n_responses = 1;
 }
 
-Test(bench_answer, a_key_is_there_or_not)
+Test(bench_answer, detects_whether_a_range_returned_a_key)
 {
-    uint8_t bytes[ANSWER_BYTES_MAX];
-    struct answer a;
-    answer_init(&a);
+    uint8_t bytes[RESPONSE_BYTES_MAX];
+    struct response a;
+    response_init(&a);
     a.range.count = 1;
     cr_assert_not(bench_answer_has_key(pack(&a.range.base, bytes)));
     a.range.kvs = a.kvs;
     a.range.n_kvs = 1;
     struct slice whole = pack(&a.range.base, bytes);
     cr_assert(bench_answer_has_key(whole));
-    cr_assert(bench_answer_has_key(slice_of(whole.data, whole.size - 10)), "cut off");
+    cr_assert(bench_answer_has_key(slice_of(whole.data, whole.size - 10)), "a truncated response");
 }
 
-Test(bench_answer, a_transaction_tells_the_revision)
+Test(bench_answer, parses_the_revision_of_a_transaction)
 {
-    uint8_t bytes[ANSWER_BYTES_MAX];
+    uint8_t bytes[RESPONSE_BYTES_MAX];
     struct bench_answer_txn txn;
-    struct answer a;
-    answer_init(&a);
+    struct response a;
+    response_init(&a);
     a.txn.succeeded = true;
     a.op.response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT;
     a.op.response_put = &a.put;
@@ -305,26 +305,26 @@ Test(bench_answer, a_transaction_tells_the_revision)
     a.op.response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
     a.op.response_range = &a.range;
     cr_assert(bench_answer_txn(pack(&a.txn.base, bytes), &txn));
-    cr_assert(!txn.succeeded && txn.mod_revision == 0, "the key is not there");
+    cr_assert(!txn.succeeded && txn.mod_revision == 0, "the key does not exist");
     a.range.kvs = a.kvs;
     a.range.n_kvs = 1;
     cr_assert(bench_answer_txn(pack(&a.txn.base, bytes), &txn));
     cr_assert_eq(txn.mod_revision, 9);
 }
 
-Test(bench_answer, any_bytes_are_fine)
+Test(bench_answer, tolerates_corrupt_input)
 {
-    uint8_t bytes[ANSWER_BYTES_MAX];
+    uint8_t bytes[RESPONSE_BYTES_MAX];
     struct bench_answer_txn txn;
-    struct answer a;
-    answer_init(&a);
+    struct response a;
+    response_init(&a);
     a.op.response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
     a.op.response_range = &a.range;
     a.range.kvs = a.kvs;
     a.range.n_kvs = 1;
     struct slice whole = pack(&a.txn.base, bytes);
     for (size_t i = 0; i < 8 * whole.size; i++) {
-        uint8_t *flipped = malloc(whole.size); /* its own block, so that sanitizers see the end */
+        uint8_t *flipped = malloc(whole.size); /* exact size, so that sanitizers catch overruns */
         memcpy(flipped, whole.data, whole.size);
         flipped[i / 8] ^= (uint8_t)(1 << i % 8);
         bench_answer_has_key(slice_of(flipped, whole.size));

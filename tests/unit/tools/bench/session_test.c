@@ -1,5 +1,5 @@
-/* The session against nghttp2's server, which holds it to every rule: no socket, bytes in pieces.
- */
+/* Tests the session against nghttp2's server, which enforces the protocol strictly. There is no
+ * socket: bytes are passed in chunks. */
 #include "tools/bench/session.h"
 
 #include <criterion/criterion.h>
@@ -20,15 +20,15 @@ struct rig {
     char errors[CALLS][TEXT_BYTES];
     unsigned ended;
     uint8_t *request;
-    uint8_t from_server[1 << 16]; /* not taken yet */
+    uint8_t from_server[1 << 16]; /* not yet consumed */
     size_t from_server_size;
 
     nghttp2_session_callbacks *callbacks;
     nghttp2_session *server;
-    size_t data_bytes; /* of all requests, as the server got them */
+    size_t data_bytes; /* total request bytes that the server received */
     char fields[TEXT_BYTES];
-    size_t token_bytes; /* in all requests */
-    int32_t held;       /* a stream that is not answered */
+    size_t token_bytes; /* total over all requests */
+    int32_t held;       /* a stream that gets no response */
 };
 
 static void on_end(void *owner, struct bench_call *call, const char *error)
@@ -50,15 +50,15 @@ static void on_down(void *owner, struct bench_conn *conn, bool was_up)
 static ssize_t on_read(nghttp2_session *server, int32_t id, uint8_t *to, size_t size,
                        uint32_t *flags, nghttp2_data_source *source, void *owner)
 {
-    static const uint8_t answer[] = { 0, 0, 0, 0, 2, 'o', 'k' };
+    static const uint8_t response[] = { 0, 0, 0, 0, 2, 'o', 'k' };
     nghttp2_nv status = { (uint8_t *)"grpc-status", (uint8_t *)"0", 11, 1, 0 };
     (void)source;
     (void)owner;
-    cr_assert_geq(size, sizeof answer);
-    memcpy(to, answer, sizeof answer);
+    cr_assert_geq(size, sizeof response);
+    memcpy(to, response, sizeof response);
     *flags = NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
     nghttp2_submit_trailer(server, id, &status, 1);
-    return sizeof answer;
+    return sizeof response;
 }
 
 static int on_request(nghttp2_session *server, const nghttp2_frame *frame, void *owner)
@@ -148,8 +148,8 @@ static void rig_close(struct rig *rig)
     free(rig->request);
 }
 
-/* What both have to say, the server's in pieces of so many bytes, until neither has more. */
-static void talk(struct rig *rig, size_t piece)
+/* Exchanges data until both sides are idle. The server's bytes are delivered `chunk` at a time. */
+static void exchange(struct rig *rig, size_t chunk)
 {
     struct bench_conn *c = &rig->conn;
     bool more = true;
@@ -165,8 +165,8 @@ static void talk(struct rig *rig, size_t piece)
         const uint8_t *data;
         ssize_t size;
         while ((size = nghttp2_session_mem_send(rig->server, &data)) > 0) {
-            for (size_t at = 0; at < (size_t)size; at += piece) {
-                size_t part = (size_t)size - at < piece ? (size_t)size - at : piece;
+            for (size_t at = 0; at < (size_t)size; at += chunk) {
+                size_t part = (size_t)size - at < chunk ? (size_t)size - at : chunk;
                 size_t taken;
                 memcpy(rig->from_server + rig->from_server_size, data + at, part);
                 rig->from_server_size += part;
@@ -189,13 +189,13 @@ static void submit(struct rig *rig, unsigned i)
 
 static struct rig rig; /* zeroed in each test's process */
 
-Test(bench_session, calls_in_pieces_of_any_size)
+Test(bench_session, responses_may_arrive_in_chunks_of_any_size)
 {
     rig_open(&rig, 65535, 100);
-    for (size_t piece = 1; piece < 40; piece++) {
+    for (size_t chunk = 1; chunk < 40; chunk++) {
         for (unsigned i = 0; i < CALLS; i++)
             submit(&rig, i);
-        talk(&rig, piece);
+        exchange(&rig, chunk);
     }
     cr_assert_eq(rig.ended, 39 * CALLS);
     for (unsigned i = 0; i < CALLS; i++) {
@@ -210,8 +210,8 @@ Test(bench_session, calls_in_pieces_of_any_size)
     rig_close(&rig);
 }
 
-/* The longest token and the other fields fit into the server's table together. */
-Test(bench_session, calls_of_a_user)
+/* The longest token and the other headers fit in the server's HPACK table together. */
+Test(bench_session, every_call_carries_the_auth_token)
 {
     static char token[BENCH_TOKEN_BYTES_MAX + 1];
     memset(token, 't', BENCH_TOKEN_BYTES_MAX);
@@ -219,14 +219,14 @@ Test(bench_session, calls_of_a_user)
     rig_open(&rig, 65535, 100);
     for (unsigned i = 0; i < CALLS; i++)
         submit(&rig, i);
-    talk(&rig, 1000);
+    exchange(&rig, 1000);
     cr_assert_eq(rig.ended, CALLS);
     cr_assert_eq(rig.token_bytes, CALLS * BENCH_TOKEN_BYTES_MAX);
     rig_close(&rig);
 }
 
-/* More of them than are kept in the table: all arrive, in any order. */
-Test(bench_session, many_paths)
+/* Uses more paths than the HPACK table keeps. Every call must still succeed. */
+Test(bench_session, handles_many_distinct_paths)
 {
     static char paths[CALLS][8];
     rig_open(&rig, 65535, 100);
@@ -236,7 +236,7 @@ Test(bench_session, many_paths)
             rig.calls[i].path = slice_of_text(paths[i]);
             submit(&rig, i);
         }
-        talk(&rig, 1000);
+        exchange(&rig, 1000);
     }
     cr_assert_eq(rig.ended, 3 * CALLS);
     for (unsigned i = 0; i < CALLS; i++)
@@ -244,8 +244,8 @@ Test(bench_session, many_paths)
     rig_close(&rig);
 }
 
-/* nghttp2 ends the connection when a window or the number of streams is not kept to. */
-Test(bench_session, windows_and_numbers_of_streams_are_kept_to)
+/* nghttp2 closes the connection if a flow-control window or the stream limit is exceeded. */
+Test(bench_session, respects_flow_control_and_stream_limits)
 {
     static const struct {
         uint32_t window, streams;
@@ -253,12 +253,12 @@ Test(bench_session, windows_and_numbers_of_streams_are_kept_to)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         rig = (struct rig){ 0 };
         rig_open(&rig, rows[i].window, rows[i].streams);
-        talk(&rig, 1000);
+        exchange(&rig, 1000);
         for (unsigned j = 0; j < CALLS; j++) {
             rig.calls[j].request = slice_of(rig.request, j % 2 ? REQUEST_BYTES : 5);
             submit(&rig, j);
         }
-        talk(&rig, 1000);
+        exchange(&rig, 1000);
         cr_assert_eq(rig.ended, CALLS, "window %u, streams %u", rows[i].window, rows[i].streams);
         cr_assert_eq(rig.data_bytes, CALLS / 2 * (REQUEST_BYTES + 5));
         for (unsigned j = 0; j < CALLS; j++)
@@ -267,53 +267,53 @@ Test(bench_session, windows_and_numbers_of_streams_are_kept_to)
     }
 }
 
-Test(bench_session, a_call_that_takes_long_lets_others_pass)
+Test(bench_session, a_stalled_call_does_not_block_others)
 {
     rig_open(&rig, 65535, 100);
     rig.held = 1;
     submit(&rig, 0);
-    talk(&rig, 1000);
+    exchange(&rig, 1000);
     for (unsigned round = 0; round < 200; round++) {
         submit(&rig, 1);
-        talk(&rig, 1000);
+        exchange(&rig, 1000);
     }
     cr_assert_eq(rig.ended, 200);
     cr_assert(rig.calls[0].in_flight);
     cr_assert(bench_session_cancel(&rig.conn.session, &rig.calls[0]));
     submit(&rig, 0);
-    talk(&rig, 1000);
+    exchange(&rig, 1000);
     cr_assert_str_eq(rig.errors[0], "");
     cr_assert_eq(rig.ended, 201);
     rig_close(&rig);
 }
 
-Test(bench_session, resets_pings_and_goaway)
+Test(bench_session, handles_resets_pings_and_goaway)
 {
     rig_open(&rig, 65535, 100);
     rig.held = 1;
     submit(&rig, 0);
-    talk(&rig, 1000);
+    exchange(&rig, 1000);
     nghttp2_submit_ping(rig.server, NGHTTP2_FLAG_NONE, NULL);
     nghttp2_submit_rst_stream(rig.server, NGHTTP2_FLAG_NONE, 1, NGHTTP2_INTERNAL_ERROR);
-    talk(&rig, 1000);
+    exchange(&rig, 1000);
     cr_assert_str_eq(rig.errors[0], "stream reset: INTERNAL_ERROR");
     rig.held = 3;
     submit(&rig, 0);
-    talk(&rig, 1000);
+    exchange(&rig, 1000);
     nghttp2_submit_goaway(rig.server, NGHTTP2_FLAG_NONE, 3, NGHTTP2_NO_ERROR, NULL, 0);
     submit(&rig, 1);
-    talk(&rig, 1000);
+    exchange(&rig, 1000);
     cr_assert(rig.conn.is_leaving);
-    cr_assert(rig.calls[0].in_flight, "the server may still answer");
+    cr_assert(rig.calls[0].in_flight, "the server may still respond");
     cr_assert_str_eq(rig.errors[1], "stream reset: REFUSED_STREAM");
     rig_close(&rig);
 }
 
-/* ---- what no server should send ---- */
+/* ---- invalid server frames ---- */
 
 static const char *receive(struct rig *r, const uint8_t *bytes, size_t size)
 {
-    uint8_t *copy = malloc(size); /* its own block, so that sanitizers see the end */
+    uint8_t *copy = malloc(size); /* exact size, so that sanitizers catch overruns */
     size_t taken;
     memcpy(copy, bytes, size);
     const char *why = bench_session_receive(&r->conn.session, slice_of(copy, size), &taken);
@@ -321,7 +321,7 @@ static const char *receive(struct rig *r, const uint8_t *bytes, size_t size)
     return why;
 }
 
-Test(bench_session, frames_that_are_refused)
+Test(bench_session, rejects_malformed_frames)
 {
     static const struct {
         const char *what;
@@ -329,15 +329,15 @@ Test(bench_session, frames_that_are_refused)
         size_t size;
     } rows[] = {
         { "HTTP/1", "HTTP/1.1 400 Bad Request", 24 },
-        { "padding without end", { 0, 0, 2, NGHTTP2_DATA, 8, 0, 0, 0, 1, 2, 0 }, 11 },
-        { "a priority cut off", { 0, 0, 4, NGHTTP2_HEADERS, 0x20, 0, 0, 0, 1 }, 13 },
-        { "half a setting", { 0, 0, 5, NGHTTP2_SETTINGS }, 14 },
+        { "padding longer than the frame", { 0, 0, 2, NGHTTP2_DATA, 8, 0, 0, 0, 1, 2, 0 }, 11 },
+        { "a truncated priority", { 0, 0, 4, NGHTTP2_HEADERS, 0x20, 0, 0, 0, 1 }, 13 },
+        { "a truncated setting", { 0, 0, 5, NGHTTP2_SETTINGS }, 14 },
         { "a short GOAWAY", { 0, 0, 7, NGHTTP2_GOAWAY }, 16 },
         { "a short reset", { 0, 0, 3, NGHTTP2_RST_STREAM, 0, 0, 0, 0, 1 }, 12 },
         { "a short WINDOW_UPDATE", { 0, 0, 0, NGHTTP2_WINDOW_UPDATE }, 9 },
         { "a push", { 0, 0, 0, NGHTTP2_PUSH_PROMISE }, 9 },
-        { "a continuation of nothing", { 0, 0, 0, NGHTTP2_CONTINUATION, 0, 0, 0, 0, 1 }, 9 },
-        { "no header block", { 0, 0, 1, NGHTTP2_HEADERS, 4, 0, 0, 0, 1, 0xff }, 10 },
+        { "a CONTINUATION without HEADERS", { 0, 0, 0, NGHTTP2_CONTINUATION, 0, 0, 0, 0, 1 }, 9 },
+        { "an invalid header block", { 0, 0, 1, NGHTTP2_HEADERS, 4, 0, 0, 0, 1, 0xff }, 10 },
         { "a tiny header table", { 0, 0, 6, NGHTTP2_SETTINGS, 0, 0, 0, 0, 0, 0, 1 }, 15 },
     };
     rig_open(&rig, 65535, 100);
@@ -346,9 +346,9 @@ Test(bench_session, frames_that_are_refused)
     rig_close(&rig);
 }
 
-Test(bench_session, any_bytes_are_survived)
+Test(bench_session, tolerates_random_frames)
 {
-    uint32_t chance = 1;
+    uint32_t lcg = 1;
     for (int run = 0; run < 300; run++) {
         rig = (struct rig){ 0 };
         rig_open(&rig, 65535, 100);
@@ -359,7 +359,7 @@ Test(bench_session, any_bytes_are_survived)
         for (int i = 0; i < 50 && !why; i++) {
             uint8_t frame[64];
             for (size_t j = 0; j < sizeof frame; j++)
-                frame[j] = (uint8_t)((chance = chance * 1664525 + 1013904223) >> 24);
+                frame[j] = (uint8_t)((lcg = lcg * 1664525 + 1013904223) >> 24);
             put_be32(frame, (uint32_t)(frame[3] % 50) << 8 | frame[0] % 12);
             put_be32(frame + 5, frame[8] % 4);
             why = receive(&rig, frame, sizeof frame - 5);

@@ -7,7 +7,7 @@ enum { BEGIN_NS = 1000, MS = 1000000 };
 
 static struct bench_tally tally; /* zeroed in each test's process */
 
-Test(bench_tally, the_longest_gap_counts_from_the_beginning_to_the_end)
+Test(bench_tally, the_longest_gap_includes_the_start_and_end_of_the_run)
 {
     bench_tally_begin(&tally, BEGIN_NS);
     bench_tally_success(&tally, BEGIN_NS, BEGIN_NS + 3 * MS);
@@ -20,7 +20,7 @@ Test(bench_tally, the_longest_gap_counts_from_the_beginning_to_the_end)
     cr_assert_eq(tally.gap_from_ns, BEGIN_NS + 4 * MS);
 }
 
-Test(bench_tally, errors_are_counted_by_kind_up_to_a_number_of_them)
+Test(bench_tally, errors_are_counted_by_kind_up_to_a_limit)
 {
     for (int i = 0; i < BENCH_ERROR_KINDS + 5; i++) {
         char text[16];
@@ -36,7 +36,7 @@ Test(bench_tally, errors_are_counted_by_kind_up_to_a_number_of_them)
     cr_assert_eq(tally.error_count, 2 * (BENCH_ERROR_KINDS + 5));
 }
 
-Test(bench_tally, intervals_of_a_tenth_of_a_second)
+Test(bench_tally, operations_are_grouped_in_100_ms_intervals)
 {
     bench_tally_begin(&tally, BEGIN_NS);
     bench_tally_success(&tally, BEGIN_NS, BEGIN_NS + 99 * MS);

@@ -8,7 +8,7 @@
 
 enum { EVENTS = 3, STREAM_BYTES = 4096 };
 
-static uint8_t value[300]; /* its size takes two bytes */
+static uint8_t value[300]; /* its length needs a two-byte varint */
 
 /* Appends a response with gRPC's prefix. */
 static size_t append(uint8_t *stream, size_t at, const Etcdserverpb__WatchResponse *response)
@@ -43,27 +43,27 @@ static size_t make_stream(uint8_t *stream)
     return append(stream, size, &canceled);
 }
 
-Test(bench_watch, counts_in_pieces_of_any_size)
+Test(bench_watch, counts_events_in_chunks_of_any_size)
 {
     uint8_t stream[STREAM_BYTES];
     size_t size = make_stream(stream);
-    for (size_t piece = 1; piece <= size; piece += 7) {
+    for (size_t chunk = 1; chunk <= size; chunk += 7) {
         struct bench_watch w = { 0 };
-        for (size_t at = 0; at < size; at += piece)
-            bench_watch_read(&w, slice_of(stream + at, piece < size - at ? piece : size - at));
+        for (size_t at = 0; at < size; at += chunk)
+            bench_watch_read(&w, slice_of(stream + at, chunk < size - at ? chunk : size - at));
         cr_assert_eq(w.created, 1);
         cr_assert_eq(w.events, 2 * EVENTS);
         cr_assert_eq(w.canceled, 1);
     }
 }
 
-Test(bench_watch, any_bytes_are_fine)
+Test(bench_watch, tolerates_corrupt_input)
 {
     uint8_t stream[STREAM_BYTES];
     size_t size = make_stream(stream);
     for (size_t i = 0; i < 8 * size; i++) {
         struct bench_watch w = { 0 };
-        uint8_t *flipped = malloc(size); /* its own block, so that sanitizers see the end */
+        uint8_t *flipped = malloc(size); /* exact size, so that sanitizers catch overruns */
         memcpy(flipped, stream, size);
         flipped[i / 8] ^= (uint8_t)(1 << i % 8);
         bench_watch_read(&w, slice_of(flipped, size));

@@ -11,7 +11,7 @@ static const struct edn *first(const char *text)
     return edn_next(&reader);
 }
 
-Test(check_edn, atoms)
+Test(check_edn, parses_atoms)
 {
     static const struct {
         const char *text;
@@ -71,14 +71,14 @@ static void expect_history(const char *text)
     edn_close(&reader);
 }
 
-Test(check_edn, rows_of_forms_and_vectors_of_them)
+Test(check_edn, parses_a_sequence_or_a_vector_of_forms)
 {
     expect_history("{:type :ok, :value [1 [2 3]]}\n{:process 2}");
     expect_history("[{:type :ok, :value [1 [2 3]]}\n {:process 2}]\n");
     expect_history("(#jepsen.history.Op{:type :ok, :value (1 [2 3])}\n #_x {:process 2} ; end\n)");
 }
 
-Test(check_edn, empty)
+Test(check_edn, empty_input_yields_no_forms)
 {
     static const char *const rows[] = { "", " ; nothing", "[]", " ( ) ", "#_ 1" };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -88,7 +88,7 @@ Test(check_edn, empty)
     }
 }
 
-Test(check_edn, errors_say_where)
+Test(check_edn, errors_include_their_location)
 {
     static const struct {
         const char *text;
@@ -105,7 +105,7 @@ Test(check_edn, errors_say_where)
         while (e)
             e = edn_next(&reader);
         cr_assert_str_eq(reader.error.message, rows[i].error, "%s", rows[i].text);
-        cr_assert_null(edn_next(&reader), "after an error there is nothing");
+        cr_assert_null(edn_next(&reader), "nothing is returned after an error");
         edn_close(&reader);
     }
 }
@@ -115,7 +115,7 @@ Test(check_edn, depth_is_bounded)
     char text[4096];
     for (size_t deep = EDN_DEPTH_MAX - 2; deep < EDN_DEPTH_MAX + 3; deep++) {
         memset(text, '{', sizeof text);
-        text[0] = '1'; /* so that the first is not taken for the row of all forms */
+        text[0] = '1'; /* so that the first '[' is not read as the enclosing vector */
         text[1] = ' ';
         memset(text + 2, '[', deep);
         memset(text + 2 + deep, ']', deep);
@@ -134,8 +134,8 @@ Test(check_edn, depth_is_bounded)
     edn_close(&reader);
 }
 
-/* Whatever is cut or flipped: an end or an error, and no more. */
-Test(check_edn, any_bytes)
+/* Truncated or corrupted input must end in EOF or an error, never a crash. */
+Test(check_edn, tolerates_corrupt_input)
 {
     static const char sample[] =
         "[#op{:type :invoke, :f :txn, :value [[:append 3 -17N] [:r \"k\" nil]], "

@@ -5,8 +5,8 @@
 
 static struct check_report report;
 
-/* Each event as "process type f value", one a line. */
-static enum check_verdict judge(enum check_model_kind kind, const char *const *events)
+/* Loads and checks a history. Each event is written as "process type f value". */
+static enum check_verdict check_events(enum check_model_kind kind, const char *const *events)
 {
     char text[4096];
     size_t size = 0;
@@ -38,14 +38,14 @@ struct row {
 };
 
 static const struct row rows[] = {
-    { "an append without an answer that a list shows",
+    { "an indeterminate append that a read observes",
       CHECK_TXN,
       CHECK_VALID,
       { "0 invoke txn [[:append 1 5]]", "0 info txn [[:append 1 5]]",
         "1 invoke txn [[:append 1 6]]", "1 ok txn [[:append 1 6]]", "1 invoke txn [[:r 1 nil]]",
         "1 ok txn [[:r 1 [5 6]]]", NULL } },
-    { "nothing happened", CHECK_CAS_REGISTER, CHECK_VALID, { NULL } },
-    { "nil at first",
+    { "an empty history", CHECK_CAS_REGISTER, CHECK_VALID, { NULL } },
+    { "the initial value is nil",
       CHECK_CAS_REGISTER,
       CHECK_VALID,
       { "0 invoke read nil", "0 ok read nil", NULL } },
@@ -54,17 +54,17 @@ static const struct row rows[] = {
       CHECK_INVALID,
       { "0 invoke write 1", "0 ok write 1", "0 invoke write 2", "0 ok write 2", "1 invoke read nil",
         "1 ok read 1", NULL } },
-    { "a read beside the write may see either",
+    { "a read concurrent with a write may see either value",
       CHECK_CAS_REGISTER,
       CHECK_VALID,
       { "0 invoke write 1", "1 invoke read nil", "1 ok read nil", "1 invoke read nil",
         "1 ok read 1", "0 ok write 1", NULL } },
-    { "but not the new one first",
+    { "but not the new value and then the old",
       CHECK_CAS_REGISTER,
       CHECK_INVALID,
       { "0 invoke write 1", "1 invoke read nil", "1 ok read 1", "1 invoke read nil",
         "1 ok read nil", "0 ok write 1", NULL } },
-    { "both of two compares held",
+    { "two conflicting compares both succeed",
       CHECK_CAS_REGISTER,
       CHECK_INVALID,
       { "0 invoke write 1", "0 ok write 1", "0 invoke cas [1 2]", "1 invoke cas [1 3]",
@@ -73,7 +73,7 @@ static const struct row rows[] = {
       CHECK_CAS_REGISTER,
       CHECK_INVALID,
       { "0 invoke write 1", "0 fail write 1", "1 invoke read nil", "1 ok read 1", NULL } },
-    { "an unknown write may show",
+    { "an indeterminate write may take effect",
       CHECK_CAS_REGISTER,
       CHECK_VALID,
       { "0 invoke write 1", "0 info write 1", "1 invoke read nil", "1 ok read nil",
@@ -83,60 +83,60 @@ static const struct row rows[] = {
       CHECK_INVALID,
       { "0 invoke write 1", "0 info write 1", "1 invoke read nil", "1 ok read 1",
         "1 invoke write 2", "1 ok write 2", "1 invoke read nil", "1 ok read 1", NULL } },
-    { "keys are apart",
+    { "keys are independent",
       CHECK_CAS_REGISTER,
       CHECK_VALID,
       { "0 invoke write [7 1]", "0 ok write [7 1]", "1 invoke read [8 nil]", "1 ok read [8 nil]",
         "1 invoke cas [7 [1 2]]", "1 ok cas [7 [1 2]]", "0 invoke read [7 nil]", "0 ok read [7 2]",
         NULL } },
-    { "and one of them is enough to fail",
+    { "one invalid key fails the history",
       CHECK_CAS_REGISTER,
       CHECK_INVALID,
       { "0 invoke write [7 1]", "0 ok write [7 1]", "1 invoke write [8 1]", "1 ok write [8 1]",
         "1 invoke read [8 nil]", "1 ok read [8 nil]", NULL } },
-    { "revisions order what overlaps",
+    { "revisions order concurrent writes",
       CHECK_REGISTER,
       CHECK_INVALID,
       { "0 invoke write 1", "1 invoke write 2", "0 ok write 1;, :revision 3",
         "1 ok write 2;, :revision 2", "0 invoke read nil", "0 ok read 2;, :revision 3", NULL } },
-    { "which the plain register cannot know",
+    { "the plain register ignores revisions",
       CHECK_CAS_REGISTER,
       CHECK_VALID,
       { "0 invoke write 1", "1 invoke write 2", "0 ok write 1;, :revision 3",
         "1 ok write 2;, :revision 2", "0 invoke read nil", "0 ok read 2;, :revision 3", NULL } },
-    { "time travel: an answer of an older revision",
+    { "time travel: a response with an older revision",
       CHECK_REGISTER,
       CHECK_INVALID,
       { "0 invoke write 1", "0 ok write 1;, :revision 3", "0 invoke read nil",
         "0 ok read 1;, :revision 2", NULL } },
-    { "a revision is used once",
+    { "a revision is used twice",
       CHECK_REGISTER,
       CHECK_INVALID,
       { "0 invoke write 1", "0 ok write 1;, :revision 3", "0 invoke write 2",
         "0 ok write 2;, :revision 3", NULL } },
-    { "by another key, too",
+    { "a revision is reused by another key",
       CHECK_REGISTER,
       CHECK_INVALID,
       { "0 invoke write [7 1]", "0 ok write [7 1];, :revision 3", "0 invoke write [8 1]",
         "0 ok write [8 1];, :revision 3", NULL } },
-    { "and by a transaction on other keys",
+    { "a revision is reused by a transaction on other keys",
       CHECK_TXN,
       CHECK_INVALID,
       { "0 invoke txn [[:append x 1]]", "1 invoke txn [[:append y 1]]",
         "0 ok txn [[:append x 1]];, :revision 3", "1 ok txn [[:append y 1]];, :revision 3",
         NULL } },
-    { "time travel to another key",
+    { "time travel on another key",
       CHECK_TXN,
       CHECK_INVALID,
       { "0 invoke txn [[:append x 1]]", "0 ok txn [[:append x 1]];, :revision 3",
         "1 invoke txn [[:r y nil]]", "1 ok txn [[:r y nil]];, :revision 2", NULL } },
-    { "but a call beside it may see an older state",
+    { "a concurrent call may see an older state",
       CHECK_TXN,
       CHECK_VALID,
       { "0 invoke txn [[:append x 1]]", "1 invoke txn [[:r y nil]]",
         "0 ok txn [[:append x 1]];, :revision 3", "1 ok txn [[:r y nil]];, :revision 2",
         "1 invoke txn [[:r y nil]]", "1 ok txn [[:r y nil]];, :revision 3", NULL } },
-    { "a counter counts",
+    { "a counter sums its additions",
       CHECK_COUNTER,
       CHECK_VALID,
       { "0 invoke add 2", "1 invoke add 3", "2 invoke read nil", "2 ok read 3", "0 ok add 2",
@@ -146,7 +146,7 @@ static const struct row rows[] = {
       CHECK_INVALID,
       { "0 invoke add 2", "1 invoke add 3", "0 ok add 2", "1 ok add 3", "0 invoke read nil",
         "0 ok read 3", NULL } },
-    { "an unknown addition, once at most",
+    { "an indeterminate addition applies at most once",
       CHECK_COUNTER,
       CHECK_INVALID,
       { "0 invoke add 2", "0 info add 2", "1 invoke read nil", "1 ok read 4", NULL } },
@@ -166,23 +166,23 @@ static const struct row rows[] = {
       CHECK_INVALID,
       { "0 invoke txn [[:append x 1]]", "0 ok txn [[:append x 1]]", "1 invoke txn [[:append x 2]]",
         "1 ok txn [[:append x 2]]", "1 invoke txn [[:r x nil]]", "1 ok txn [[:r x [2]]]", NULL } },
-    { "half a transaction is seen",
+    { "a partly visible transaction",
       CHECK_TXN,
       CHECK_INVALID,
       { "0 invoke txn [[:w x 1] [:w y 1]]", "1 invoke txn [[:r x nil] [:r y nil]]",
         "1 ok txn [[:r x 1] [:r y nil]]", "0 ok txn [[:w x 1] [:w y 1]]", NULL } },
-    { "write skew is no order",
+    { "write skew is not serializable",
       CHECK_TXN,
       CHECK_INVALID,
       { "0 invoke txn [[:r x nil] [:w y 1]]", "1 invoke txn [[:r y nil] [:w x 1]]",
         "0 ok txn [[:r x nil] [:w y 1]]", "1 ok txn [[:r y nil] [:w x 1]]", NULL } },
-    { "single operations beside transactions",
+    { "single operations mixed with transactions",
       CHECK_TXN,
       CHECK_VALID,
       { "0 invoke write [x 1]", "0 ok write [x 1]", "0 invoke cas [x [1 2]]", "0 ok cas [x [1 2]]",
         "1 invoke txn [[:r x nil]]", "1 ok txn [[:r x 2]]", "1 invoke read [x nil]",
         "1 ok read [x 2]", NULL } },
-    { "what promises no order is left out",
+    { "operations without ordering guarantees are skipped",
       CHECK_TXN,
       CHECK_VALID,
       { "0 invoke write [x 1]", "0 ok write [x 1]", "1 invoke read [x nil];, :serializable true",
@@ -191,15 +191,15 @@ static const struct row rows[] = {
         ":nemesis info start nil", NULL } },
 };
 
-Test(check_load, verdicts)
+Test(check_load, each_history_gets_the_expected_verdict)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        enum check_verdict verdict = judge(rows[i].kind, rows[i].events);
+        enum check_verdict verdict = check_events(rows[i].kind, rows[i].events);
         cr_assert_eq(verdict, rows[i].verdict, "%s: %s", rows[i].rule, report.text);
     }
 }
 
-Test(check_load, the_shortest_window_is_shown)
+Test(check_load, reports_the_shortest_failing_window)
 {
     static const char *const events[] = {
         "0 invoke write 1",
@@ -214,38 +214,38 @@ Test(check_load, the_shortest_window_is_shown)
         "1 ok read 1",
         NULL,
     };
-    cr_assert_eq(judge(CHECK_CAS_REGISTER, events), CHECK_INVALID);
+    cr_assert_eq(check_events(CHECK_CAS_REGISTER, events), CHECK_INVALID);
     cr_assert_str_eq(report.text, "no place for: at 9 process 1 8..9 read 1\n"
                                   "the shortest run that fails has 2 operations:\n"
                                   "  at 7 process 0 6..7 write 3\n"
                                   "  at 9 process 1 8..9 read 1");
 }
 
-/* Writes without an answer, all at once; then a read finds what nobody wrote. `mention`: somebody
- * has named each written value. */
-static size_t unanswered_writes(char *text, size_t room, bool mention)
+/* Generates many concurrent indeterminate writes, and then a read of a value that was never
+ * written. If `mention` is set, a compare-and-swap refers to each written value. */
+static size_t indeterminate_writes(char *text, size_t capacity, bool mention)
 {
     size_t size = 0;
     for (int i = 0; i < 60; i++) {
-        size += (size_t)snprintf(text + size, room - size,
+        size += (size_t)snprintf(text + size, capacity - size,
                                  "{:type :invoke :f :write :value %d :process %d}\n", i, i);
         if (mention)
-            size += (size_t)snprintf(text + size, room - size,
+            size += (size_t)snprintf(text + size, capacity - size,
                                      "{:type :invoke :f :cas :value [%d %d] :process %d}\n", i,
                                      i + 1000, i + 100);
     }
-    size += (size_t)snprintf(text + size, room - size,
+    size += (size_t)snprintf(text + size, capacity - size,
                              "{:type :invoke :f :read :process 99}"
                              "{:type :ok :f :read :value 77 :process 99}\n");
     return size;
 }
 
-Test(check_load, writes_that_nobody_has_found_cost_no_steps)
+Test(check_load, unobserved_writes_cost_no_steps)
 {
     struct check_calls calls;
     char text[1 << 15];
     struct error error;
-    size_t size = unanswered_writes(text, sizeof text, false);
+    size_t size = indeterminate_writes(text, sizeof text, false);
     const struct check_wgl_budget budget = { .steps_max = 1000, .memory_bytes = 64 << 20 };
     cr_assert(check_calls_open(&calls));
     cr_assert(check_load(&calls, CHECK_CAS_REGISTER, slice_of(text, size), &error), "%s",
@@ -254,12 +254,12 @@ Test(check_load, writes_that_nobody_has_found_cost_no_steps)
     check_calls_close(&calls);
 }
 
-Test(check_load, budget_is_kept)
+Test(check_load, stops_when_the_budget_is_exceeded)
 {
     struct check_calls calls;
     char text[1 << 15];
     struct error error;
-    size_t size = unanswered_writes(text, sizeof text, true);
+    size_t size = indeterminate_writes(text, sizeof text, true);
     static const struct check_wgl_budget budgets[] = {
         { .steps_max = 1000, .memory_bytes = 64 << 20 },
         { .steps_max = UINT64_MAX, .memory_bytes = 1 << 16 },
@@ -275,7 +275,7 @@ Test(check_load, budget_is_kept)
     }
 }
 
-Test(check_load, errors_say_where)
+Test(check_load, errors_include_their_location)
 {
     static const struct {
         enum check_model_kind kind;

@@ -27,7 +27,7 @@ static void expect(const char *rule)
         cr_assert_eq(verdict, CHECK_VALID, "%s: %s", report.rule, report.text);
         return;
     }
-    cr_assert_eq(verdict, CHECK_INVALID, "%s was not seen", rule);
+    cr_assert_eq(verdict, CHECK_INVALID, "%s was not detected", rule);
     cr_assert_str_eq(report.rule, rule, "%s: %s", report.rule, report.text);
 }
 
@@ -54,7 +54,7 @@ static struct check_seen *seen_of(size_t op)
     return &h->seen[step_of(op)->seen_first];
 }
 
-Test(check_revision, empty_and_plain)
+Test(check_revision, accepts_empty_and_simple_histories)
 {
     expect(NULL);
     get(0);
@@ -68,8 +68,8 @@ Test(check_revision, empty_and_plain)
     expect(NULL);
 }
 
-/* An answer that was right when another process had already been told of a newer one. */
-Test(check_revision, stale_read)
+/* A read returns an old value after another process has already seen a newer revision. */
+Test(check_revision, detects_a_stale_read)
 {
     put("a");
     size_t old = history_maker_get(m, 1, 0);
@@ -85,12 +85,13 @@ Test(check_revision, stale_read)
     expect("stale");
     h->ops[stale].serializable = true;
     expect(NULL);
-    h->ops[stale].session = 7; /* of one endpoint that had answered newer, it is not right either */
+    /* still invalid if this endpoint already returned a newer revision */
+    h->ops[stale].session = 7;
     h->ops[stale - 1].session = 7;
     expect("endpoint fell back");
 }
 
-Test(check_revision, old_value_at_new_revision)
+Test(check_revision, detects_an_old_value_at_a_new_revision)
 {
     put("a");
     size_t old = get(1);
@@ -100,7 +101,7 @@ Test(check_revision, old_value_at_new_revision)
     expect("answer against its state");
 }
 
-Test(check_revision, lost_update)
+Test(check_revision, detects_a_lost_update)
 {
     put("a");
     put("b");
@@ -110,8 +111,8 @@ Test(check_revision, lost_update)
     expect("answer against its state");
 }
 
-/* Two compares against the same version both came out true. */
-Test(check_revision, lost_compare)
+/* Two compares against the same version both succeed. */
+Test(check_revision, detects_two_conflicting_compares_that_succeed)
 {
     put("a");
     size_t first = history_maker_cas(m, 0, 0, 2, "b");
@@ -124,7 +125,7 @@ Test(check_revision, lost_compare)
     expect("compare against its state");
 }
 
-Test(check_revision, failed_write_is_seen)
+Test(check_revision, detects_a_failed_write_that_is_visible)
 {
     size_t op = history_maker_put(m, 0, 0, "a");
     history_maker_effect(m, op);
@@ -133,7 +134,7 @@ Test(check_revision, failed_write_is_seen)
     expect("failed write seen");
 }
 
-Test(check_revision, failed_delete_has_an_effect)
+Test(check_revision, detects_a_failed_delete_that_took_effect)
 {
     put("a");
     size_t op = history_maker_delete(m, 0, 0);
@@ -143,18 +144,18 @@ Test(check_revision, failed_delete_has_an_effect)
     expect("revision without a write");
 }
 
-Test(check_revision, answered_write_is_applied_again)
+Test(check_revision, detects_an_acknowledged_write_applied_twice)
 {
     size_t op = history_maker_put(m, 0, 0, "a");
     history_maker_effect(m, op);
-    history_maker_effect(m, op); /* the second time unknown to its client */
+    history_maker_effect(m, op); /* applied again without the client's knowledge */
     h->ops[op].revision = 2;
     history_maker_end(m, op, CHECK_OK);
     get(1);
     expect("write at another revision");
 }
 
-Test(check_revision, answered_write_is_applied_again_unseen)
+Test(check_revision, detects_an_unobserved_second_application)
 {
     size_t op = history_maker_put(m, 0, 0, "a");
     history_maker_effect(m, op);
@@ -166,7 +167,7 @@ Test(check_revision, answered_write_is_applied_again_unseen)
     expect("revision without a write");
 }
 
-Test(check_revision, unknown_write_is_applied_twice)
+Test(check_revision, detects_an_indeterminate_write_applied_twice)
 {
     size_t op = history_maker_put(m, 0, 0, "a");
     history_maker_end(m, op, CHECK_INFO);
@@ -179,20 +180,20 @@ Test(check_revision, unknown_write_is_applied_twice)
     expect("write applied twice");
 }
 
-Test(check_revision, unknown_compare_did_not_hold)
+Test(check_revision, detects_an_indeterminate_write_that_ignored_its_compare)
 {
     put("a");
     put("b");
     size_t op = history_maker_cas(m, 1, 0, 2, "c");
     history_maker_end(m, op, CHECK_INFO);
-    h->ops[op].compares.count = 0; /* the store forgets to look */
+    h->ops[op].compares.count = 0; /* the store skips the compare */
     history_maker_effect(m, op);
     h->ops[op].compares.count = 1;
     get(1);
     expect("compare against its state");
 }
 
-Test(check_revision, unknown_write_shows_late_or_never)
+Test(check_revision, an_indeterminate_write_may_apply_late_or_never)
 {
     size_t late = history_maker_put(m, 1, 0, "a");
     size_t never = history_maker_put(m, 2, 0, "b");
@@ -212,7 +213,7 @@ Test(check_revision, unknown_write_shows_late_or_never)
     expect(NULL);
 }
 
-Test(check_revision, revision_is_used_twice)
+Test(check_revision, detects_a_reused_revision)
 {
     put("a");
     size_t op = history_maker_put(m, 1, 1, "b");
@@ -222,7 +223,7 @@ Test(check_revision, revision_is_used_twice)
     expect("revision used twice");
 }
 
-Test(check_revision, revisions_against_real_time)
+Test(check_revision, detects_revisions_that_contradict_real_time)
 {
     size_t a = history_maker_put(m, 0, 0, "a");
     history_maker_finish(m, a);
@@ -233,8 +234,8 @@ Test(check_revision, revisions_against_real_time)
     expect("stale");
 }
 
-/* Told of a revision before the write that made it had begun. */
-Test(check_revision, from_the_future)
+/* A read observes a revision before the write that created it was invoked. */
+Test(check_revision, detects_a_read_from_the_future)
 {
     put("a");
     size_t early = history_maker_get(m, 1, 1);
@@ -245,7 +246,7 @@ Test(check_revision, from_the_future)
     expect("seen before it was written");
 }
 
-Test(check_revision, value_nobody_wrote)
+Test(check_revision, detects_a_value_that_was_never_written)
 {
     put("a");
     size_t op = get(1);
@@ -253,7 +254,7 @@ Test(check_revision, value_nobody_wrote)
     expect("value nobody wrote");
 }
 
-Test(check_revision, versions_and_create_revisions_count)
+Test(check_revision, checks_versions_and_create_revisions)
 {
     put("a");
     put("b");
@@ -266,7 +267,7 @@ Test(check_revision, versions_and_create_revisions_count)
     expect("answer against its state");
 }
 
-Test(check_revision, deleted_counts_and_limits)
+Test(check_revision, checks_the_number_of_deleted_keys)
 {
     put("a");
     size_t op = history_maker_delete(m, 0, 0);
@@ -277,8 +278,8 @@ Test(check_revision, deleted_counts_and_limits)
     expect("answer against its state");
 }
 
-/* What a put or a delete says was there before is as good as a read. */
-Test(check_revision, previous_values)
+/* The previous value that a put or delete returns is checked like a read. */
+Test(check_revision, checks_previous_values)
 {
     put("a");
     size_t old = get(1);
@@ -301,7 +302,7 @@ Test(check_revision, previous_values)
     expect("answer against its state");
 }
 
-Test(check_revision, compares_of_every_kind)
+Test(check_revision, checks_every_kind_of_compare)
 {
     static const struct {
         enum check_target target;
@@ -309,7 +310,7 @@ Test(check_revision, compares_of_every_kind)
         int64_t operand;
         bool holds;
     } rows[] = {
-        /* Of a key with create revision 2, mod revision 3, version 2. */
+        /* The key has create revision 2, mod revision 3 and version 2. */
         { CHECK_MOD, CHECK_EQUAL, 3, true },       { CHECK_MOD, CHECK_GREATER, 3, false },
         { CHECK_MOD, CHECK_LESS, 4, true },        { CHECK_CREATE, CHECK_EQUAL, 3, false },
         { CHECK_CREATE, CHECK_GREATER, 1, true },  { CHECK_CREATE, CHECK_NOT_EQUAL, 2, false },
@@ -333,7 +334,7 @@ Test(check_revision, compares_of_every_kind)
     }
 }
 
-Test(check_revision, reads_of_the_past)
+Test(check_revision, checks_historical_reads_against_compactions)
 {
     put("a");
     size_t old = get(1);
@@ -360,7 +361,7 @@ Test(check_revision, reads_of_the_past)
     expect("compacted past read");
 }
 
-/* ---- at random ---- */
+/* ---- randomized ---- */
 
 static const struct history_options mixes[] = {
     { .process_count = 1, .op_count = 200 },
@@ -370,7 +371,7 @@ static const struct history_options mixes[] = {
     { .process_count = 8, .op_count = 400, .info_percent = 60 },
 };
 
-Test(check_revision, slow_lawful_histories_pass)
+Test(check_revision, slow_valid_histories_pass)
 {
     for (uint64_t seed = 1; seed <= 500; seed++) {
         struct check_history made = history_make(seed, &mixes[seed % 5]);
@@ -383,7 +384,8 @@ Test(check_revision, slow_lawful_histories_pass)
 
 enum { BREAKS = 7 };
 
-/* Breaks something that cannot be lawful whatever else happened. False: nothing to break. */
+/* Corrupts one operation so that the history is invalid whatever else happened. Returns false if no
+ * operation is suitable. */
 static bool break_op(struct check_history *made, struct prng *p, unsigned kind)
 {
     size_t first = prng_below(p, made->op_count);
@@ -393,13 +395,13 @@ static bool break_op(struct check_history *made, struct prng *p, unsigned kind)
         bool is_get = op->end == CHECK_OK && check_op_branch(op).count > 0 && s->kind == CHECK_GET;
         struct check_seen *seen = is_get && s->seen_count > 0 ? &made->seen[s->seen_first] : NULL;
         switch (kind) {
-        case 0: /* the answer misses a key */
+        case 0: /* the response omits a key */
             if (seen && s->seen_count == 1 && s->limit == 0) {
                 s->seen_count = 0;
                 return true;
             }
             break;
-        case 1: /* another version of the key */
+        case 1: /* the key has the wrong version */
             if (seen) {
                 seen->version++;
                 return true;
@@ -417,13 +419,13 @@ static bool break_op(struct check_history *made, struct prng *p, unsigned kind)
                 return true;
             }
             break;
-        case 4: /* a write that took effect was told to have failed; its value was read */
+        case 4: /* a write whose value was read is reported as failed */
             if (seen && made->ops[made->values[seen->value].op].end == CHECK_OK) {
                 made->ops[made->values[seen->value].op].end = CHECK_FAIL;
                 return true;
             }
             break;
-        case 5: /* a key appears that is not there */
+        case 5: /* a nonexistent key is counted */
             if (is_get && s->seen_count == 0 && s->count == 0) {
                 s->count = 1;
                 return true;
@@ -442,13 +444,13 @@ static bool break_op(struct check_history *made, struct prng *p, unsigned kind)
     return false;
 }
 
-Test(check_revision, broken_histories_are_refused)
+Test(check_revision, corrupted_histories_are_rejected)
 {
     unsigned broken[BREAKS] = { 0 };
     struct prng p = prng_seeded(99);
     for (uint64_t seed = 1; seed <= 700; seed++) {
         unsigned kind = (unsigned)(seed % BREAKS);
-        /* Without unknown outcomes: with them some of these could be lawful. */
+        /* Use no indeterminate outcomes, which could make some of these histories valid. */
         struct check_history made = history_make(seed, &mixes[seed / BREAKS % 2]);
         struct check_report report;
         if (break_op(&made, &p, kind)) {

@@ -3,7 +3,7 @@
 
 #include "tools/check/walk.h"
 
-/* Each event as "process type f value", one a line; behind a semicolon more keys of its map. */
+/* Each event is written as "process type f value". Extra map keys may follow a semicolon. */
 struct row {
     const struct check_walk_model *model;
     const char *rule; /* NULL: the history is valid */
@@ -22,7 +22,7 @@ static const struct row rows[] = {
       { "0 invoke add [1 7]", "1 invoke read [1 nil]", "1 ok read [1 [7]]", "0 info add [1 7]",
         "1 invoke read [1 nil]", "1 ok read [1 []]" } },
     { &check_walk_set,
-      NULL, /* a read beside the add may see either */
+      NULL, /* a read concurrent with the add may or may not see it */
       { "1 invoke read [1 nil]", "0 invoke add [1 7]", "0 ok add [1 7]", "1 ok read [1 []]",
         "1 invoke read [1 nil]", "1 ok read [1 [7]]" } },
     { &check_walk_set,
@@ -50,7 +50,7 @@ static const struct row rows[] = {
       { "0 invoke enqueue 1", "0 ok enqueue 1", "0 invoke enqueue 2", "0 ok enqueue 2",
         "1 invoke dequeue 2", "1 ok dequeue 2" } },
     { &check_walk_queue,
-      NULL, /* perhaps it was taken */
+      NULL, /* the dequeue may have succeeded */
       { "0 invoke enqueue 1", "0 ok enqueue 1", "1 invoke dequeue 1", "1 info dequeue 1",
         "0 invoke empty nil", "0 ok empty nil" } },
     { &check_walk_queue,
@@ -76,7 +76,7 @@ static const struct row rows[] = {
       { "0 invoke write [[1 11]]", "0 ok write [[1 11]];:revision 5", "0 invoke write [[1 12]]",
         "0 ok write [[1 12]];:revision 6", "9 invoke watch nil", "9 ok watch [[6 1 12]]" } },
     { &check_walk_watch,
-      "event lost", /* of unknown outcome, but another watcher saw it */
+      "event lost", /* indeterminate, but another watcher saw it */
       { "0 invoke write [[1 11]]", "0 info write [[1 11]]", "8 invoke watch nil",
         "9 invoke watch nil", "9 ok watch [[5 1 11]]", "8 ok watch []" } },
     { &check_walk_watch,
@@ -95,18 +95,18 @@ static const struct row rows[] = {
       "revision torn",
       { "0 invoke write [[1 11] [2 12]]", "9 invoke watch nil", "9 ok watch [[5 1 11]]" } },
     { &check_walk_watch,
-      "revision torn", /* without its delete */
+      "revision torn", /* the delete is missing */
       { "0 invoke write [[1 11] [2 nil]]", "9 invoke watch nil", "9 ok watch [[5 1 11]]" } },
     { &check_walk_watch,
       NULL,
       { "0 invoke write [[1 11] [2 nil]]", "9 invoke watch nil",
         "9 ok watch [[5 2 nil] [5 1 11]]" } },
     { &check_walk_watch,
-      "event nobody wrote", /* it deletes another key */
+      "event nobody wrote", /* deletes the wrong key */
       { "0 invoke write [[1 11] [2 nil]]", "9 invoke watch nil",
         "9 ok watch [[5 1 11] [5 3 nil]]" } },
     { &check_walk_watch,
-      "event nobody wrote", /* one of the two came twice */
+      "event nobody wrote", /* one event is duplicated */
       { "0 invoke write [[1 11] [2 12]]", "9 invoke watch nil",
         "9 ok watch [[5 1 11] [5 1 11]]" } },
     { &check_walk_watch,
@@ -131,7 +131,7 @@ static const struct row rows[] = {
       { "0 invoke acquire [1 nil]", "0 ok acquire [1 5];:revision 6", "1 invoke acquire [1 nil]",
         "1 ok acquire [1 8];:revision 9", "0 invoke work [1 5]", "0 ok work [1 5];:revision 10" } },
     { &check_walk_lock,
-      NULL, /* another lock */
+      NULL, /* a different lock */
       { "1 invoke acquire [2 nil]", "1 ok acquire [2 8];:revision 9", "0 invoke work [1 5]",
         "0 ok work [1 5];:revision 10" } },
 
@@ -147,7 +147,7 @@ static const struct row rows[] = {
       { "0 invoke grant 1", "0 ok grant 1", "0 invoke revoke 1", "0 ok revoke 1",
         "1 invoke try [1 nil]", "1 ok try [1 1]" } },
     { &check_walk_permission,
-      NULL, /* nobody knows whether it is gone */
+      NULL, /* the revoke is indeterminate */
       { "0 invoke grant 1", "0 ok grant 1", "0 invoke revoke 1", "0 info revoke 1",
         "1 invoke try [1 nil]", "1 ok try [1 1]" } },
 
@@ -184,7 +184,7 @@ static const struct row rows[] = {
       { "0 invoke generate nil", "0 ok generate 6", "1 invoke generate nil", "1 ok generate 5" } },
 };
 
-static size_t history_make(const struct row *row, char *text, size_t room)
+static size_t history_make(const struct row *row, char *text, size_t capacity)
 {
     size_t size = 0;
     for (const char *const *event = row->events; *event; event++) {
@@ -192,15 +192,15 @@ static size_t history_make(const struct row *row, char *text, size_t room)
         int taken =
             sscanf(*event, "%15s %15s %15s %127[^;];%63[^\n]", process, type, f, value, more);
         cr_assert_geq(taken, 4, "%s", *event);
-        size += (size_t)snprintf(text + size, room - size,
+        size += (size_t)snprintf(text + size, capacity - size,
                                  "{:process %s, :type :%s, :f :%s, :value %s %s}\n", process, type,
                                  f, value, more);
-        cr_assert_lt(size, room);
+        cr_assert_lt(size, capacity);
     }
     return size;
 }
 
-Test(walk, histories)
+Test(walk, each_history_gets_the_expected_verdict)
 {
     static struct check_report report;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -216,7 +216,7 @@ Test(walk, histories)
     }
 }
 
-Test(walk, what_cannot_be_read_says_where)
+Test(walk, parse_errors_include_their_location)
 {
     static const struct {
         const struct check_walk_model *model;

@@ -8,7 +8,7 @@
 
 static struct check_report report;
 
-/* ---- against all orders, tried one by one ---- */
+/* ---- comparison with a brute-force search of all orders ---- */
 
 enum { FEW = 7, VALUES = 3 };
 
@@ -21,7 +21,7 @@ static bool some_order_holds(const struct check_wgl_op *ops, size_t count,
             first_end = ops[i].end_i;
     }
     if (first_end == UINT64_MAX)
-        return true; /* what is left may never have happened */
+        return true; /* the remaining operations may never have happened */
     for (size_t i = 0; i < count; i++) {
         uint64_t after;
         if (!(placed & 1u << i) && ops[i].invoke_i < first_end &&
@@ -32,16 +32,17 @@ static bool some_order_holds(const struct check_wgl_op *ops, size_t count,
     return false;
 }
 
-/* Random calls of a few processes on one register: many are lawful, many are not. */
+/* Generates random calls by a few processes on one register. Both valid and invalid histories are
+ * common. */
 static size_t few_calls(struct prng *p, struct check_calls *calls, struct check_wgl_op *ops)
 {
     size_t count = 1 + prng_below(p, FEW);
     struct check_call *open[3] = { NULL };
     uint64_t i = 0;
-    size_t begun = 0;
+    size_t started = 0;
     calls->count = 0;
     int64_t revision = 2;
-    while (begun < count || open[0] || open[1] || open[2]) {
+    while (started < count || open[0] || open[1] || open[2]) {
         uint64_t process = prng_below(p, 3);
         struct check_call **call = &open[process];
         if (*call) {
@@ -50,14 +51,14 @@ static size_t few_calls(struct prng *p, struct check_calls *calls, struct check_
             revision += (int64_t)prng_below(p, 2);
             (*call)->revision = is_unknown || prng_below(p, 3) == 0 ? 0 : revision;
             *call = NULL;
-        } else if (begun < count) {
+        } else if (started < count) {
             *call = check_calls_add(calls);
             **call = (struct check_call){ .kind = (enum check_call_kind)prng_below(p, 3),
                                           .is = (int64_t)prng_below(p, VALUES),
                                           .to = (int64_t)prng_below(p, VALUES),
                                           .invoke_i = i++,
                                           .end_i = UINT64_MAX };
-            begun++;
+            started++;
         }
     }
     for (size_t n = 0; n < count; n++)
@@ -77,7 +78,7 @@ static void compare_with_all_orders(enum check_model_kind kind)
     for (int i = 0; i < VALUES; i++)
         cr_assert_neq(check_history_value(&calls.values, slice_of(&i, sizeof i)), 0);
     for (int i = 0; i < FEW; i++)
-        cr_assert(check_calls_add(&calls)); /* room, so that calls do not move */
+        cr_assert(check_calls_add(&calls)); /* preallocate, so that calls do not move */
     for (int round = 0; round < 20000; round++) {
         size_t count = few_calls(&p, &calls, ops);
         struct check_models models;
@@ -114,7 +115,7 @@ static const struct history_options mixes[] = {
     { .process_count = 12, .op_count = 400, .info_percent = 10, .single_keys = true },
 };
 
-static enum check_verdict judge_keys(const struct check_history *h, enum check_model_kind kind)
+static enum check_verdict check_per_key(const struct check_history *h, enum check_model_kind kind)
 {
     struct check_calls calls;
     struct check_wgl_budget budget = check_wgl_budget_usual();
@@ -125,19 +126,19 @@ static enum check_verdict judge_keys(const struct check_history *h, enum check_m
     return verdict;
 }
 
-Test(check_wgl, lawful_histories_pass)
+Test(check_wgl, valid_histories_pass)
 {
     for (uint64_t seed = 1; seed <= 200; seed++) {
         struct check_history made = history_make(seed, &mixes[seed % 4]);
-        cr_assert_eq(judge_keys(&made, CHECK_REGISTER), CHECK_VALID, "seed %llu: %s",
+        cr_assert_eq(check_per_key(&made, CHECK_REGISTER), CHECK_VALID, "seed %llu: %s",
                      (unsigned long long)seed, report.text);
-        cr_assert_neq(judge_keys(&made, CHECK_CAS_REGISTER), CHECK_INVALID, "seed %llu: %s",
+        cr_assert_neq(check_per_key(&made, CHECK_CAS_REGISTER), CHECK_INVALID, "seed %llu: %s",
                       (unsigned long long)seed, report.text);
         check_history_close(&made);
     }
 }
 
-/* Something that a completed operation was shown. */
+/* Returns a random record that a completed operation observed. */
 static struct check_seen *any_seen(struct check_history *h, struct prng *p)
 {
     for (;;) {
@@ -149,9 +150,9 @@ static struct check_seen *any_seen(struct check_history *h, struct prng *p)
     }
 }
 
-/* One answer becomes that of another read of the same key. Key by key less is known than by
- * revisions: so what fails here must fail there. */
-Test(check_wgl, exchanged_answers)
+/* Replaces one read's result with that of another read of the same key. The per-key checker knows
+ * less than the revision checker, so whatever it rejects, the revision checker must reject too. */
+Test(check_wgl, detects_swapped_read_results)
 {
     struct prng p = prng_seeded(5);
     unsigned changed = 0, refused = 0;
@@ -164,7 +165,7 @@ Test(check_wgl, exchanged_answers)
             *a = *b;
             changed++;
             cr_assert_eq(check_revision(&made, 1, &by_revision), CHECK_INVALID);
-            refused += judge_keys(&made, CHECK_REGISTER) == CHECK_INVALID;
+            refused += check_per_key(&made, CHECK_REGISTER) == CHECK_INVALID;
         }
         check_history_close(&made);
     }
@@ -172,13 +173,13 @@ Test(check_wgl, exchanged_answers)
     cr_assert_gt(refused, changed * 3 / 4, "%u of %u", refused, changed);
 }
 
-Test(check_wgl, slow_long_history)
+Test(check_wgl, slow_checks_a_long_history)
 {
     const struct history_options many = { .process_count = 16,
                                           .op_count = 50000,
                                           .info_percent = 1 };
     struct check_history made = history_make(1, &many);
-    cr_assert_eq(judge_keys(&made, CHECK_REGISTER), CHECK_VALID, "%s: %s", report.rule,
+    cr_assert_eq(check_per_key(&made, CHECK_REGISTER), CHECK_VALID, "%s: %s", report.rule,
                  report.text);
     cr_assert_eq(check_revision(&made, 1, &report), CHECK_VALID, "%s", report.text);
     check_history_close(&made);

@@ -11,29 +11,29 @@
 #include "tools/client/client.h"
 #include "tools/client/stream.h"
 
-/* A server of a few bytes: accepts, and does one thing to whoever comes. */
-enum behaviour {
-    CLOSES,         /* reads the request, then closes without a word */
-    TALKS_NONSENSE, /* answers in bytes that are no HTTP/2 */
-    SAYS_ERROR,     /* trailers with the status and message below */
-    SAYS_OK,        /* an empty PutResponse */
-    SAYS_BROKEN,    /* OK with a message that is no PutResponse */
-    REFUSES,        /* RST_STREAM with REFUSED_STREAM */
-    SAYS_TWICE,     /* two messages of a stream, the second in two pieces */
-    SAYS_NOTHING,   /* keeps the call open */
-    CLOSES_ONCE,    /* and says nothing from then on */
+/* A minimal server that treats every connection in the same way. */
+enum behavior {
+    CLOSES,          /* reads the request, then closes without responding */
+    SENDS_GARBAGE,   /* responds with bytes that are not HTTP/2 */
+    SENDS_ERROR,     /* trailers with the status and message below */
+    SENDS_OK,        /* an empty PutResponse */
+    SENDS_MALFORMED, /* OK, with an invalid PutResponse */
+    REFUSES,         /* RST_STREAM with REFUSED_STREAM */
+    SENDS_TWO,       /* two stream messages, the second in two chunks */
+    HANGS,           /* keeps the call open */
+    CLOSES_ONCE,     /* closes the first connection, then never responds */
 };
 
 struct server {
-    enum behaviour behaviour;
+    enum behavior behavior;
     const char *status;
     const char *text; /* NULL: "no leader" */
     int fd;
     char endpoint[32];
     pthread_t thread;
     unsigned called;
-    unsigned served; /* read after the thread ended */
-    size_t pieces;
+    unsigned served; /* read after the thread has exited */
+    size_t chunks;
 };
 
 static nghttp2_nv field(const char *name, const char *value)
@@ -44,24 +44,24 @@ static nghttp2_nv field(const char *name, const char *value)
                          .valuelen = strlen(value) };
 }
 
-/* A message without bytes, and one that its end comes late of. */
+/* Sends an empty message, and then one whose last bytes arrive in a second chunk. */
 static ssize_t stream_read(nghttp2_session *session, int32_t stream_id, uint8_t *buffer,
                            size_t size, uint32_t *flags, nghttp2_data_source *source,
                            void *user_data)
 {
     struct server *s = user_data;
-    static const uint8_t pieces[2][9] = { { 0, 0, 0, 0, 0, 0, 0, 0, 0 }, { 2, 0x0a, 0 } };
+    static const uint8_t chunks[2][9] = { { 0, 0, 0, 0, 0, 0, 0, 0, 0 }, { 2, 0x0a, 0 } };
     static const size_t sizes[2] = { 9, 3 };
     (void)source;
-    cr_assert_geq(size, sizeof pieces[0]);
-    size_t piece = s->pieces++;
-    memcpy(buffer, pieces[piece], sizes[piece]);
-    if (piece == 1) {
+    cr_assert_geq(size, sizeof chunks[0]);
+    size_t chunk = s->chunks++;
+    memcpy(buffer, chunks[chunk], sizes[chunk]);
+    if (chunk == 1) {
         nghttp2_nv trailers[] = { field("grpc-status", "0") };
         nghttp2_submit_trailer(session, stream_id, trailers, 1);
         *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
     }
-    return (ssize_t)sizes[piece];
+    return (ssize_t)sizes[chunk];
 }
 
 static ssize_t body_read(nghttp2_session *session, int32_t stream_id, uint8_t *buffer, size_t size,
@@ -75,8 +75,8 @@ static ssize_t body_read(nghttp2_session *session, int32_t stream_id, uint8_t *b
     nghttp2_nv trailers[] = { field("grpc-status", "0") };
     nghttp2_submit_trailer(session, stream_id, trailers, 1);
     *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
-    memcpy(buffer, s->behaviour == SAYS_OK ? empty : broken, sizeof empty);
-    if (s->behaviour == SAYS_OK)
+    memcpy(buffer, s->behavior == SENDS_OK ? empty : broken, sizeof empty);
+    if (s->behavior == SENDS_OK)
         return sizeof empty;
     memcpy(buffer, broken, sizeof broken);
     return sizeof broken;
@@ -92,12 +92,12 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
                              field("grpc-status", s->status ? s->status : "0"),
                              field("grpc-message", s->text ? s->text : "etcdserver: no%20leader") };
     nghttp2_data_provider body = { .read_callback =
-                                       s->behaviour == SAYS_TWICE ? stream_read : body_read };
-    if (s->behaviour == SAYS_NOTHING || s->behaviour == CLOSES_ONCE)
+                                       s->behavior == SENDS_TWO ? stream_read : body_read };
+    if (s->behavior == HANGS || s->behavior == CLOSES_ONCE)
         return 0;
-    if (s->behaviour == REFUSES)
+    if (s->behavior == REFUSES)
         return nghttp2_submit_rst_stream(session, 0, frame->hd.stream_id, NGHTTP2_REFUSED_STREAM);
-    if (s->behaviour == SAYS_ERROR)
+    if (s->behavior == SENDS_ERROR)
         return nghttp2_submit_response(session, frame->hd.stream_id, headers, 4, NULL);
     return nghttp2_submit_response(session, frame->hd.stream_id, headers, 2, &body);
 }
@@ -140,10 +140,10 @@ static void *server_run(void *argument)
         if (fd < 0)
             return NULL;
         s->served++;
-        if (s->behaviour == CLOSES || s->behaviour == TALKS_NONSENSE ||
-            (s->behaviour == CLOSES_ONCE && s->served == 1)) {
+        if (s->behavior == CLOSES || s->behavior == SENDS_GARBAGE ||
+            (s->behavior == CLOSES_ONCE && s->served == 1)) {
             ssize_t got = recv(fd, buffer, sizeof buffer, 0);
-            if (got > 0 && s->behaviour == TALKS_NONSENSE)
+            if (got > 0 && s->behavior == SENDS_GARBAGE)
                 got = send(fd, "HTTP/1.1 400 Bad Request\r\n\r\n", 28, MSG_NOSIGNAL);
         } else {
             serve_http2(s, fd);
@@ -152,12 +152,12 @@ static void *server_run(void *argument)
     }
 }
 
-static void server_start(struct server *s, enum behaviour behaviour, const char *status)
+static void server_start(struct server *s, enum behavior behavior, const char *status)
 {
     struct sockaddr_in address = { .sin_family = AF_INET,
                                    .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
     socklen_t size = sizeof address;
-    *s = (struct server){ .behaviour = behaviour, .status = status };
+    *s = (struct server){ .behavior = behavior, .status = status };
     s->fd = socket(AF_INET, SOCK_STREAM, 0);
     cr_assert_eq(bind(s->fd, (struct sockaddr *)&address, size), 0);
     cr_assert_eq(listen(s->fd, 16), 0);
@@ -213,11 +213,11 @@ static bool get(struct client *c, struct client_error *error)
 
 enum { LONG_MS = 20000, SHORT_MS = 100 };
 
-Test(client, answers_on_one_connection)
+Test(client, calls_reuse_one_connection)
 {
     struct server s;
     struct client_error error;
-    server_start(&s, SAYS_OK, NULL);
+    server_start(&s, SENDS_OK, NULL);
     struct client *c = open_client(s.endpoint, NULL, LONG_MS);
     for (int i = 0; i < 3; i++)
         cr_assert(put(c, &error), "%s", error.message);
@@ -226,11 +226,11 @@ Test(client, answers_on_one_connection)
     cr_assert_eq(s.served, 1);
 }
 
-Test(client, status_and_text_come_through)
+Test(client, reports_the_status_and_message_of_an_error)
 {
     struct server s;
     struct client_error error;
-    server_start(&s, SAYS_ERROR, "9");
+    server_start(&s, SENDS_ERROR, "9");
     struct client *c = open_client(s.endpoint, NULL, LONG_MS);
     cr_assert_not(get(c, &error));
     cr_assert_eq(error.code, GRPC_FAILED_PRECONDITION);
@@ -239,11 +239,11 @@ Test(client, status_and_text_come_through)
     server_stop(&s);
 }
 
-Test(client, a_broken_response_is_an_error)
+Test(client, a_malformed_response_is_an_error)
 {
     struct server s;
     struct client_error error;
-    server_start(&s, SAYS_BROKEN, NULL);
+    server_start(&s, SENDS_MALFORMED, NULL);
     struct client *c = open_client(s.endpoint, NULL, LONG_MS);
     cr_assert_not(put(c, &error));
     cr_assert_eq(error.code, GRPC_INTERNAL);
@@ -251,14 +251,14 @@ Test(client, a_broken_response_is_an_error)
     server_stop(&s);
 }
 
-Test(client, a_read_goes_on_to_the_next_endpoint)
+Test(client, a_read_fails_over_to_the_next_endpoint)
 {
-    static const enum behaviour bad[] = { CLOSES, TALKS_NONSENSE, REFUSES, SAYS_ERROR };
+    static const enum behavior bad[] = { CLOSES, SENDS_GARBAGE, REFUSES, SENDS_ERROR };
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         struct server first, second;
         struct client_error error;
         server_start(&first, bad[i], "14");
-        server_start(&second, SAYS_OK, NULL);
+        server_start(&second, SENDS_OK, NULL);
         struct client *c = open_client(first.endpoint, second.endpoint, LONG_MS);
         cr_assert(get(c, &error), "%s", error.message);
         cr_assert_str_eq(client_endpoint(c), second.endpoint);
@@ -268,14 +268,14 @@ Test(client, a_read_goes_on_to_the_next_endpoint)
     }
 }
 
-Test(client, a_write_that_may_have_happened_is_not_repeated)
+Test(client, a_write_that_may_have_been_applied_is_not_retried)
 {
-    static const enum behaviour bad[] = { CLOSES, TALKS_NONSENSE, SAYS_ERROR };
+    static const enum behavior bad[] = { CLOSES, SENDS_GARBAGE, SENDS_ERROR };
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         struct server first, second;
         struct client_error error;
         server_start(&first, bad[i], "14");
-        server_start(&second, SAYS_OK, NULL);
+        server_start(&second, SENDS_OK, NULL);
         struct client *c = open_client(first.endpoint, second.endpoint, LONG_MS);
         cr_assert_not(put(c, &error));
         cr_assert_eq(error.code, GRPC_UNAVAILABLE);
@@ -287,12 +287,12 @@ Test(client, a_write_that_may_have_happened_is_not_repeated)
     }
 }
 
-Test(client, a_refused_write_goes_on_to_the_next_endpoint)
+Test(client, a_refused_write_fails_over_to_the_next_endpoint)
 {
     struct server first, second;
     struct client_error error;
     server_start(&first, REFUSES, NULL);
-    server_start(&second, SAYS_OK, NULL);
+    server_start(&second, SENDS_OK, NULL);
     struct client *c = open_client(first.endpoint, second.endpoint, LONG_MS);
     cr_assert(put(c, &error), "%s", error.message);
     client_close(c);
@@ -300,24 +300,24 @@ Test(client, a_refused_write_goes_on_to_the_next_endpoint)
     server_stop(&second);
 }
 
-Test(client, a_write_looks_for_an_endpoint_that_listens)
+Test(client, a_write_skips_an_endpoint_that_refuses_connections)
 {
     struct server dead, alive;
     struct client_error error;
-    server_start(&dead, SAYS_OK, NULL);
-    server_stop(&dead); /* its port refuses now */
-    server_start(&alive, SAYS_OK, NULL);
+    server_start(&dead, SENDS_OK, NULL);
+    server_stop(&dead); /* its port now refuses connections */
+    server_start(&alive, SENDS_OK, NULL);
     struct client *c = open_client(dead.endpoint, alive.endpoint, LONG_MS);
     cr_assert(put(c, &error), "%s", error.message);
     client_close(c);
     server_stop(&alive);
 }
 
-Test(client, nobody_there_ends_at_the_deadline)
+Test(client, an_unreachable_server_fails_at_the_deadline)
 {
     struct server dead;
     struct client_error error;
-    server_start(&dead, SAYS_OK, NULL);
+    server_start(&dead, SENDS_OK, NULL);
     server_stop(&dead);
     struct client *c = open_client(dead.endpoint, NULL, SHORT_MS);
     cr_assert_not(put(c, &error));
@@ -327,7 +327,7 @@ Test(client, nobody_there_ends_at_the_deadline)
     client_close(c);
 }
 
-Test(client, the_cause_is_not_hidden_by_the_attempt_that_the_deadline_ends)
+Test(client, a_timeout_during_the_handshake_does_not_hide_the_earlier_error)
 {
     struct server dead;
     struct client_error error;
@@ -335,13 +335,13 @@ Test(client, the_cause_is_not_hidden_by_the_attempt_that_the_deadline_ends)
                                    .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
     socklen_t size = sizeof address;
     char silent[32];
-    int fd = socket(AF_INET, SOCK_STREAM, 0); /* never accepts, so no handshake ends */
+    int fd = socket(AF_INET, SOCK_STREAM, 0); /* never accepts, so the handshake hangs */
     cr_assert_eq(bind(fd, (struct sockaddr *)&address, size), 0);
     cr_assert_eq(listen(fd, 16), 0);
     cr_assert_eq(getsockname(fd, (struct sockaddr *)&address, &size), 0);
     cr_assert_gt(snprintf(silent, sizeof silent, "https://127.0.0.1:%u", ntohs(address.sin_port)),
                  0);
-    server_start(&dead, SAYS_OK, NULL);
+    server_start(&dead, SENDS_OK, NULL);
     server_stop(&dead);
     struct client *c = open_client(dead.endpoint, silent, SHORT_MS);
     cr_assert_not(put(c, &error));
@@ -350,7 +350,7 @@ Test(client, the_cause_is_not_hidden_by_the_attempt_that_the_deadline_ends)
     close(fd);
 }
 
-Test(client, slow_nor_by_a_last_attempt_that_gets_as_far_as_the_call)
+Test(client, slow_a_timeout_during_the_call_does_not_hide_the_earlier_error)
 {
     struct server server;
     struct client_error error;
@@ -371,18 +371,18 @@ Test(client, a_call_without_a_token_logs_in_again)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         struct server s;
         struct client_error error;
-        server_start(&s, SAYS_ERROR, "16");
+        server_start(&s, SENDS_ERROR, "16");
         s.text = texts[i];
         struct client *c = open_client(s.endpoint, NULL, LONG_MS);
         cr_assert_not(client_login(c, "ann", "secret", &error));
         cr_assert_not(put(c, &error));
         client_close(c);
         server_stop(&s);
-        cr_assert_eq(s.called, 3, "log-in, put, log-in: not %u calls", s.called);
+        cr_assert_eq(s.called, 3, "expected login, put, login, but got %u calls", s.called);
     }
 }
 
-Test(client, endpoints_are_checked)
+Test(client, endpoints_are_validated)
 {
     static const struct {
         const char *endpoint;
@@ -419,12 +419,12 @@ static struct client_stream *open_stream(struct client *c)
     return stream;
 }
 
-Test(stream, messages_come_one_by_one_and_then_the_status)
+Test(stream, returns_each_message_and_then_the_status)
 {
     struct server s;
     struct client_error error;
     ProtobufCMessage *message = NULL;
-    server_start(&s, SAYS_TWICE, NULL);
+    server_start(&s, SENDS_TWO, NULL);
     struct client *c = open_client(s.endpoint, NULL, LONG_MS);
     struct client_stream *stream = open_stream(c);
     for (int i = 0; i < 2; i++) {
@@ -446,7 +446,7 @@ Test(stream, ends_with_the_servers_error)
     struct server s;
     struct client_error error;
     ProtobufCMessage *message = NULL;
-    server_start(&s, SAYS_ERROR, "9");
+    server_start(&s, SENDS_ERROR, "9");
     struct client *c = open_client(s.endpoint, NULL, LONG_MS);
     struct client_stream *stream = open_stream(c);
     cr_assert_eq(client_stream_next(stream, UINT64_MAX, &message, &error), CLIENT_STREAM_ENDED);
@@ -457,12 +457,12 @@ Test(stream, ends_with_the_servers_error)
     server_stop(&s);
 }
 
-Test(stream, a_quiet_one_does_not_hold_its_caller)
+Test(stream, an_idle_stream_does_not_block_the_caller)
 {
     struct server s;
     struct client_error error;
     ProtobufCMessage *message = NULL;
-    server_start(&s, SAYS_NOTHING, NULL);
+    server_start(&s, HANGS, NULL);
     struct client *c = open_client(s.endpoint, NULL, LONG_MS);
     struct client_stream *stream = open_stream(c);
     cr_assert_eq(client_stream_next(stream, 0, &message, &error), CLIENT_STREAM_QUIET);

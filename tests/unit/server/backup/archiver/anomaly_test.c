@@ -57,8 +57,9 @@ static size_t chunk_write(uint8_t *to, uint64_t seq, const uint8_t *rows, size_t
     return SNAPSHOT_HEADER_BYTES + header.meta_bytes + size;
 }
 
-/* Uploads a state in two chunks, which share a row. The first `deleted` keys are gone in it. */
-static void state_put(int deleted)
+/* Uploads a base backup in two chunks, with one row split across them. The first `deleted` keys are
+ * tombstoned. */
+static void base_put(int deleted)
 {
     static uint8_t rows[ROWS_BYTES], chunks[2 * ROWS_BYTES];
     size_t size = 0;
@@ -80,15 +81,15 @@ static void state_put(int deleted)
         archive_rig_base(&rig, 7000);
 }
 
-Test(anomaly, restore_points_the_state_before_a_mass_deletion)
+Test(anomaly, creates_a_restore_point_before_a_mass_deletion)
 {
     struct restore_point *restore_points;
     size_t count;
     struct error cause = { 0 };
-    state_put(0);
-    state_put(3);
+    base_put(0);
+    base_put(3);
     cr_assert_eq(anomaly.finding.verdict, PROFILE_NORMAL);
-    state_put(KEYS - 1);
+    base_put(KEYS - 1);
     cr_assert_eq(anomaly.finding.verdict, PROFILE_DELETED);
     cr_assert_eq(anomaly.restore_point_revision, 20);
     cr_assert_eq(
@@ -107,8 +108,8 @@ Test(anomaly, a_later_alarm_does_not_hide_an_earlier_one)
     struct anomaly_alarm alarm;
     struct error cause = { 0 };
     for (int i = 0; i < 2; i++) {
-        state_put(0);
-        state_put(KEYS);
+        base_put(0);
+        base_put(KEYS);
     }
     cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &cause), "%s",
               cause.message);
@@ -116,33 +117,33 @@ Test(anomaly, a_later_alarm_does_not_hide_an_earlier_one)
     cr_assert_eq(alarm.revision, 40);
 }
 
-/* Members encrypt what they put. They can read the profile again all the same, others cannot. */
-Test(anomaly, compares_with_what_members_have_encrypted)
+/* Members encrypt what they upload. They can still read the profile back, but others cannot. */
+Test(anomaly, compares_against_an_encrypted_profile)
 {
     struct backup_keys keys = { .can_sign = true, .recipient_count = 1 };
     struct age_identity recovery;
     cr_assert(signing_key_make(&keys.signing_key) && age_identity_make(&recovery));
     cr_assert(age_identity_recipient(&recovery, &keys.recipients[0]));
     repository_keys_set(rig.repository, &keys);
-    state_put(0);
-    state_put(KEYS);
+    base_put(0);
+    base_put(KEYS);
     cr_assert_eq(anomaly.finding.verdict, PROFILE_DELETED);
-    cr_assert(signing_key_make(&keys.signing_key)); /* of another cluster */
-    state_put(0);
-    state_put(KEYS);
+    cr_assert(signing_key_make(&keys.signing_key)); /* another cluster's key */
+    base_put(0);
+    base_put(KEYS);
     cr_assert_eq(anomaly.finding.verdict, PROFILE_DELETED);
     cr_assert_eq(anomaly.restore_point_revision, 30);
 }
 
-Test(anomaly, only_a_recipient_can_read_the_reason_of_an_alarm)
+Test(anomaly, only_a_recipient_can_read_the_reason_for_an_alarm)
 {
     struct backup_keys keys = { .can_sign = true, .recipient_count = 1 };
     struct anomaly_alarm alarm;
     cr_assert(signing_key_make(&keys.signing_key) && age_identity_make(&keys.identities[0]));
     cr_assert(age_identity_recipient(&keys.identities[0], &keys.recipients[0]));
     repository_keys_set(rig.repository, &keys);
-    state_put(0);
-    state_put(KEYS);
+    base_put(0);
+    base_put(KEYS);
     for (keys.identity_count = 0; keys.identity_count < 2; keys.identity_count++) {
         cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &error), "%s",
                   error.message);
@@ -152,7 +153,7 @@ Test(anomaly, only_a_recipient_can_read_the_reason_of_an_alarm)
     }
 }
 
-Test(anomaly, a_damaged_chunk_ends_it)
+Test(anomaly, a_damaged_chunk_aborts_profiling)
 {
     static const uint8_t chunk[100] = { 1, 2, 3 };
     anomaly_begin(&anomaly);
@@ -167,15 +168,15 @@ Test(anomaly, planted_files_do_not_suppress_an_alarm)
 {
     struct anomaly_alarm alarm;
     const struct slice junk = slice_of_text("junk");
-    state_put(0);
+    base_put(0);
     cr_assert_eq(
         repository_create(rig.repository, path_base_file(&rig.timeline, 20, "profile").text, junk),
         REPOSITORY_OK);
     cr_assert_eq(repository_create(rig.repository,
                                    path_restore_point(&rig.timeline, "before-30").text, junk),
                  REPOSITORY_OK);
-    state_put(0); /* abandoned */
-    state_put(KEYS);
+    base_put(0); /* abandoned */
+    base_put(KEYS);
     cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &error), "%s",
               error.message);
     cr_assert_eq(alarm.restore_point.revision, 10);

@@ -1,4 +1,4 @@
-/* Which of several standbys takes over. */
+/* Tests promotion claims, which decide which of several standbys is promoted. */
 #include "server/backup/archiver/claim.h"
 
 #include <criterion/criterion.h>
@@ -23,7 +23,7 @@ static void teardown(void)
 
 TestSuite(claim, .init = setup, .fini = teardown);
 
-/* Returns who has it then. */
+/* Tries to take the claim. Returns the claim that is in effect afterwards. */
 static struct claim take(uint64_t standby_id, const char *instead_of)
 {
     struct error error = { 0 };
@@ -36,7 +36,7 @@ static struct claim take(uint64_t standby_id, const char *instead_of)
     return claim;
 }
 
-Test(claim, the_newest_one_counts)
+Test(claim, the_newest_claim_is_in_effect)
 {
     static const struct {
         const char *rule;
@@ -46,12 +46,12 @@ Test(claim, the_newest_one_counts)
         uint32_t number;
         uint64_t era;
     } rows[] = {
-        { "the first one gets it", 1, "", 1, 1, 2 },
-        { "and nobody else", 2, "", 1, 1, 2 },
-        { "it finds it again", 1, "", 1, 1, 2 },
-        { "who names another one does not know who has it", 2, "s3", 1, 1, 2 },
-        { "the operator puts one in the place of a lost one", 2, "s1", 2, 2, ERAS_APART },
-        { "which that hears when it is back", 1, "", 2, 2, ERAS_APART },
+        { "the first standby wins", 1, "", 1, 1, 2 },
+        { "a second standby loses", 2, "", 1, 1, 2 },
+        { "the winner finds its own claim again", 1, "", 1, 1, 2 },
+        { "--instead-of must name the current holder", 2, "s3", 1, 1, 2 },
+        { "the operator replaces a lost standby", 2, "s1", 2, 2, ERAS_APART },
+        { "the lost standby learns of its replacement when it returns", 1, "", 2, 2, ERAS_APART },
         { "a repeated call changes nothing", 2, "s1", 2, 2, ERAS_APART },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -74,7 +74,7 @@ Test(claim, a_check_predicts_the_outcome_and_takes_nothing)
 }
 
 /* A member has no name until it has started. */
-Test(claim, needs_no_name_to_count)
+Test(claim, a_claim_without_a_name_is_valid)
 {
     struct error error = { 0 };
     struct claim claim;
@@ -84,8 +84,8 @@ Test(claim, needs_no_name_to_count)
     cr_assert_eq(take(2, "").standby_id, 1);
 }
 
-/* Two clusters that begin without a claim, and do not know of each other, have to be told apart. */
-Test(claim, each_initial_member_begins_another_era)
+/* Two clusters that start without a claim, unaware of each other, must be distinguishable. */
+Test(claim, each_initial_member_starts_a_different_era)
 {
     uint64_t first = era_alone(5, 0x1234), second = era_alone(5, 0x1235);
     cr_assert_neq(era_of(first), era_of(second));
@@ -93,7 +93,7 @@ Test(claim, each_initial_member_begins_another_era)
     cr_assert_gt(era_agreed(5), era_alone(5, ERAS_APART - 1));
 }
 
-Test(claim, says_what_to_do)
+Test(claim, the_explanation_names_the_holder_and_the_override_flag)
 {
     struct error text;
     const struct claim claim = take(1, "");
@@ -102,8 +102,8 @@ Test(claim, says_what_to_do)
     cr_assert_not_null(strstr(text.message, "--instead-of=s1"), "%s", text.message);
 }
 
-/* Nobody takes over on a guess. */
-Test(claim, a_damaged_one_is_named)
+/* A standby must not be promoted while the holder of the claim is unknown. */
+Test(claim, a_damaged_claim_is_reported_by_path)
 {
     struct error error;
     struct claim claim;
@@ -116,26 +116,26 @@ Test(claim, a_damaged_one_is_named)
     cr_assert_not_null(strstr(error.message, name.text), "%s", error.message);
 }
 
-/* Two standbys were promoted without the archive. Whoever comes later hears of the other one. */
-Test(claim, who_gives_way_has_a_successor)
+/* Two standbys were promoted without the archive. The later one learns of the earlier one. */
+Test(claim, a_preempted_timeline_has_a_successor)
 {
     struct timeline_record successor;
-    bool has_one;
+    bool has_successor;
     struct error error;
     struct timeline_id old = rig.timeline;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000, .is_failover = true });
     struct timeline_id new = rig.timeline;
     rig.timeline = old;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 3000000, .is_preempted = true });
-    cr_assert(
-        timelines_find_successor(rig.repository, &rig.timeline, &successor, &has_one, &error));
-    cr_assert(has_one);
+    cr_assert(timelines_find_successor(rig.repository, &rig.timeline, &successor, &has_successor,
+                                       &error));
+    cr_assert(has_successor);
     cr_assert_str_eq(successor.id.name, new.name);
-    cr_assert(timelines_find_successor(rig.repository, &new, &successor, &has_one, &error));
-    cr_assert_not(has_one);
+    cr_assert(timelines_find_successor(rig.repository, &new, &successor, &has_successor, &error));
+    cr_assert_not(has_successor);
 }
 
-Test(claim, who_gives_way_is_not_restored)
+Test(claim, a_preempted_timeline_is_not_chosen_for_a_restore)
 {
     struct catalog catalog;
     struct timeline_id old = rig.timeline;
@@ -176,11 +176,11 @@ static void copy(struct object_path from, struct object_path to)
     free(bytes);
 }
 
-Test(claim, planted_ones_do_not_count_in_a_signed_repository)
+Test(claim, planted_claims_are_ignored_in_a_signed_repository)
 {
     take(7, ""); /* unsigned */
     keys_use(2);
-    cr_assert_eq(take(8, "").standby_id, 8); /* signed by a stranger */
+    cr_assert_eq(take(8, "").standby_id, 8); /* signed with an untrusted key */
     cr_assert_eq(repository_put(rig.repository, path_claim(&rig.timeline, PATH_CLAIM_MAX).text,
                                 REPOSITORY_IF_ABSENT, slice_of_text("not a claim")),
                  REPOSITORY_OK);
@@ -191,7 +191,7 @@ Test(claim, planted_ones_do_not_count_in_a_signed_repository)
     cr_assert_eq(take(2, "").standby_id, 1, "the genuine claim still excludes others");
 }
 
-Test(claim, a_signed_one_counts_only_in_its_own_path)
+Test(claim, a_signed_claim_is_valid_only_at_its_own_path)
 {
     keys_use(1);
     take(1, "");
@@ -201,33 +201,33 @@ Test(claim, a_signed_one_counts_only_in_its_own_path)
     const struct timeline_id old = rig.timeline;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000 });
     copy(path_claim(&old, 1), path_claim(&rig.timeline, 1));
-    cr_assert_eq(take(3, "").standby_id, 3, "nor can that of another timeline");
+    cr_assert_eq(take(3, "").standby_id, 3, "nor can a claim from another timeline");
 }
 
 Test(claim, a_planted_successor_does_not_stop_a_cluster_that_signs)
 {
     struct timeline_record successor;
-    bool has_one;
+    bool has_successor;
     struct error error;
     const struct timeline_id live = rig.timeline;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 2000000, .is_failover = true });
     keys_use(1);
-    cr_assert(timelines_find_successor(rig.repository, &live, &successor, &has_one, &error));
-    cr_assert_not(has_one);
+    cr_assert(timelines_find_successor(rig.repository, &live, &successor, &has_successor, &error));
+    cr_assert_not(has_successor);
 }
 
-static bool confirm(uint64_t first_term, bool *ret_gives_way, struct error *error)
+static bool confirm(uint64_t first_term, bool *ret_is_preempted, struct error *error)
 {
     const struct claim ours = { .standby_id = 9, .first_term = first_term };
-    return claim_confirm(rig.repository, &rig.timeline, &ours, ret_gives_way, error);
+    return claim_confirm(rig.repository, &rig.timeline, &ours, ret_is_preempted, error);
 }
 
-static bool gives_way(uint64_t first_term)
+static bool is_preempted(uint64_t first_term)
 {
     struct error error = { 0 };
-    bool does;
-    cr_assert(confirm(first_term, &does, &error), "%s", error.message);
-    return does;
+    bool result;
+    cr_assert(confirm(first_term, &result, &error), "%s", error.message);
+    return result;
 }
 
 static void record_add(uint64_t first_term)
@@ -255,42 +255,42 @@ Test(claim, deleting_a_claim_does_not_revive_the_one_that_it_replaced)
     record_add(lost.first_term);
     cr_assert_eq(repository_remove(rig.repository, path_claim(&rig.timeline, winner.number).text),
                  REPOSITORY_OK);
-    cr_assert_not(gives_way(winner.first_term));
-    cr_assert_eq(take(3, "").first_term, winner.first_term, "the winner has put its claim again");
+    cr_assert_not(is_preempted(winner.first_term));
+    cr_assert_eq(take(3, "").first_term, winner.first_term, "the winner has rewritten its claim");
     record_add(winner.first_term);
-    cr_assert(gives_way(lost.first_term));
+    cr_assert(is_preempted(lost.first_term));
 }
 
-Test(claim, a_cluster_without_a_claim_gives_way_to_any_that_has_begun)
+Test(claim, a_cluster_without_a_claim_is_preempted_by_any_that_has_started)
 {
     record_add(take_reserved("").first_term);
-    cr_assert(gives_way(era_alone(1, 7)));
-    cr_assert(gives_way(era_alone(1, ERAS_APART - 1)));
+    cr_assert(is_preempted(era_alone(1, 7)));
+    cr_assert(is_preempted(era_alone(1, ERAS_APART - 1)));
 }
 
-Test(claim, a_cancelled_one_fences_nobody)
+Test(claim, a_cancelled_claim_fences_no_cluster)
 {
     take_reserved("s7");
-    cr_assert_not(gives_way(claim_first_term(1, "")));
-    cr_assert_not(gives_way(era_alone(1, 7)));
+    cr_assert_not(is_preempted(claim_first_term(1, "")));
+    cr_assert_not(is_preempted(era_alone(1, 7)));
 }
 
-Test(claim, a_cluster_does_not_give_way_to_its_own_record)
+Test(claim, a_cluster_is_not_preempted_by_its_own_record)
 {
     record_add(era_alone(1, 7));
-    cr_assert_not(gives_way(era_alone(1, 7)));
+    cr_assert_not(is_preempted(era_alone(1, 7)));
 }
 
-Test(claim, of_two_clusters_without_one_the_second_waits_for_the_record_of_the_first)
+Test(claim, a_second_cluster_without_a_claim_waits_for_the_record_of_the_first)
 {
     struct error error = { 0 };
-    bool does;
+    bool result;
     take_reserved("");
-    cr_assert_not(gives_way(era_alone(1, 7)));
-    cr_assert_not(confirm(era_alone(1, 8), &does, &error));
+    cr_assert_not(is_preempted(era_alone(1, 7)));
+    cr_assert_not(confirm(era_alone(1, 8), &result, &error));
     cr_assert_not_null(strstr(error.message, path_claim(&rig.timeline, 2).text), "%s",
                        error.message);
     record_add(era_alone(1, 7));
-    cr_assert(gives_way(era_alone(1, 8)));
-    cr_assert_not(gives_way(era_alone(1, 7)));
+    cr_assert(is_preempted(era_alone(1, 8)));
+    cr_assert_not(is_preempted(era_alone(1, 7)));
 }

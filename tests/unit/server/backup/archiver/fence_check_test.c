@@ -1,4 +1,4 @@
-/* A fence check that never ends is reported like one that fails. */
+/* A fence check that hangs is reported like one that fails. */
 #include "server/backup/archiver/fence_check.h"
 
 #include <criterion/criterion.h>
@@ -18,5 +18,5 @@ Test(fence_check, is_overdue_until_one_succeeds)
     fence_check_succeed(&f, 90000);
     cr_assert_str_empty(f.last_error.message);
     fence_check_turn(&f, 90001 + FENCE_CHECK_GRACE_MS);
-    cr_assert_str_not_empty(f.last_error.message, "the next one has not even begun");
+    cr_assert_str_not_empty(f.last_error.message, "the next check has not even started");
 }

@@ -14,11 +14,11 @@ static bool on_run(struct repository_job *e)
 static void on_done(struct repository_job *e, bool ok)
 {
     (void)e, (void)ok;
-    cr_assert_fail("the node may be gone");
+    cr_assert_fail("the node may already be freed");
 }
 
-/* At a shutdown the node does not wait for a repository that does not answer. */
-Test(repository_job, a_job_that_outlives_the_node_tells_nobody)
+/* At shutdown, the node does not wait for an unresponsive repository. */
+Test(repository_job, a_job_that_outlives_the_node_skips_its_callback)
 {
     struct fake_io *io = fake_io_new(1);
     const struct archive_options options = { .io = fake_io_io(io),

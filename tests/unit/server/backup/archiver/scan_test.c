@@ -1,4 +1,4 @@
-/* What a leader makes of its looks at the repository. */
+/* Tests what the leader concludes from its scans of the repository. */
 #include <criterion/criterion.h>
 
 #include "server/backup/archiver/internal.h"
@@ -6,8 +6,8 @@
 static const struct scan_target expected = { .slot = { .index = 30, .base_index = 10 } };
 static struct observed_state observed;
 
-/* Entry i is of second i. */
-static void look(uint64_t base_index, uint64_t index, bool has_all)
+/* Records the result of one scan. Entry i has a timestamp of i seconds. */
+static void scan(uint64_t base_index, uint64_t index, bool has_all)
 {
     const struct scan_result found = {
         .has_timeline = true,
@@ -19,24 +19,24 @@ static void look(uint64_t base_index, uint64_t index, bool has_all)
     observed_update(&observed, &expected, &found);
 }
 
-Test(find, a_log_that_was_set_back_lacks_until_it_is_put_again)
+Test(find, a_rolled_back_log_is_incomplete_until_it_is_uploaded_again)
 {
-    look(10, 20, true);
+    scan(10, 20, true);
     cr_assert_eq(observed.until_ms, 20000);
     cr_assert(observed_is_incomplete(&observed, 29));
     cr_assert_not(observed_is_incomplete(&observed, 30));
 }
 
-Test(find, a_gap_counts_until_there_is_a_newer_state)
+Test(find, a_gap_is_reported_until_there_is_a_newer_base_backup)
 {
-    look(10, 30, false);
-    look(10, 30, true); /* it looks only at what is new */
+    scan(10, 30, false);
+    scan(10, 30, true); /* a scan covers only new objects */
     cr_assert(observed_is_incomplete(&observed, 30));
     cr_assert_eq(observed.until_ms, 10000);
-    look(28, 30, true);
+    scan(28, 30, true);
     cr_assert_not(observed_is_incomplete(&observed, 30));
     cr_assert_eq(observed.until_ms, 30000);
-    look(0, 30, true);
+    scan(0, 30, true);
     cr_assert(observed_is_incomplete(&observed, 30));
     cr_assert_eq(observed.until_ms, 0);
 }

@@ -29,7 +29,7 @@ static struct slice header_make(size_t recipient_count, struct slice note,
     return slice_of(bytes, size);
 }
 
-Test(age_header, each_recipient_gets_the_key_and_nobody_else)
+Test(age_header, only_recipients_can_unwrap_the_key)
 {
     struct age_payload_key key, opened;
     struct slice header = header_make(2, slice_of(NULL, 0), &key);
@@ -47,7 +47,7 @@ Test(age_header, each_recipient_gets_the_key_and_nobody_else)
 
 Test(age_header, a_note_is_read_without_a_key)
 {
-    /* Around the length of a line, which decides how the last one looks. */
+    /* Sizes around the line length, which determines the form of the last line. */
     static const size_t sizes[] = { 1, 47, 48, 49, 96, 1000 };
     uint8_t bytes[1000];
     for (size_t i = 0; i < sizeof bytes; i++)
@@ -66,8 +66,8 @@ Test(age_header, a_note_is_read_without_a_key)
     }
 }
 
-/* But for the nonce at the end, which the first chunk answers for. */
-Test(age_header, slow_every_changed_bit_and_every_missing_end_is_refused)
+/* The trailing nonce is excluded, because the first chunk authenticates it. */
+Test(age_header, slow_every_bit_flip_and_truncation_is_rejected)
 {
     struct age_payload_key key;
     struct slice header = header_make(2, slice_of("clear", 5), &key);
@@ -86,26 +86,27 @@ Test(age_header, slow_every_changed_bit_and_every_missing_end_is_refused)
     free((void *)(uintptr_t)header.data);
 }
 
-Test(age_stream, a_chunk_opens_only_in_its_path)
+Test(age_stream, a_chunk_decrypts_only_at_its_own_position)
 {
-    static const struct age_chunk places[] = {
+    static const struct age_chunk positions[] = {
         { 0, false }, { 0, true }, { 1, false }, { 256, true }
     };
     const struct age_payload_key key = { .key = "0123456789abcdef0123456789abcde" };
     static uint8_t plain[AGE_CHUNK_BYTES], sealed[AGE_SEALED_CHUNK_BYTES], opened[AGE_CHUNK_BYTES];
     struct age_stream *stream = age_stream_open(&key);
     for (size_t i = 0; i < 4; i++) {
-        cr_assert_eq(age_chunk_seal(stream, places[i], slice_of(plain, sizeof plain), sealed),
+        cr_assert_eq(age_chunk_seal(stream, positions[i], slice_of(plain, sizeof plain), sealed),
                      AGE_OK);
         for (size_t j = 0; j < 4; j++)
-            cr_assert_eq(age_chunk_open(stream, places[j], slice_of(sealed, sizeof sealed), opened),
-                         i == j ? AGE_OK : AGE_E_DAMAGED);
+            cr_assert_eq(
+                age_chunk_open(stream, positions[j], slice_of(sealed, sizeof sealed), opened),
+                i == j ? AGE_OK : AGE_E_DAMAGED);
     }
-    cr_assert_eq(age_chunk_open(stream, places[0], slice_of(sealed, 15), opened), AGE_E_DAMAGED);
+    cr_assert_eq(age_chunk_open(stream, positions[0], slice_of(sealed, 15), opened), AGE_E_DAMAGED);
     age_stream_close(stream);
 }
 
-Test(age_stream, sizes_convert)
+Test(age_stream, converts_between_plain_and_sealed_sizes)
 {
     static const uint64_t plain[] = { 0, 1, 65535, 65536, 65537, 131072, 131073, 1ull << 40 };
     uint64_t back;

@@ -1,4 +1,5 @@
-/* Many segments in one file: made without a key that opens them, and read by others, too. */
+/* Tests segment bundles, which are built without a decryption key and are readable by standard
+ * tools. */
 #include "server/backup/format/bundle.h"
 
 #include <criterion/criterion.h>
@@ -15,7 +16,7 @@ static uint8_t bytes[SEGMENTS][ENTRY_BYTES];
 static struct segment segments[SEGMENTS];
 static struct slice objects[SEGMENTS];
 
-/* One entry each, encrypted and signed by a member. */
+/* Creates segments of one entry each, encrypted and signed by a member. */
 static void setup(void)
 {
     cr_assert(age_identity_make(&recovery.identities[0]));
@@ -46,12 +47,12 @@ static void teardown(void)
 
 TestSuite(bundle, .init = setup, .fini = teardown);
 
-/* In this order. */
+/* Bundles the given segments in the given order. */
 static struct bundle bundle_of(const size_t *numbers, size_t count)
 {
     struct bundle bundle = { .count = 0 };
     for (size_t i = 0; i < count; i++) {
-        bundle.all = segments[numbers[i]]; /* whatever it continues */
+        bundle.all = segments[numbers[i]]; /* bypass the continuity check */
         bundle.count = 0;
         cr_assert(bundle_add(&bundle, &segments[numbers[i]], objects[numbers[i]]));
     }
@@ -84,7 +85,7 @@ Test(bundle, reads_like_one_segment)
     bundle_done(&bundle);
 }
 
-Test(bundle, a_missing_or_foreign_segment_is_found)
+Test(bundle, a_missing_or_foreign_segment_is_detected)
 {
     struct segment all;
     size_t size;
@@ -93,7 +94,7 @@ Test(bundle, a_missing_or_foreign_segment_is_found)
     bundle_done(&bundle);
     bundle = bundle_of((const size_t[]){ 0, 1 }, 2);
     size_t whole = bundle.file.size;
-    for (size_t cut = 0; cut < whole - 2 * 512; cut += 100) { /* without the end of the archive */
+    for (size_t cut = 0; cut < whole - 2 * 512; cut += 100) { /* excluding the tar trailer */
         bundle.file.size = cut;
         cr_assert_eq(unpack(&recovery, &bundle, &all, &size), SEALED_E_DAMAGED, "%zu", cut);
     }
@@ -104,13 +105,13 @@ Test(bundle, a_missing_or_foreign_segment_is_found)
     bundle_done(&bundle);
 }
 
-Test(bundle, what_is_before_the_damage_can_be_read)
+Test(bundle, segments_before_the_damage_can_be_salvaged)
 {
     struct segment all;
     uint8_t *entries;
     size_t size;
     struct bundle bundle = bundle_of((const size_t[]){ 0, 1, 2 }, 3);
-    size_t part = 512 + (objects[0].size + 511) / 512 * 512; /* with its head */
+    size_t part = 512 + (objects[0].size + 511) / 512 * 512; /* including its tar header */
     for (size_t damaged = 0; damaged < SEGMENTS; damaged++) {
         uint8_t *byte = &bundle.file.data[part * damaged + 512 + 300];
         *byte ^= 1;
@@ -127,9 +128,9 @@ Test(bundle, what_is_before_the_damage_can_be_read)
     bundle_done(&bundle);
 }
 
-Test(bundle, the_program_tar_reads_it)
+Test(bundle, is_readable_by_tar)
 {
-    char path[] = "/tmp/holdfast-hour-XXXXXX", command[128], timeline[128];
+    char path[] = "/tmp/holdfast-hour-XXXXXX", command[128], line[128];
     struct bundle bundle = bundle_of((const size_t[]){ 0, 1 }, 2);
     int fd = mkstemp(path);
     cr_assert_eq(write(fd, bundle.file.data, bundle.file.size), (ssize_t)bundle.file.size);
@@ -137,16 +138,16 @@ Test(bundle, the_program_tar_reads_it)
     snprintf(command, sizeof command, "tar -tf %s", path);
     FILE *list = popen(command, "r");
     for (int i = 7; i <= 8; i++) {
-        cr_assert_not_null(fgets(timeline, sizeof timeline, list));
-        cr_assert_eq(strtol(timeline, NULL, 10), i);
-        cr_assert_not_null(strstr(timeline, ".seg\n"));
+        cr_assert_not_null(fgets(line, sizeof line, list));
+        cr_assert_eq(strtol(line, NULL, 10), i);
+        cr_assert_not_null(strstr(line, ".seg\n"));
     }
     cr_assert_eq(pclose(list), 0);
     unlink(path);
     bundle_done(&bundle);
 }
 
-Test(bundle, all_parts_belong_to_one_timeline)
+Test(bundle, all_segments_must_belong_to_one_timeline)
 {
     struct segment all;
     uint8_t *object;

@@ -9,7 +9,7 @@ enum { STEP = 1000 };
 
 static struct archive_rig rig;
 
-/* Begins a line under this id, whose log goes on behind the revision. */
+/* Starts a timeline with this cluster ID, whose log continues after `revision`. */
 static void timeline_add(uint64_t cluster_id, const char *parent, uint64_t revision)
 {
     uint8_t *bytes;
@@ -32,7 +32,7 @@ static uint64_t bump_of(const struct catalog *c)
     return bump;
 }
 
-Test(catalog, a_restore_begins_above_every_timeline_of_its_cluster)
+Test(catalog, a_restore_starts_at_a_revision_above_every_timeline_of_its_cluster)
 {
     struct catalog first;
     archive_rig_begin(&rig);

@@ -51,12 +51,12 @@ Test(keys, reads_each_kind_of_key)
     cr_assert_arr_eq(keys.signers[0].key, signer.key, sizeof signer.key);
 }
 
-Test(keys, says_what_is_wrong)
+Test(keys, errors_identify_the_problem)
 {
     static const struct {
         const char *text;
         mode_t mode;
-        const char *says;
+        const char *expected;
     } rows[] = {
         { "hello\n", 0600, "line 1 of" },
         { RECIPIENT "\n" RECIPIENT "x\n", 0600, "line 2 of" },
@@ -68,11 +68,12 @@ Test(keys, says_what_is_wrong)
         struct error error = { 0 };
         write_file(rows[i].text, rows[i].mode);
         cr_assert_not(keys_read(&keys, path, &error));
-        cr_assert_not_null(strstr(error.message, rows[i].says), "row %zu: %s", i, error.message);
+        cr_assert_not_null(strstr(error.message, rows[i].expected), "row %zu: %s", i,
+                           error.message);
     }
 }
 
-Test(keys, public_keys_may_be_open)
+Test(keys, public_keys_may_be_world_readable)
 {
     struct backup_keys keys = { 0 };
     struct error error = { 0 };

@@ -1,4 +1,4 @@
-/* Names of the archive's objects. They are read by programs and people for years. */
+/* Tests the archive's object paths, which programs and operators will rely on for years. */
 #include "server/backup/format/object_path.h"
 
 #include <criterion/criterion.h>
@@ -6,7 +6,7 @@
 static const struct timeline_id timeline = { 0x1c5e9a07d3b2f481, "20261221T040102Z-0badcafe" };
 #define TIMELINE "1c5e9a07d3b2f481/20261221T040102Z-0badcafe"
 
-Test(place, names_stay_as_they_are)
+Test(place, paths_are_stable)
 {
     cr_assert_str_eq(path_timeline_object(&timeline).text, TIMELINE "/timeline");
     cr_assert_str_eq(path_segment(&timeline, 4711).text, TIMELINE "/log/00000000000000004711.seg");
@@ -17,7 +17,7 @@ Test(place, names_stay_as_they_are)
     cr_assert_str_eq(timeline_id_text(&timeline).text, TIMELINE);
 }
 
-Test(place, a_name_says_what_it_stands_for)
+Test(place, paths_round_trip)
 {
     uint64_t index;
     struct timeline_id read;
@@ -33,7 +33,7 @@ Test(place, a_name_says_what_it_stands_for)
     cr_assert_str_eq(read.name, timeline.name);
 }
 
-Test(place, names_of_others_are_no_names)
+Test(place, foreign_names_are_rejected)
 {
     static const char *const names[] = {
         "",

@@ -1,4 +1,5 @@
-/* The clear headers of encrypted objects reveal nothing against which a value could be guessed. */
+/* The cleartext headers of encrypted objects must not reveal anything that could confirm a guessed
+ * value. */
 #include "server/backup/format/private.h"
 
 #include <criterion/criterion.h>
@@ -11,21 +12,21 @@
 #include "server/backup/format/timeline.h"
 
 #define HASH UINT64_C(0x1122334455667788)
-#define PATH                               \
+#define TIMELINE_ID                        \
     {                                      \
         0xabc, "20261221T040102Z-00000001" \
     }
 
-static struct backup_keys members, recovery, stranger;
+static struct backup_keys members, recovery, outsider;
 
 static void setup(void)
 {
     cr_assert(age_identity_make(&recovery.identities[0]));
-    cr_assert(age_identity_make(&stranger.identities[0]));
+    cr_assert(age_identity_make(&outsider.identities[0]));
     cr_assert(age_identity_recipient(&recovery.identities[0], &members.recipients[0]));
     cr_assert(signing_key_make(&members.signing_key));
     cr_assert(signing_key_signer(&members.signing_key, &recovery.signers[0]));
-    recovery.identity_count = stranger.identity_count = 1;
+    recovery.identity_count = outsider.identity_count = 1;
     members.recipient_count = recovery.signer_count = 1;
     members.can_sign = true;
 }
@@ -62,7 +63,7 @@ static uint8_t *segment_of(const char pin[4], uint64_t request_id, uint64_t hash
     const struct raft_entry entry = { .pos = header.pos,
                                       .type = header.type,
                                       .bytes = slice_of(bytes, entry_size_bytes(&header)) };
-    struct segment segment = { .timeline = PATH,
+    struct segment segment = { .timeline = TIMELINE_ID,
                                .state_hash_before = hash - 1,
                                .state_hash = hash };
     cr_assert(segment_pack(&members, &segment, &entry, 1, &object, ret_size));
@@ -103,10 +104,10 @@ Test(private, a_recipient_reads_the_state_hashes_of_a_segment)
 
 Test(private, only_a_recipient_reads_the_hashes_of_manifests_and_timeline_records)
 {
-    const struct backup_keys *readers[] = { &recovery, &members, &stranger, NULL };
-    struct timeline_record timeline = { .id = PATH, .parent_hash = HASH };
+    const struct backup_keys *readers[] = { &recovery, &members, &outsider, NULL };
+    struct timeline_record timeline = { .id = TIMELINE_ID, .parent_hash = HASH };
     struct base base = {
-        .timeline = PATH, .file_count = 1, .pos = { 1, 7 }, .revision = 1, .state_hash = HASH
+        .timeline = TIMELINE_ID, .file_count = 1, .pos = { 1, 7 }, .revision = 1, .state_hash = HASH
     };
     uint8_t *record, *manifest;
     size_t record_bytes, manifest_bytes;
@@ -126,14 +127,14 @@ Test(private, only_a_recipient_reads_the_hashes_of_manifests_and_timeline_record
     free(manifest);
 }
 
-Test(private, a_damaged_field_is_refused)
+Test(private, a_damaged_field_is_rejected)
 {
     ProtobufCBinaryData field;
     uint8_t plain[8];
     cr_assert(private_hash_pack(&members, HASH, &field));
     for (size_t i = 0; i < field.len; i++) {
         const ProtobufCBinaryData cut = { .len = i, .data = field.data };
-        if (i != sizeof plain) /* that is a field without encryption */
+        if (i != sizeof plain) /* that size denotes an unencrypted field */
             cr_assert_neq(private_unpack(&recovery, cut, plain, sizeof plain), SEALED_OK, "%zu", i);
         field.data[i] ^= 4;
         cr_assert_neq(private_unpack(&recovery, field, plain, sizeof plain), SEALED_OK, "%zu", i);

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/prng.h"
 
-/* What a day does to the keys of a cluster. */
+/* How a cluster's keys change over one day. */
 enum day { QUIET, BUSY, PREFIX_DELETED, ALL_DELETED, ENCRYPTED, ENCRYPTED_AS_TEXT, SOME_ENCRYPTED };
 
 static void add(struct profile *profile, const char *key, struct slice value, bool is_deletion)
@@ -37,7 +37,7 @@ static void put_noise(struct profile *profile, const char *key, struct prng *prn
     add(profile, key, slice_of(value, sizeof value), false);
 }
 
-/* Some lasting keys under two prefixes, and some of a kind that is replaced all the time. */
+/* Builds a profile with long-lived keys under two prefixes, and high-churn keys under a third. */
 static void fill(struct profile *profile, int keys, enum day day)
 {
     struct prng prng = prng_seeded(7);
@@ -74,7 +74,7 @@ static const struct {
     { SOME_ENCRYPTED, PROFILE_NORMAL, "" },
 };
 
-Test(profile, slow_tells_a_disaster_from_a_busy_day)
+Test(profile, slow_distinguishes_a_disaster_from_a_busy_day)
 {
     static const int sizes[] = { 60, 3000, 100000 };
     struct profile *before = malloc(sizeof *before), *after = malloc(sizeof *after);
@@ -83,7 +83,7 @@ Test(profile, slow_tells_a_disaster_from_a_busy_day)
         for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
             fill(after, sizes[size], rows[i].day);
             struct profile_finding finding = profile_compare(before, after);
-            cr_assert_eq(finding.verdict, rows[i].verdict, "%d keys, day %d: %d of \"%s\"",
+            cr_assert_eq(finding.verdict, rows[i].verdict, "%d keys, day %d: verdict %d for \"%s\"",
                          sizes[size], rows[i].day, finding.verdict, finding.prefix);
             if (rows[i].prefix[0] != '\0')
                 cr_assert_str_eq(finding.prefix, rows[i].prefix);
@@ -117,10 +117,11 @@ Test(profile, does_not_depend_on_the_order_of_the_keys)
     free(down);
 }
 
-Test(profile, slow_comes_back_from_its_bytes)
+Test(profile, slow_round_trips_through_its_encoding)
 {
     static const uint8_t golden[] = {
-        2, 0, 0, 0, 1, 0, 0, 0, 255, 255, 255, 255, 255, 255, 255, 255, /* one of all keys */
+        /* one sample; all keys covered */
+        2, 0, 0, 0, 1, 0, 0, 0, 255, 255, 255, 255, 255, 255, 255, 255,
     };
     struct profile *made = malloc(sizeof *made), *read = malloc(sizeof *read);
     uint8_t *bytes = malloc(PROFILE_BYTES_MAX), *again = malloc(PROFILE_BYTES_MAX);
@@ -149,7 +150,7 @@ Test(profile, slow_comes_back_from_its_bytes)
 
 static struct profile days[3];
 
-/* ---- three days of one prefix, in a large cluster ---- */
+/* ---- three days in the life of one prefix in a large cluster ---- */
 
 enum { NEW_KEYS = 1, NEW_VALUES = 2, LEASED = 4, LARGE = 8, OWN_PREFIX = 16, DAY_PREFIX = 32 };
 
@@ -174,7 +175,7 @@ static const struct {
     int counts[3];
     int how, last_how;
     enum profile_verdict verdict;
-} stories[] = {
+} scenarios[] = {
     { "/registry/secrets/", { 12, 12, 0 }, 0, 0, PROFILE_DELETED },
     { "/registry/secrets/", { 0, 12, 0 }, 0, 0, PROFILE_DELETED },
     { "/registry/secrets/", { 12, 12, 6 }, 0, 0, PROFILE_NORMAL },
@@ -191,29 +192,29 @@ static const struct {
     { "hosts/", { 900, 900, 0 }, OWN_PREFIX, 0, PROFILE_DELETED },
 };
 
-Test(profile, slow_judges_each_prefix_by_its_habits)
+Test(profile, slow_compares_each_prefix_with_its_own_baseline)
 {
     static uint8_t bytes[PROFILE_BYTES_MAX];
-    for (size_t i = 0; i < sizeof stories / sizeof stories[0]; i++) {
+    for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++) {
         for (int day = 0; day < 3; day++) {
             profile_init(&days[day]);
-            keys_put(day, "users/", 1000, OWN_PREFIX); /* more than the table holds */
+            keys_put(day, "users/", 1000, OWN_PREFIX); /* overflows the prefix table */
             keys_put(day, "/registry/config/", 20000, 0);
-            keys_put(day, stories[i].prefix, stories[i].counts[day],
-                     stories[i].how | (day == 2 ? stories[i].last_how : 0));
+            keys_put(day, scenarios[i].prefix, scenarios[i].counts[day],
+                     scenarios[i].how | (day == 2 ? scenarios[i].last_how : 0));
             profile_end(&days[day]);
         }
         cr_expect_eq(profile_compare(&days[0], &days[1]).verdict, PROFILE_NORMAL, "%zu", i);
         profile_learn(&days[0], &days[1]);
         cr_assert(profile_decode(slice_of(bytes, profile_encode(&days[1], bytes)), &days[0]));
         struct profile_finding finding = profile_compare(&days[0], &days[2]);
-        cr_expect_eq(finding.verdict, stories[i].verdict, "%zu: %d", i, finding.verdict);
+        cr_expect_eq(finding.verdict, scenarios[i].verdict, "%zu: %d", i, finding.verdict);
         if (finding.verdict != PROFILE_NORMAL)
-            cr_expect_str_eq(finding.prefix, stories[i].prefix, "%zu: %s", i, finding.prefix);
+            cr_expect_str_eq(finding.prefix, scenarios[i].prefix, "%zu: %s", i, finding.prefix);
     }
 }
 
-Test(profile, the_first_keys_of_a_cluster_are_no_runaway)
+Test(profile, the_initial_load_of_a_cluster_is_not_runaway_growth)
 {
     profile_init(&days[0]);
     profile_init(&days[1]);

@@ -5,16 +5,17 @@
 #include <string.h>
 
 #define DAY_MS   ((uint64_t)24 * 60 * 60 * 1000)
-#define BEGAN_MS ((uint64_t)1767225600000) /* Thursday, 2026-01-01 */
+#define START_MS ((uint64_t)1767225600000) /* Thursday, 2026-01-01 */
 
-enum { DAYS = 100, INDEXES_A_DAY = 1000 };
+enum { DAYS = 100, INDEXES_PER_DAY = 1000 };
 
-/* A base each noon from the first of January on. The test names them by their days. */
+/* Creates one base backup per day at noon, starting January 1. Tests refer to them by day
+ * number. */
 static size_t bases_make(struct retention_base bases[DAYS])
 {
     for (size_t i = 0; i < DAYS; i++)
-        bases[i] = (struct retention_base){ .index = i * INDEXES_A_DAY + 1,
-                                            .wall_ms = BEGAN_MS + i * DAY_MS + DAY_MS / 2 };
+        bases[i] = (struct retention_base){ .index = i * INDEXES_PER_DAY + 1,
+                                            .wall_ms = START_MS + i * DAY_MS + DAY_MS / 2 };
     return DAYS;
 }
 
@@ -24,17 +25,17 @@ static const struct {
     uint64_t restore_point;
     const char *kept;
 } rows[] = {
-    { "the window needs the last base before it", { 2 * DAY_MS, 0, 0, 0 }, 0, "97 98 99 " },
-    { "the newest base stays", { 0, 0, 0, 0 }, 0, "99 " },
-    { "one for each day", { 0, 3, 0, 0 }, 0, "97 98 99 " },
-    { "the last one of each week", { 0, 0, 3, 0 }, 0, "87 94 99 " },
-    { "the last one of each month", { 0, 0, 0, 4 }, 0, "30 58 89 99 " },
-    { "a mark keeps the base before it", { 0, 0, 0, 0 }, 40500, "40 99 " },
-    { "a mark may stand at a base", { 0, 0, 0, 0 }, 40001, "40 99 " },
-    { "a window longer than the backup keeps all of it", { 99 * DAY_MS, 0, 0, 0 }, 0, NULL },
+    { "the window needs the last base backup before it", { 2 * DAY_MS, 0, 0, 0 }, 0, "97 98 99 " },
+    { "the newest base backup is always kept", { 0, 0, 0, 0 }, 0, "99 " },
+    { "one per day", { 0, 3, 0, 0 }, 0, "97 98 99 " },
+    { "the last of each week", { 0, 0, 3, 0 }, 0, "87 94 99 " },
+    { "the last of each month", { 0, 0, 0, 4 }, 0, "30 58 89 99 " },
+    { "a restore point keeps the base backup before it", { 0, 0, 0, 0 }, 40500, "40 99 " },
+    { "a restore point may coincide with a base backup", { 0, 0, 0, 0 }, 40001, "40 99 " },
+    { "a window longer than the archive keeps everything", { 99 * DAY_MS, 0, 0, 0 }, 0, NULL },
 };
 
-Test(backup_retention, keeps_what_the_rules_say)
+Test(backup_retention, keeps_the_base_backups_that_the_rules_select)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct retention_base bases[DAYS];
@@ -77,24 +78,24 @@ Test(backup_retention, keeps_the_log_of_the_window_and_up_to_each_restore_point)
                      parts[i].is_kept, "%zu", i);
 }
 
-Test(backup_retention, a_wrong_clock_deletes_nothing_of_the_window)
+Test(backup_retention, a_clock_in_the_future_deletes_nothing_in_the_window)
 {
     struct retention_base bases[] = { { .index = 10, .wall_ms = 500 * DAY_MS },
-                                      { .index = 20, .wall_ms = 9000 * DAY_MS }, /* wrong */
+                                      { .index = 20, .wall_ms = 9000 * DAY_MS }, /* wrong clock */
                                       { .index = 30, .wall_ms = 502 * DAY_MS } };
     const struct retention_rules rules = { .window_ms = 2 * DAY_MS };
     retention_evaluate(&rules, 502 * DAY_MS, bases, 3, NULL, 0);
     cr_assert(bases[0].is_kept && bases[1].is_kept && bases[2].is_kept);
 }
 
-Test(backup_retention, a_clock_in_the_past_deletes_nothing_of_the_window)
+Test(backup_retention, a_clock_in_the_past_deletes_nothing_in_the_window)
 {
     const struct retention_rules rules = { .window_ms = 14 * DAY_MS };
     for (size_t wrong = 86; wrong < DAYS - 1; wrong++) {
         struct retention_base bases[DAYS];
         size_t count = bases_make(bases);
         uint64_t end_ms = bases[DAYS - 1].wall_ms;
-        bases[3].wall_ms += 9000 * DAY_MS; /* this one must not keep everything for ever */
+        bases[3].wall_ms += 9000 * DAY_MS; /* must not retain everything forever */
         bases[wrong].wall_ms -= 365 * DAY_MS;
         bases[wrong + 1].wall_ms -= 365 * DAY_MS;
         retention_evaluate(&rules, end_ms, bases, count, NULL, 0);

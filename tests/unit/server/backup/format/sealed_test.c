@@ -8,19 +8,19 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 
-/* A file in memory. */
+/* An in-memory file. */
 struct file {
     uint8_t *bytes;
     size_t size;
-    size_t room;
+    size_t capacity;
 };
 
 static bool file_write(void *owner, struct slice bytes)
 {
     struct file *file = owner;
-    if (file->size + bytes.size > file->room) {
-        file->room = 2 * (file->size + bytes.size);
-        file->bytes = realloc(file->bytes, file->room);
+    if (file->size + bytes.size > file->capacity) {
+        file->capacity = 2 * (file->size + bytes.size);
+        file->bytes = realloc(file->bytes, file->capacity);
     }
     memcpy(file->bytes + file->size, bytes.data, bytes.size);
     file->size += bytes.size;
@@ -30,7 +30,7 @@ static bool file_write(void *owner, struct slice bytes)
 static bool file_read(void *owner, uint64_t offset, uint8_t *to, size_t size)
 {
     const struct file *file = owner;
-    cr_assert(offset <= file->size && size <= file->size - offset, "within the file");
+    cr_assert(offset <= file->size && size <= file->size - offset, "the read is within the file");
     memcpy(to, file->bytes + offset, size);
     return true;
 }
@@ -100,7 +100,7 @@ static uint8_t *noise(size_t size)
     return bytes;
 }
 
-Test(sealed, slow_every_form_and_size_is_read_again)
+Test(sealed, slow_every_form_and_size_round_trips)
 {
     static const size_t sizes[] = {
         0, 1, 65536, SEALED_FRAME_BYTES, SEALED_FRAME_BYTES + 1, 3 * SEALED_FRAME_BYTES - 1
@@ -119,7 +119,7 @@ Test(sealed, slow_every_form_and_size_is_read_again)
     free(bytes);
 }
 
-Test(sealed, the_content_is_read_from_any_path)
+Test(sealed, the_content_can_be_read_at_any_offset)
 {
     static const struct {
         uint64_t offset;
@@ -193,7 +193,7 @@ Test(sealed, the_largest_header_and_all_recipients_fit_in_the_first_bytes)
     free(file.bytes);
 }
 
-Test(sealed, only_the_right_keys_open_it)
+Test(sealed, only_the_right_keys_open_a_file)
 {
     const struct signer other = { .key = "somebody else" };
     const struct sealed_keys no_keys = { 0 }, other_signer = { identities, 1, &other, 1 };
@@ -206,8 +206,9 @@ Test(sealed, only_the_right_keys_open_it)
 
 static const struct sealed_keys all_keys = { identities, 2, NULL, 0 };
 
-/* All bits of the layout; of the encryption, whose header has its own test, one of each byte. */
-Test(sealed, slow_every_changed_bit_is_refused)
+/* Flips every bit of an unencrypted file. For an encrypted one, whose header has its own test,
+ * about one bit per byte is enough. */
+Test(sealed, slow_every_bit_flip_is_rejected)
 {
     struct slice content = slice_of_text("a content, a content, a content");
     for (enum form form = PLAIN; form < FORM_COUNT; form++) {
@@ -223,7 +224,7 @@ Test(sealed, slow_every_changed_bit_is_refused)
     }
 }
 
-Test(sealed, slow_every_missing_or_added_end_is_refused)
+Test(sealed, slow_truncated_and_extended_files_are_rejected)
 {
     size_t size = 2 * SEALED_FRAME_BYTES;
     uint8_t *bytes = noise(size);
@@ -244,7 +245,7 @@ Test(sealed, slow_every_missing_or_added_end_is_refused)
     free(bytes);
 }
 
-Test(sealed, a_newer_format_is_named_as_such)
+Test(sealed, a_newer_format_is_reported_as_a_version_error)
 {
     struct file file = seal(PLAIN, "", slice_of_text("x"));
     file.bytes[24] = 2;
@@ -253,7 +254,7 @@ Test(sealed, a_newer_format_is_named_as_such)
     free(file.bytes);
 }
 
-/* Version 1 of the format. Files like this are in backups: it must be read for ever. */
+/* Format version 1. Existing backups contain such files, so it must remain readable forever. */
 static const char golden[] =
     "502a4d187c000000d3f56a0b3b7de6ee48465345414c4544010000000400000066c613620d23d11b4dec9878"
     "bf95d03925b4f2f4de608e2a650c1660ba2e420727cb4f50bc584bb2041ca1ca7b6d572c380f1f17427fc761"
@@ -281,7 +282,7 @@ static bool fails(void *owner, struct slice bytes)
     return (*left)-- > 0;
 }
 
-Test(sealed, a_failed_write_ends_the_writer)
+Test(sealed, a_failed_write_fails_the_writer)
 {
     for (size_t writes = 0;; writes++) {
         size_t left = writes;
@@ -300,21 +301,21 @@ Test(sealed, a_failed_write_ends_the_writer)
     }
 }
 
-/* Nothing of Holdfast is needed to get the data back. */
-Test(sealed, age_and_zstd_open_it)
+/* The data can be recovered without Holdfast. */
+Test(sealed, is_readable_by_age_and_zstd)
 {
-    char folder[] = "/tmp/holdfast-sealed-XXXXXX", path[64], command[256];
+    char directory[] = "/tmp/holdfast-sealed-XXXXXX", path[64], command[256];
     char key[AGE_IDENTITY_TEXT_BYTES];
     size_t size = SEALED_FRAME_BYTES + 5;
     uint8_t *bytes = noise(size), *got = malloc(size + 1);
-    cr_assert_not_null(mkdtemp(folder));
+    cr_assert_not_null(mkdtemp(directory));
     for (enum form form = PLAIN; form < FORM_COUNT; form++) {
         struct file file = seal(form, "header", slice_of(bytes, size));
-        snprintf(path, sizeof path, "%s/file", folder);
+        snprintf(path, sizeof path, "%s/file", directory);
         FILE *out = fopen(path, "w");
         fwrite(file.bytes, 1, file.size, out);
         fclose(out);
-        snprintf(path, sizeof path, "%s/key", folder);
+        snprintf(path, sizeof path, "%s/key", directory);
         out = fopen(path, "w");
         age_identity_format(&identities[1], key);
         fprintf(out, "%s\n", key);
@@ -322,14 +323,14 @@ Test(sealed, age_and_zstd_open_it)
         snprintf(command, sizeof command,
                  form >= ENCRYPTED ? "cd %s && age -d -i key file | zstd -d"
                                    : "cd %s && zstd -dc <file",
-                 folder);
+                 directory);
         FILE *in = popen(command, "r");
         cr_assert_eq(fread(got, 1, size + 1, in), size, "form %d", form);
         cr_assert_eq(pclose(in), 0);
         cr_assert_arr_eq(got, bytes, size);
         free(file.bytes);
     }
-    snprintf(command, sizeof command, "rm -r %s", folder);
+    snprintf(command, sizeof command, "rm -r %s", directory);
     cr_assert_eq(system(command), 0);
     free(bytes);
     free(got);

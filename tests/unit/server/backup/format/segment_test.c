@@ -1,5 +1,4 @@
-/* Log entries as objects of the archive: what was put comes back, and nothing else passes for it.
- */
+/* Tests log segments: entries round-trip, and damaged segments are rejected. */
 #include "server/backup/format/segment.h"
 
 #include <criterion/criterion.h>
@@ -43,7 +42,7 @@ static struct segment packed(uint64_t sum_before, size_t from, size_t to, uint8_
     return segment;
 }
 
-Test(segment, gives_back_the_entries_and_says_which_they_are)
+Test(segment, round_trips_the_entries_and_their_metadata)
 {
     uint8_t *object;
     uint8_t *content;
@@ -69,7 +68,7 @@ Test(segment, gives_back_the_entries_and_says_which_they_are)
     free(object);
 }
 
-Test(segment, sums_of_two_members_are_equal_however_they_cut)
+Test(segment, the_sum_does_not_depend_on_segment_boundaries)
 {
     uint8_t *objects[3];
     size_t size;
@@ -83,8 +82,8 @@ Test(segment, sums_of_two_members_are_equal_however_they_cut)
         free(objects[i]);
 }
 
-/* Neither a flipped bit nor a missing end passes. */
-Test(segment, damage_is_found)
+/* Covers both bit flips and truncation. */
+Test(segment, damage_is_detected)
 {
     uint8_t *object;
     uint8_t *content;
@@ -93,7 +92,7 @@ Test(segment, damage_is_found)
     struct segment read;
     packed(0, 0, ENTRIES, &object, &size);
     for (size_t i = 0; i < size; i++) {
-        uint8_t *cut = malloc(i + 1); /* exactly so much, for the sanitizer */
+        uint8_t *cut = malloc(i + 1); /* a tight allocation, for the sanitizer */
         memcpy(cut, object, i);
         cr_assert_neq(segment_unpack(NULL, slice_of(cut, i), OBJECT_CONTENT_BYTES_MAX, &read,
                                      &content, &content_bytes),

@@ -11,7 +11,7 @@
 #include "tests/support/archive_rig.h"
 
 enum { FORK = 20, MANY = 70 };
-enum reason { CONTINUED, PROMOTED, GAVE_WAY, RESTORED };
+enum reason { CONTINUED, PROMOTED, PREEMPTED, RESTORED };
 
 static struct archive_rig rig;
 static struct timeline_id first;
@@ -41,7 +41,7 @@ static struct timeline_id record_add(struct timeline_id parent, enum reason reas
                                                      .parent_index = index,
                                                      .continues = reason == CONTINUED,
                                                      .is_failover = reason == PROMOTED,
-                                                     .is_preempted = reason == GAVE_WAY });
+                                                     .is_preempted = reason == PREEMPTED });
     return rig.timeline;
 }
 
@@ -54,22 +54,23 @@ static struct timeline_id timeline_add(struct timeline_id parent, enum reason re
     return rig.timeline;
 }
 
-static bool is_superseded(struct timeline_id place)
+static bool is_superseded(struct timeline_id id)
 {
     struct error error = { 0 };
-    bool is;
-    cr_assert(timelines_check_superseded(rig.repository, &place, &is, &error), "%s", error.message);
-    return is;
+    bool result;
+    cr_assert(timelines_check_superseded(rig.repository, &id, &result, &error), "%s",
+              error.message);
+    return result;
 }
 
-static void expect_successor(struct timeline_id place, struct timeline_id expected)
+static void expect_successor(struct timeline_id id, struct timeline_id expected)
 {
     struct error error = { 0 };
     struct timeline_record successor;
-    bool has_one;
-    cr_assert(is_superseded(place));
-    cr_assert(timelines_find_successor(rig.repository, &place, &successor, &has_one, &error));
-    cr_assert(has_one);
+    bool has_successor;
+    cr_assert(is_superseded(id));
+    cr_assert(timelines_find_successor(rig.repository, &id, &successor, &has_successor, &error));
+    cr_assert(has_successor);
     cr_assert_str_eq(successor.id.name, expected.name);
 }
 
@@ -77,15 +78,15 @@ static void expect_current(struct timeline_id expected)
 {
     struct error error = { 0 };
     struct catalog catalog;
-    struct timeline_history timeline_history;
+    struct timeline_history history;
     cr_assert_not(is_superseded(expected));
     archive_rig_catalog(&rig, &catalog);
     cr_assert_str_eq(catalog.timeline.id.name, expected.name, "a restore");
     catalog_done(&catalog);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 100 }, &timeline_history, &error),
+                                       (struct raft_pos){ 1, 100 }, &history, &error),
                  TIMELINE_HISTORY_OK, "%s", error.message);
-    cr_assert_str_eq(timeline_history.timeline.name, expected.name, "a standby");
+    cr_assert_str_eq(history.timeline.name, expected.name, "a standby");
 }
 
 Test(timelines, slow_a_promotion_supersedes_continuations_at_any_index)
@@ -121,7 +122,7 @@ Test(timelines, only_one_promotion_from_an_incarnation_wins)
     struct timeline_id continued = timeline_add(first, CONTINUED, FORK);
     struct timeline_id winner = timeline_add(continued, PROMOTED, FORK);
     expect_successor(timeline_add(first, PROMOTED, FORK), winner);
-    struct timeline_id loser = timeline_add(continued, GAVE_WAY, FORK);
+    struct timeline_id loser = timeline_add(continued, PREEMPTED, FORK);
     expect_successor(timeline_add(loser, CONTINUED, FORK), winner);
     expect_current(winner);
 }
@@ -149,7 +150,8 @@ Test(timelines, slow_a_restore_of_a_superseded_timeline_becomes_current)
 Test(timelines, a_restore_stays_current_when_the_old_cluster_continues)
 {
     struct timeline_id restored = timeline_add(first, RESTORED, FORK);
-    cr_assert_not(is_superseded(timeline_add(first, CONTINUED, FORK)), "a restore fences nobody");
+    cr_assert_not(is_superseded(timeline_add(first, CONTINUED, FORK)),
+                  "a restore fences no cluster");
     expect_current(restored);
 }
 
@@ -171,15 +173,14 @@ Test(timelines, a_promotion_without_a_base_backup_is_reported)
 Test(timelines, an_empty_continuation_does_not_hide_the_later_log_of_its_parent)
 {
     struct error error = { 0 };
-    struct timeline_history timeline_history;
+    struct timeline_history history;
     record_add(first, CONTINUED, FORK);
     record_add(first, CONTINUED, FORK);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, FORK }, &timeline_history, &error),
+                                       (struct raft_pos){ 1, FORK }, &history, &error),
                  TIMELINE_HISTORY_OK, "%s", error.message);
-    cr_assert_str_eq(timeline_history.timeline.name, first.name);
-    cr_assert_eq(timeline_history_check_end(&timeline_history, FORK, &error),
-                 TIMELINE_HISTORY_END_AHEAD);
+    cr_assert_str_eq(history.timeline.name, first.name);
+    cr_assert_eq(timeline_history_check_end(&history, FORK, &error), TIMELINE_HISTORY_END_AHEAD);
     expect_current(timeline_add(first, CONTINUED, FORK));
 }
 
@@ -206,7 +207,7 @@ Test(timelines, an_overruled_promotion_loses_whenever_its_record_appears)
     expect_successor(after, winner);
 }
 
-/* A timeline of the second archive, which begins at entry FORK + 10, where `first` ends. */
+/* Adds a timeline of the second archive, starting at entry FORK + 10, where `first` ends. */
 static struct timeline_id other_archive_add(struct timeline_id parent, bool continues)
 {
     rig.timeline = parent;
@@ -238,26 +239,26 @@ static void expect_restore_refused(struct timeline_id copied)
     catalog_done(&catalog);
 }
 
-static bool leader_warns(struct timeline_id place)
+static bool leader_warns(struct timeline_id id)
 {
     struct repository_job repository_job = { .repository = rig.repository };
     struct scan_result found;
     cr_assert(
-        scan_timeline(&repository_job, &place, &(struct scan_target){ .new_segments = 0 }, &found));
+        scan_timeline(&repository_job, &id, &(struct scan_target){ .new_segments = 0 }, &found));
     return error_is_set(&found.why_not_current);
 }
 
 Test(timelines, a_copy_from_another_archive_is_refused)
 {
     struct error error;
-    struct timeline_history timeline_history;
+    struct timeline_history history;
     cr_assert_not(leader_warns(first));
     struct timeline_id copied =
         other_archive_add((struct timeline_id){ first.cluster_id, "0" }, false);
     first_extend();
     expect_restore_refused(copied);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 100 }, &timeline_history, &error),
+                                       (struct raft_pos){ 1, 100 }, &history, &error),
                  TIMELINE_HISTORY_FAILED);
     cr_assert(leader_warns(first));
     cr_assert_eq(repository_remove(rig.repository, path_timeline_object(&copied).text),
@@ -276,10 +277,10 @@ static struct timeline_id restore_add(uint32_t archive)
 
 /* The second restore undoes the first, whose log is longer. Each has a timeline in both archives.
  */
-Test(timelines, an_empty_copy_does_not_bring_back_an_undone_restore)
+Test(timelines, an_empty_copy_does_not_revive_an_undone_restore)
 {
     struct error error;
-    struct timeline_history timeline_history;
+    struct timeline_history history;
     struct timeline_id undone = restore_add(1);
     archive_rig_base(&rig, now_ms);
     archive_rig_log(&rig, 30, now_ms);
@@ -287,12 +288,12 @@ Test(timelines, an_empty_copy_does_not_bring_back_an_undone_restore)
     restore_add(1);
     expect_restore_refused(undone);
     cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 5 }, &timeline_history, &error),
+                                       (struct raft_pos){ 1, 5 }, &history, &error),
                  TIMELINE_HISTORY_FAILED);
 }
 
 /* The new timeline's parent is in another repository, and is older than `first`. */
-Test(timelines, a_repository_changes_its_position)
+Test(timelines, a_repository_may_change_its_position_in_the_list)
 {
     struct timeline_id moved =
         other_archive_add((struct timeline_id){ first.cluster_id, "0" }, true);
@@ -316,8 +317,8 @@ static enum repository_err counted_list(struct repository *r, const char *prefix
     return real_kind->list(r, prefix, after, visit, owner);
 }
 
-/* Each listing may read the whole directory, so one per folder would be quadratic. */
-Test(timelines, planted_folders_cost_no_listings)
+/* Each listing may read the whole directory, so one per subdirectory would be quadratic. */
+Test(timelines, planted_directories_cost_no_extra_listings)
 {
     char name[REPOSITORY_NAME_BYTES_MAX];
     struct timeline_id promoted = timeline_add(first, PROMOTED, FORK);
@@ -332,10 +333,10 @@ Test(timelines, planted_folders_cost_no_listings)
     rig.repository->kind = &counted;
     cr_expect(is_superseded(first));
     cr_expect_eq(listings, 0);
-    counted.list_dirs = NULL; /* as with exec: */
+    counted.list_dirs = NULL; /* like an exec: repository */
     cr_expect(is_superseded(first));
     cr_expect_eq(listings, 1);
-    counted.list_page_objects = 2; /* as with S3, which skips the rest of both timelines */
+    counted.list_page_objects = 2; /* like S3, which skips the rest of both timelines */
     cr_expect(is_superseded(first));
     cr_expect_eq(listings, 1 + 3);
     rig.repository->kind = real_kind;

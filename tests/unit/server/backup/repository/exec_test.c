@@ -1,4 +1,4 @@
-/* What a repository makes of a command that does not do as it should. */
+/* Tests how an exec: repository handles a command that misbehaves. */
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -29,7 +29,7 @@ static bool on_entry(void *owner, const struct repository_entry *entry)
 static const struct {
     const char *script;
     enum repository_err err;
-    const char *says;
+    const char *expected;
 } rows[] = {
     { "exit 42", REPOSITORY_E_DENIED, "was denied" },
     { "exit 44", REPOSITORY_E_UNAVAILABLE, "temporarily unavailable" },
@@ -42,13 +42,13 @@ static const struct {
     { "echo '1 a'; printf '1 b'", REPOSITORY_E_IO, "lines like" },
 };
 
-Test(repository_exec, says_what_is_wrong)
+Test(repository_exec, errors_identify_the_problem)
 {
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct repository *repository = command(rows[i].script);
         cr_assert_eq(repository_list(repository, "", "", on_entry, NULL), rows[i].err, "%s: %s",
                      rows[i].script, repository_error(repository));
-        cr_assert_not_null(strstr(repository_error(repository), rows[i].says), "%s: %s",
+        cr_assert_not_null(strstr(repository_error(repository), rows[i].expected), "%s: %s",
                            rows[i].script, repository_error(repository));
         repository_close(repository);
     }
@@ -71,7 +71,7 @@ Test(repository_exec, skips_names_that_no_object_can_have)
     repository_close(repository);
 }
 
-Test(repository_exec, refuses_more_than_it_asked_for)
+Test(repository_exec, rejects_more_data_than_was_requested)
 {
     uint8_t bytes[4];
     struct repository_got got;
@@ -93,19 +93,20 @@ static struct repository *command_with_fifo(const char *format)
     return command(script);
 }
 
-/* As ssh does with a connection that later calls share. */
-Test(repository_exec, waits_for_the_command_not_for_what_it_leaves_behind)
+/* For example, ssh leaves a process running for connection sharing. */
+Test(repository_exec, waits_for_the_command_but_not_its_background_processes)
 {
     struct repository *repository = command_with_fifo("(cat <%s &)");
     cr_assert_eq(repository_remove(repository, "a"), REPOSITORY_OK, "%s",
                  repository_error(repository));
-    close(open(fifo, O_WRONLY | O_CLOEXEC)); /* what was left behind ends */
+    close(open(fifo, O_WRONLY | O_CLOEXEC)); /* lets the background process exit */
     repository_close(repository);
     unlink(fifo);
 }
 
-/* Opening the fifo waits for the child that writes to it; it ends when that child has. */
-static void *cancel_when_begun(void *repository)
+/* Opening the FIFO blocks until the child has opened it. The read returns EOF once the child
+ * exits. */
+static void *cancel_when_started(void *repository)
 {
     char byte;
     int fd = open(fifo, O_RDONLY | O_CLOEXEC);
@@ -115,12 +116,12 @@ static void *cancel_when_begun(void *repository)
     return got == 0 ? repository : NULL;
 }
 
-Test(repository_exec, ends_a_command_that_never_ends_and_its_children)
+Test(repository_exec, cancelling_kills_a_hung_command_and_its_children)
 {
     pthread_t thread;
     void *ended;
     struct repository *repository = command_with_fifo("sleep 1000 >%s | cat");
-    cr_assert_eq(pthread_create(&thread, NULL, cancel_when_begun, repository), 0);
+    cr_assert_eq(pthread_create(&thread, NULL, cancel_when_started, repository), 0);
     cr_assert_eq(repository_remove(repository, "a"), REPOSITORY_E_CANCELLED);
     cr_assert_eq(pthread_join(thread, &ended), 0);
     cr_assert_eq(ended, repository);

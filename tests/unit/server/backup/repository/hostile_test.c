@@ -1,4 +1,4 @@
-/* The contract of repository.h holds whatever a back end, or another writer, does. */
+/* The contract in repository.h holds regardless of what a backend or another writer does. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <stdio.h>
@@ -76,7 +76,7 @@ Test(repository_hostile, error_text_is_printable)
 
 static bool other_writer_locks_first;
 
-/* Replaces libc's. */
+/* Overrides libc's flock(). */
 int flock(int fd, int operation)
 {
     if (!other_writer_locks_first)

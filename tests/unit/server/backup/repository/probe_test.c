@@ -13,7 +13,8 @@ static int entry_remove(const char *path, const struct stat *st, int kind, struc
     return remove(path);
 }
 
-/* Probes a folder behind a shell function, which may change what the command is asked for. */
+/* Probes a directory through a shell wrapper, in which `changes` can alter the command's
+ * behavior. */
 static enum repository_err probe(const char *changes, struct error *error)
 {
     char url[1024];
@@ -28,7 +29,7 @@ static enum repository_err probe(const char *changes, struct error *error)
     return err;
 }
 
-Test(probe, slow_accepts_what_keeps_its_promises)
+Test(probe, slow_accepts_a_conforming_repository)
 {
     struct error error = { 0 };
     cr_assert_eq(probe("", &error), REPOSITORY_OK, "%s", error.message);
@@ -36,10 +37,10 @@ Test(probe, slow_accepts_what_keeps_its_promises)
                  error.message);
 }
 
-Test(probe, slow_finds_out_what_does_not)
+Test(probe, slow_rejects_a_nonconforming_repository)
 {
     static const struct {
-        const char *changes, *says;
+        const char *changes, *expected;
     } rows[] = {
         { "test $1 != create || { shift; set -- replace \"$@\"; };", "If-None-Match" },
         { "test $1 != list || return 0;", "missing from its listing" },
@@ -48,6 +49,6 @@ Test(probe, slow_finds_out_what_does_not)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct error error = { 0 };
         cr_assert_eq(probe(rows[i].changes, &error), REPOSITORY_E_UNSUPPORTED, "%s", error.message);
-        cr_assert_not_null(strstr(error.message, rows[i].says), "%s", error.message);
+        cr_assert_not_null(strstr(error.message, rows[i].expected), "%s", error.message);
     }
 }

@@ -1,5 +1,5 @@
-/* What every kind of repository promises: folders, and commands. Others are tested when their URL
- * is in HOLDFAST_REPOSITORY (tests/peers/s3/run). */
+/* Tests the contract that every kind of repository must meet. It covers file: and exec: by default,
+ * or else the URL in HOLDFAST_REPOSITORY (see tests/peers/s3/run). */
 #include "server/backup/repository/repository.h"
 
 #include <criterion/criterion.h>
@@ -16,7 +16,7 @@ static char root[] = "/tmp/holdfast-repository-XXXXXX";
 static char url[256];
 static struct repository *repository;
 
-static struct repository *repository_again(void)
+static struct repository *repository_reopen(void)
 {
     struct error error = { 0 };
     struct repository *opened = NULL;
@@ -24,7 +24,7 @@ static struct repository *repository_again(void)
     return opened;
 }
 
-/* Opens the next kind of repository, which is empty. False: there is none. */
+/* Opens an empty repository of the next kind. Returns false if there are no more kinds. */
 static bool next_kind(void)
 {
     static int kind = 0;
@@ -33,7 +33,7 @@ static bool next_kind(void)
     repository = NULL;
     if (kind == (given != NULL ? 1 : 2))
         return false;
-    if (given != NULL) /* a folder of its own in it, before the options */
+    if (given != NULL) /* insert a unique prefix before the URL's options */
         snprintf(url, sizeof url, "%.*s/%s%s", (int)strcspn(given, "?"), given,
                  root + strlen("/tmp/"), given + strcspn(given, "?"));
     else if (kind == 0)
@@ -41,16 +41,16 @@ static bool next_kind(void)
     else
         snprintf(url, sizeof url, "exec:examples/backup/store %s/exec", root);
     kind++;
-    repository = repository_again();
+    repository = repository_reopen();
     return true;
 }
 
 static void setup(void)
 {
-    char folder[64];
+    char directory[64];
     cr_assert_not_null(mkdtemp(root));
-    snprintf(folder, sizeof folder, "%s/exec", root);
-    cr_assert_eq(mkdir(folder, 0700), 0);
+    snprintf(directory, sizeof directory, "%s/exec", root);
+    cr_assert_eq(mkdir(directory, 0700), 0);
 }
 
 static int entry_remove(const char *path, const struct stat *st, int kind, struct FTW *where)
@@ -93,7 +93,7 @@ Test(repository, the_first_of_several_puts_if_absent_wins)
     }
 }
 
-Test(repository, an_object_is_there_as_a_whole_or_not_at_all)
+Test(repository, an_object_appears_atomically)
 {
     while (next_kind()) {
         struct repository_put *first, *second;
@@ -117,25 +117,25 @@ static size_t unfinished_count(void)
 {
     char path[128];
     snprintf(path, sizeof path, "%s/.unfinished", root);
-    DIR *folder = opendir(path);
+    DIR *directory = opendir(path);
     size_t count = 0;
-    while (readdir(folder) != NULL)
+    while (readdir(directory) != NULL)
         count++;
-    closedir(folder);
+    closedir(directory);
     return count - 2; /* without . and .. */
 }
 
-Test(repository, a_later_writer_removes_what_a_dead_one_left_and_nothing_else)
+Test(repository, a_new_writer_removes_only_the_leftovers_of_dead_writers)
 {
     struct repository_put *live, *other;
     char path[128];
     snprintf(url, sizeof url, "file://%s", root);
-    repository = repository_again();
+    repository = repository_reopen();
     cr_assert_eq(repository_put_begin(repository, "live", REPOSITORY_IF_ABSENT, &live),
                  REPOSITORY_OK);
     snprintf(path, sizeof path, "%s/.unfinished/0123456789abdead", root);
     close(open(path, O_CREAT | O_WRONLY, 0600));
-    struct repository *later = repository_again();
+    struct repository *later = repository_reopen();
     cr_assert_eq(repository_put_begin(later, "other", REPOSITORY_IF_ABSENT, &other), REPOSITORY_OK);
     cr_assert_eq(unfinished_count(), 2);
     repository_put_abort(other);
@@ -168,7 +168,7 @@ Test(repository, reads_ranges)
     }
 }
 
-Test(repository, reads_whole_objects_up_to_a_size)
+Test(repository, reads_whole_objects_up_to_a_size_limit)
 {
     while (next_kind()) {
         size_t size = (1 << 20) + 5;
@@ -189,20 +189,20 @@ Test(repository, reads_whole_objects_up_to_a_size)
     }
 }
 
-/* Larger than what any kind keeps in memory. */
-Test(repository, slow_large_objects_are_put_in_pieces_and_appear_as_a_whole)
+/* The object is larger than any backend buffers in memory. */
+Test(repository, slow_large_objects_are_written_in_chunks_and_appear_atomically)
 {
-    enum { PIECE_BYTES = 3 << 20, PIECES = 6 };
-    uint8_t *piece = malloc(PIECE_BYTES), *got;
+    enum { CHUNK_BYTES = 3 << 20, CHUNKS = 6 };
+    uint8_t *chunk = malloc(CHUNK_BYTES), *got;
     size_t got_size;
     while (next_kind()) {
         for (int writer = 0; writer < 3; writer++) {
             struct repository_put *put;
             cr_assert_eq(repository_put_begin(repository, "large", REPOSITORY_IF_ABSENT, &put),
                          REPOSITORY_OK);
-            for (int i = 0; i < PIECES; i++) {
-                memset(piece, 'a' + writer + i, PIECE_BYTES);
-                cr_assert_eq(repository_put_write(put, slice_of(piece, PIECE_BYTES)), REPOSITORY_OK,
+            for (int i = 0; i < CHUNKS; i++) {
+                memset(chunk, 'a' + writer + i, CHUNK_BYTES);
+                cr_assert_eq(repository_put_write(put, slice_of(chunk, CHUNK_BYTES)), REPOSITORY_OK,
                              "%s", repository_error(repository));
             }
             if (writer == 0)
@@ -214,12 +214,12 @@ Test(repository, slow_large_objects_are_put_in_pieces_and_appear_as_a_whole)
         }
         cr_assert_eq(repository_get_whole(repository, "large", SIZE_MAX, &got, &got_size),
                      REPOSITORY_OK);
-        cr_assert_eq(got_size, (size_t)PIECES * PIECE_BYTES);
+        cr_assert_eq(got_size, (size_t)CHUNKS * CHUNK_BYTES);
         for (size_t i = 0; i < got_size; i += 4096)
-            cr_assert_eq(got[i], 'b' + i / PIECE_BYTES);
+            cr_assert_eq(got[i], 'b' + i / CHUNK_BYTES);
         free(got);
     }
-    free(piece);
+    free(chunk);
 }
 
 struct joined {
@@ -236,7 +236,7 @@ static bool join(void *owner, const struct repository_entry *entry)
     return --joined->left > 0;
 }
 
-Test(repository, slow_lists_in_the_order_of_bytes)
+Test(repository, slow_lists_in_bytewise_order)
 {
     while (next_kind()) {
         static const char *const names[] = { "b/2", "b/10", "b-1", "b.1", "b0", "a/x/y", "c/1" };
@@ -266,7 +266,7 @@ Test(repository, slow_lists_in_the_order_of_bytes)
     }
 }
 
-Test(repository, removes)
+Test(repository, removal_is_idempotent_and_frees_the_name)
 {
     while (next_kind()) {
         cr_assert_eq(put("a/b", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
@@ -276,7 +276,7 @@ Test(repository, removes)
     }
 }
 
-Test(repository, refuses_names_that_lead_elsewhere)
+Test(repository, rejects_unsafe_names)
 {
     while (next_kind()) {
         static const char *const names[] = { "",   "/a",  "a/",  "a//b",     "../a", "a/./b",
@@ -288,27 +288,27 @@ Test(repository, refuses_names_that_lead_elsewhere)
     }
 }
 
-Test(repository, folders_and_files_that_root_makes_belong_to_the_owner_of_the_repository)
+Test(repository, files_and_directories_created_by_root_belong_to_the_repository_owner)
 {
     enum { OWNER = 65534 };
-    static const char *const folders[] = { ".unfinished", "a", "a/b", "a/b/c" };
+    static const char *const directories[] = { ".unfinished", "a", "a/b", "a/b/c" };
     if (geteuid() != 0 || chown(root, OWNER, OWNER) != 0)
         cr_skip_test("needs root");
     snprintf(url, sizeof url, "file://%s", root);
-    repository = repository_again();
+    repository = repository_reopen();
     cr_assert_eq(put("a/b/c", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+    for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
         char path[64];
         struct stat st;
-        snprintf(path, sizeof path, "%s/%s", root, folders[i]);
+        snprintf(path, sizeof path, "%s/%s", root, directories[i]);
         cr_assert_eq(stat(path, &st), 0);
         cr_assert_eq(st.st_uid, OWNER, "%s", path);
     }
-    /* Below a folder of its own, root still can. */
+    /* Root can still write below a directory that it owns. */
     cr_assert_eq(put("exec/b/c", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
 }
 
-Test(repository, a_folder_is_the_one_that_has_the_path_now)
+Test(repository, follows_its_path_when_the_directory_is_replaced)
 {
     char path[64];
     char aside[64];
@@ -317,7 +317,7 @@ Test(repository, a_folder_is_the_one_that_has_the_path_now)
     snprintf(path, sizeof path, "%s/exec", root);
     snprintf(aside, sizeof aside, "%s/aside", root);
     snprintf(url, sizeof url, "file://%s", path);
-    repository = repository_again();
+    repository = repository_reopen();
     cr_assert_eq(put("a/old", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
     cr_assert_eq(rename(path, aside), 0);
     cr_assert_eq(put("a/unseen", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_E_UNAVAILABLE);
@@ -325,16 +325,16 @@ Test(repository, a_folder_is_the_one_that_has_the_path_now)
     cr_assert_eq(repository_get(repository, "a/old", 0, &byte, 1, &got), REPOSITORY_E_ABSENT);
     cr_assert_eq(put("a/new", REPOSITORY_IF_ABSENT, "new"), REPOSITORY_OK);
     repository_close(repository);
-    repository = repository_again();
+    repository = repository_reopen();
     expect("a/new", "new");
 }
 
-Test(repository, says_what_is_wrong_with_a_url)
+Test(repository, explains_an_invalid_url)
 {
     static const struct {
         const char *url;
         enum repository_err err;
-        const char *says;
+        const char *error_text;
     } rows[] = {
         { "/srv/backup", REPOSITORY_E_URL, "expected file:///path" },
         { "file://srv/backup", REPOSITORY_E_URL, "must be absolute" },
@@ -344,19 +344,19 @@ Test(repository, says_what_is_wrong_with_a_url)
         struct error error = { 0 };
         struct repository *opened;
         cr_assert_eq(repository_open(&opened, rows[i].url, &error), rows[i].err);
-        cr_assert_not_null(strstr(error.message, rows[i].says), "%s", error.message);
+        cr_assert_not_null(strstr(error.message, rows[i].error_text), "%s", error.message);
     }
 }
 
-Test(repository, a_cancelled_handle_does_nothing_more)
+Test(repository, a_cancelled_handle_fails_further_operations)
 {
     while (next_kind()) {
-        struct repository_put *begun;
-        cr_assert_eq(repository_put_begin(repository, "a", REPOSITORY_IF_ABSENT, &begun),
+        struct repository_put *started;
+        cr_assert_eq(repository_put_begin(repository, "a", REPOSITORY_IF_ABSENT, &started),
                      REPOSITORY_OK);
         repository_cancel(repository);
         cr_assert_eq(put("b", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_E_CANCELLED);
-        cr_assert_eq(repository_put_commit(begun), REPOSITORY_E_CANCELLED);
+        cr_assert_eq(repository_put_commit(started), REPOSITORY_E_CANCELLED);
     }
 }
 
@@ -375,7 +375,7 @@ static void open_beside_victim(void)
     cr_assert_eq(close(creat(VICTIM, 0600)), 0);
     cr_assert_eq(symlink("inside", "link"), 0);
     snprintf(url, sizeof url, "file://%s/link", root);
-    repository = repository_again();
+    repository = repository_reopen();
 }
 
 static void expect_link_refused(enum repository_err err)
@@ -461,11 +461,11 @@ Test(repository, reading_a_fifo_does_not_block, .timeout = 30)
     cr_assert_eq(repository_get(repository, "fifo/x", 0, &byte, 1, &got), REPOSITORY_E_ABSENT);
 }
 
-enum { CROWD = 100000 };
+enum { MANY_FILES = 100000 };
 
-struct crowd {
+struct listing {
     size_t count;
-    size_t heap_bytes; /* at the first name */
+    size_t heap_bytes; /* when the first name is visited */
     bool cancels;
 };
 
@@ -475,28 +475,28 @@ static size_t heap_bytes(void)
     return heap.uordblks + heap.hblkhd;
 }
 
-static bool on_crowd(void *owner, const struct repository_entry *entry)
+static bool on_listed(void *owner, const struct repository_entry *entry)
 {
-    struct crowd *crowd = owner;
+    struct listing *listing = owner;
     (void)entry;
-    if (crowd->count++ == 0)
-        crowd->heap_bytes = heap_bytes();
-    if (crowd->cancels)
+    if (listing->count++ == 0)
+        listing->heap_bytes = heap_bytes();
+    if (listing->cancels)
         repository_cancel(repository);
     return true;
 }
 
-Test(repository, slow_a_huge_folder_is_listed_in_bounded_memory)
+Test(repository, slow_a_huge_directory_is_listed_in_bounded_memory)
 {
     char path[512], name[256], first[256];
-    struct crowd all = { 0 }, cancelled = { .cancels = true };
+    struct listing all = { 0 }, cancelled = { .cancels = true };
     snprintf(url, sizeof url, "file://%s", root);
-    repository = repository_again();
+    repository = repository_reopen();
     snprintf(path, sizeof path, "%s/%0250d", root, 0);
     cr_assert_eq(mkdir(path, 0700), 0);
     int fd = open(path, O_RDONLY | O_DIRECTORY);
     bool ok = true;
-    for (int i = 0; i < CROWD && ok; i++) {
+    for (int i = 0; i < MANY_FILES && ok; i++) {
         snprintf(name, sizeof name, "%0250d", i);
         if (i % 1000 == 0)
             memcpy(first, name, sizeof first);
@@ -506,31 +506,33 @@ Test(repository, slow_a_huge_folder_is_listed_in_bounded_memory)
     cr_assert(ok);
     close(fd);
     size_t before = heap_bytes();
-    cr_assert_eq(repository_list(repository, "", "", on_crowd, &all), REPOSITORY_OK);
-    cr_assert_eq(all.count, CROWD);
+    cr_assert_eq(repository_list(repository, "", "", on_listed, &all), REPOSITORY_OK);
+    cr_assert_eq(all.count, MANY_FILES);
     cr_assert_leq(all.heap_bytes, before + (33 << 20));
-    cr_assert_eq(repository_list(repository, "", "", on_crowd, &cancelled), REPOSITORY_E_CANCELLED);
+    cr_assert_eq(repository_list(repository, "", "", on_listed, &cancelled),
+                 REPOSITORY_E_CANCELLED);
     cr_assert_eq(cancelled.count, 1);
 }
 
-static bool on_first_folder(void *owner, const struct repository_entry *entry)
+static bool on_first_directory(void *owner, const struct repository_entry *entry)
 {
     memcpy(owner, entry->name, strlen(entry->name) + 1);
     return false;
 }
 
-Test(repository, a_listing_of_folders_can_be_resumed)
+Test(repository, a_listing_of_directories_can_be_resumed)
 {
-    static const char *const folders[] = { "", "p/a-/", "p/a/", "p/a0/", "" };
+    static const char *const directories[] = { "", "p/a-/", "p/a/", "p/a0/", "" };
     while (next_kind()) {
         cr_assert_eq(put("p/a-/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
         cr_assert_eq(put("p/a/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
         cr_assert_eq(put("p/a0/x", REPOSITORY_IF_ABSENT, "x"), REPOSITORY_OK);
         for (size_t i = 0; i < 4; i++) {
             char name[REPOSITORY_NAME_BYTES_MAX] = "";
-            cr_assert_eq(repository_list_dirs(repository, "p/", folders[i], on_first_folder, name),
-                         REPOSITORY_OK);
-            cr_assert_str_eq(name, folders[i + 1]);
+            cr_assert_eq(
+                repository_list_dirs(repository, "p/", directories[i], on_first_directory, name),
+                REPOSITORY_OK);
+            cr_assert_str_eq(name, directories[i + 1]);
         }
     }
 }

@@ -37,15 +37,15 @@ static void expect(const char *file, const char *key_id, const char *secret, con
     cr_assert_str_eq(found.token, token);
 }
 
-static void expect_none(const char *file, const char *says)
+static void expect_none(const char *file, const char *expected)
 {
     struct credentials found;
     struct error error = { 0 };
     cr_assert_not(credentials_find(&found, file, &error));
-    cr_assert_not_null(strstr(error.message, says), "%s", error.message);
+    cr_assert_not_null(strstr(error.message, expected), "%s", error.message);
 }
 
-Test(credentials, of_a_profile_in_a_file)
+Test(credentials, are_read_from_a_profile_in_a_file)
 {
     expect(path, "one", "s=1", "");
     setenv("AWS_PROFILE", "backup", 1);
@@ -55,7 +55,7 @@ Test(credentials, of_a_profile_in_a_file)
     expect_none("/nonexistent", "cannot read the credentials in /nonexistent");
 }
 
-Test(credentials, of_the_environment_before_those_of_a_file)
+Test(credentials, the_environment_overrides_the_shared_file)
 {
     expect_none(NULL, "credentials=FILE");
     setenv("AWS_SHARED_CREDENTIALS_FILE", path, 1);
@@ -64,5 +64,5 @@ Test(credentials, of_the_environment_before_those_of_a_file)
     expect_none(NULL, "set both");
     setenv("AWS_SECRET_ACCESS_KEY", "secret", 1);
     expect(NULL, "id", "secret", "");
-    expect(path, "one", "s=1", ""); /* which the URL names */
+    expect(path, "one", "s=1", ""); /* a file named in the URL wins */
 }

@@ -9,7 +9,7 @@
 
 static const atomic_bool is_cancelled;
 
-/* Sets the variable to the script's server. */
+/* Starts the scripted server and points the environment variable at it. */
 static void begin(const char *variable, const char *path, const struct http_step *steps)
 {
     char url[128];
@@ -32,7 +32,7 @@ static void expect_keys(void)
     "{\"Code\" : \"Success\", \"AccessKeyId\" : \"id\",\n \"SecretAccessKey\" : " \
     "\"a\\/secret+\", \"Token\":\"token==\"}"
 
-Test(s3_role, of_a_machine)
+Test(s3_role, fetches_instance_credentials)
 {
     static const struct http_step steps[] = {
         { .expected = { "PUT /latest/api/token", "ttl-seconds:300" },
@@ -51,7 +51,7 @@ Test(s3_role, of_a_machine)
     expect_keys();
 }
 
-Test(s3_role, of_a_container)
+Test(s3_role, fetches_container_credentials)
 {
     static const struct http_step steps[] = {
         { .expected = { "GET /v1/credentials HTTP", "authorization:who I am\r\n" },
@@ -64,7 +64,7 @@ Test(s3_role, of_a_container)
     expect_keys();
 }
 
-Test(s3_role, of_a_pod)
+Test(s3_role, fetches_web_identity_credentials)
 {
     static const struct http_step steps[] = {
         { .expected = { "POST / HTTP", "Action=AssumeRoleWithWebIdentity&",
@@ -86,7 +86,7 @@ Test(s3_role, of_a_pod)
     unlink(path);
 }
 
-Test(s3_role, says_who_refuses)
+Test(s3_role, an_error_names_the_endpoint_that_refused)
 {
     static const struct http_step steps[] = {
         { .expected = { "GET" }, .response = "403 Forbidden" }, { .expected = { 0 } }

@@ -1,5 +1,5 @@
-/* What a bucket's repository makes of a server's answers, above all of lost and bad ones. What it
- * does with a real server is tested by tests/peers/s3/run. */
+/* Tests how an S3 repository handles server responses, especially lost and bad ones.
+ * tests/peers/s3/run tests it against a real server. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 
 static struct repository *repository;
 
-/* `options`: of the URL, behind the endpoint. */
+/* `options` is appended to the URL's query string, after the endpoint. */
 static void begin_with(const struct http_step *steps, const char *options)
 {
     char url[256];
@@ -53,7 +53,7 @@ Test(repository_s3, puts_in_one_signed_request)
     end();
 }
 
-Test(repository_s3, slow_tries_again_while_the_server_is_busy)
+Test(repository_s3, slow_retries_while_the_server_is_busy)
 {
     static const struct http_step steps[] = {
         { .expected = { "PUT" }, .response = "503 Busy", .body = ERROR("SlowDown") },
@@ -69,9 +69,9 @@ Test(repository_s3, slow_tries_again_while_the_server_is_busy)
     end();
 }
 
-/* 1. The server keeps the object, but its answer is lost. 2. The same request is refused: the
- * object exists. 3. Whether it is ours, its mark tells. */
-Test(repository_s3, knows_its_own_object_by_the_mark)
+/* The server stores the object, but the response is lost. The retry fails because the object
+ * exists, and its x-amz-meta-mark header shows whether it is ours. */
+Test(repository_s3, recognizes_its_own_object_after_a_lost_response)
 {
     for (int is_ours = 0; is_ours < 2; is_ours++) {
         const struct http_step steps[] = {
@@ -90,12 +90,12 @@ Test(repository_s3, knows_its_own_object_by_the_mark)
     }
 }
 
-Test(repository_s3, slow_says_what_to_do)
+Test(repository_s3, slow_errors_include_a_hint)
 {
     static const struct {
         const char *answer, *body;
         enum repository_err err;
-        const char *says;
+        const char *error_text;
     } rows[] = {
         { "404 Not Found", ERROR("NoSuchBucket"), REPOSITORY_E_IO, "create it first" },
         { "403 Forbidden", ERROR("RequestTimeTooSkewed"), REPOSITORY_E_DENIED, "clock" },
@@ -112,7 +112,7 @@ Test(repository_s3, slow_says_what_to_do)
         };
         begin(steps);
         cr_assert_eq(put(), rows[i].err, "row %zu: %s", i, repository_error(repository));
-        cr_assert_not_null(strstr(repository_error(repository), rows[i].says), "%s",
+        cr_assert_not_null(strstr(repository_error(repository), rows[i].error_text), "%s",
                            repository_error(repository));
         end();
     }
@@ -126,7 +126,7 @@ static bool on_entry(void *owner, const struct repository_entry *entry)
     return true;
 }
 
-Test(repository_s3, lists_page_after_page)
+Test(repository_s3, follows_a_paginated_listing)
 {
     static const struct http_step steps[] = {
         { .expected = { "GET /bucket/?list-type=2&prefix=a%2Fb%2Fc&start-after=a%2Fb%2Fc1 HTTP" },
@@ -148,7 +148,7 @@ Test(repository_s3, lists_page_after_page)
     end();
 }
 
-Test(repository_s3, refuses_a_server_that_sends_all_instead_of_a_part)
+Test(repository_s3, rejects_a_server_that_ignores_the_range_header)
 {
     static const struct http_step steps[] = {
         { .expected = { "range:bytes=5-14\r\n" }, .response = "200 OK", .body = "0123" },
@@ -162,10 +162,10 @@ Test(repository_s3, refuses_a_server_that_sends_all_instead_of_a_part)
     end();
 }
 
-Test(repository_s3, says_what_is_wrong_with_a_url)
+Test(repository_s3, explains_an_invalid_url)
 {
     static const struct {
-        const char *url, *says;
+        const char *url, *error_text;
     } rows[] = {
         { "s3://", "invalid bucket name" },
         { "s3://Bucket/x", "invalid bucket name" },
@@ -179,13 +179,13 @@ Test(repository_s3, says_what_is_wrong_with_a_url)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct error error = { 0 };
         cr_assert_eq(repository_open(&repository, rows[i].url, &error), REPOSITORY_E_URL);
-        cr_assert_not_null(strstr(error.message, rows[i].says), "%s", error.message);
+        cr_assert_not_null(strstr(error.message, rows[i].error_text), "%s", error.message);
     }
 }
 
 /* ---- locks ---- */
 
-Test(repository_s3, locks_what_it_puts)
+Test(repository_s3, puts_objects_with_object_lock)
 {
     static const struct http_step steps[] = {
         { .expected = { "PUT", "x-amz-object-lock-mode:COMPLIANCE\r\n",
@@ -202,7 +202,7 @@ Test(repository_s3, locks_what_it_puts)
     end();
 }
 
-Test(repository_s3, asks_the_bucket_how_long_it_locks)
+Test(repository_s3, reads_the_default_lock_period_of_the_bucket)
 {
     static const struct {
         const char *answer, *body;
@@ -231,8 +231,8 @@ Test(repository_s3, asks_the_bucket_how_long_it_locks)
     }
 }
 
-/* A server may say so, instead of that the condition was not met. */
-Test(repository_s3, a_locked_object_exists)
+/* A server may report AccessDenied for a locked object instead of PreconditionFailed. */
+Test(repository_s3, a_denied_put_over_a_locked_object_reports_that_it_exists)
 {
     for (int exists = 0; exists < 2; exists++) {
         const struct http_step steps[] = {
@@ -249,7 +249,7 @@ Test(repository_s3, a_locked_object_exists)
     }
 }
 
-Test(repository_s3, says_that_an_object_is_locked)
+Test(repository_s3, removing_a_locked_object_reports_the_lock)
 {
     static const struct {
         const char *answer;
@@ -273,7 +273,7 @@ Test(repository_s3, says_that_an_object_is_locked)
     }
 }
 
-Test(repository_s3, the_headers_of_a_response_are_limited)
+Test(repository_s3, response_headers_have_a_size_limit)
 {
     static char head[70 << 10] = "200 OK";
     for (size_t at = strlen(head); at + 1024 < sizeof head;)

@@ -1,5 +1,5 @@
-/* The examples that AWS publishes for S3, with their signatures ("Signature Calculations for the
- * Authorization Header"), and one of its test suite for all services. */
+/* Uses the example signatures that AWS publishes for S3 ("Signature Calculations for the
+ * Authorization Header"), and one case from its generic SigV4 test suite. */
 #include "server/backup/repository/sigv4.h"
 
 #include <criterion/criterion.h>
@@ -43,7 +43,7 @@ static const struct {
       "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7" },
 };
 
-Test(sigv4, makes_the_signatures_that_aws_publishes)
+Test(sigv4, reproduces_the_signatures_that_aws_publishes)
 {
     const struct sigv4_signer signer = { .key_id = "AKIAIOSFODNN7EXAMPLE",
                                          .secret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY",

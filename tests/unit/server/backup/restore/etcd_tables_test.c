@@ -1,4 +1,5 @@
-/* Snapshots of etcd 3.4.23 and 3.7.1, with a user, a role and a lease: tests/fixtures/README.md. */
+/* Uses snapshots from etcd 3.4.23 and 3.7.1 that contain a user, a role and a lease. See
+ * tests/fixtures/README.md. */
 #include "server/backup/restore/etcd_tables.h"
 
 #include <criterion/criterion.h>
@@ -15,16 +16,16 @@ static void fixture_load(struct io *io, int fd, const char *path)
 {
     static uint8_t bytes[FIXTURE_BYTES_MAX];
     FILE *file = fopen(path, "rb");
-    cr_assert_not_null(file, "%s: run tests from the project's directory", path);
+    cr_assert_not_null(file, "%s: run the tests from the project root", path);
     size_t size = fread(bytes, 1, sizeof bytes, file);
     fclose(file);
     cr_assert_eq(io->ops->file_write_now(io, fd, slice_of(bytes, size), 0), 0);
 }
 
-static const ProtobufCMessage *row_of(struct memtable *rows, uint8_t part, const char *name,
+static const ProtobufCMessage *row_of(struct memtable *rows, uint8_t table, const char *name,
                                       const ProtobufCMessageDescriptor *type, struct arena *arena)
 {
-    uint8_t key[32] = { part };
+    uint8_t key[32] = { table };
     memcpy(key + 1, name, strlen(name));
     const struct memtable_node *node =
         memtable_get(rows, slice_of(key, 1 + strlen(name)), INT64_MAX);
@@ -48,7 +49,7 @@ static void expect_users(struct memtable *rows)
     arena_done(&arena);
 }
 
-Test(etcd_parts, users_and_roles_are_taken_over)
+Test(etcd_parts, users_and_roles_are_imported)
 {
     static const char *const paths[] = { "tests/fixtures/etcd-3.4.db",
                                          "tests/fixtures/etcd-3.7.db" };

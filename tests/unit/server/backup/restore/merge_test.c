@@ -1,4 +1,5 @@
-/* Many segments in one file: whatever interrupts it, the log stays whole. */
+/* Tests merging segments into bundles. The log must stay complete wherever a merge is
+ * interrupted. */
 #include "server/backup/restore/merge.h"
 
 #include <criterion/criterion.h>
@@ -34,36 +35,36 @@ static void teardown(void)
 
 TestSuite(merge, .init = setup, .fini = teardown);
 
-/* ---- a repository that fails after some changes, as if the program had died ---- */
+/* ---- a repository that fails after N changes, to simulate a crash ---- */
 
 static atomic_int changes_left;
-static struct repository_kind frail;
+static struct repository_kind faulty;
 
-static enum repository_err frail_commit(struct repository_put *put)
+static enum repository_err faulty_commit(struct repository_put *put)
 {
     if (atomic_fetch_sub(&changes_left, 1) <= 0)
-        return repository_fail(put->repository, REPOSITORY_E_UNAVAILABLE, "it is away");
+        return repository_fail(put->repository, REPOSITORY_E_UNAVAILABLE, "unreachable");
     return repository_file_kind.put_commit(put);
 }
 
-static enum repository_err frail_remove(struct repository *r, const char *name)
+static enum repository_err faulty_remove(struct repository *r, const char *name)
 {
     if (atomic_fetch_sub(&changes_left, 1) <= 0)
-        return repository_fail(r, REPOSITORY_E_UNAVAILABLE, "it is away");
+        return repository_fail(r, REPOSITORY_E_UNAVAILABLE, "unreachable");
     return repository_file_kind.remove(r, name);
 }
 
 static void changes_allow(int count)
 {
-    frail = repository_file_kind;
-    frail.put_commit = frail_commit;
-    frail.remove = frail_remove;
+    faulty = repository_file_kind;
+    faulty.put_commit = faulty_commit;
+    faulty.remove = faulty_remove;
     atomic_store(&changes_left, count);
     for (size_t i = 0; i < rig.worker_pool.handle_count; i++)
-        rig.handles[i]->kind = &frail;
+        rig.handles[i]->kind = &faulty;
 }
 
-/* ---- */
+/* ---- merging ---- */
 
 static bool merge(struct catalog *catalog, struct merge_result *ret_result)
 {
@@ -84,7 +85,7 @@ static void on_progress(void *owner, uint64_t bytes, uint64_t total)
     (void)owner, (void)bytes, (void)total;
 }
 
-/* Every entry is there, and it is the same log. */
+/* Verifies that the log is complete and unchanged. */
 static void log_expect(struct catalog *catalog, const char *when)
 {
     struct verify_result result;
@@ -110,7 +111,7 @@ static void merged_expect(void)
                      "23.seg 26.seg 29.seg 32.seg 35.seg 38.seg 41.seg ");
 }
 
-Test(merge, the_newest_segments_stay_single)
+Test(merge, the_newest_segments_are_not_bundled)
 {
     struct catalog catalog;
     struct merge_result result;
@@ -125,8 +126,8 @@ Test(merge, the_newest_segments_stay_single)
     catalog_done(&catalog);
 }
 
-/* The next run does the rest. */
-Test(merge, slow_an_interrupted_run_leaves_a_whole_log)
+/* The next run finishes the work. */
+Test(merge, slow_an_interrupted_run_leaves_a_complete_log)
 {
     bool is_done = false;
     for (int changes = 0; !is_done; changes++) {
@@ -137,7 +138,7 @@ Test(merge, slow_an_interrupted_run_leaves_a_whole_log)
         archive_rig_catalog(&rig, &catalog);
         changes_allow(changes);
         is_done = merge(&catalog, &result);
-        log_expect(&catalog, when); /* with the old catalog, as if it was read meanwhile */
+        log_expect(&catalog, when); /* the stale catalog of a concurrent reader */
         catalog_done(&catalog);
         archive_rig_catalog(&rig, &catalog);
         log_expect(&catalog, when);
@@ -150,8 +151,8 @@ Test(merge, slow_an_interrupted_run_leaves_a_whole_log)
     }
 }
 
-/* A file that differs from what the segments say does not replace them. */
-Test(merge, a_damaged_file_replaces_nothing)
+/* A bundle that does not match the segments must not replace them. */
+Test(merge, a_damaged_bundle_replaces_nothing)
 {
     struct catalog catalog;
     struct merge_result result;
@@ -171,8 +172,8 @@ static void on_counted_problem(void *owner, const char *text)
     (*(int *)owner)++;
 }
 
-/* A run was interrupted before it removed what it had put into a file. */
-Test(merge, single_segments_stand_in_for_a_damaged_file)
+/* A run was interrupted before it removed the segments that it had bundled. */
+Test(merge, leftover_segments_substitute_for_a_damaged_bundle)
 {
     char path[1024];
     struct error error;
@@ -202,17 +203,16 @@ Test(merge, single_segments_stand_in_for_a_damaged_file)
     catalog_done(&catalog);
 }
 
-/* The first segment cannot be read for a moment, while others that are read at the same time can.
- */
-static enum repository_err frail_get(struct repository *r, const char *name, uint64_t offset,
-                                     uint8_t *to, size_t size, struct repository_got *ret_got)
+/* Fails reads of the first segment transiently, while concurrent reads of the others succeed. */
+static enum repository_err faulty_get(struct repository *r, const char *name, uint64_t offset,
+                                      uint8_t *to, size_t size, struct repository_got *ret_got)
 {
     if (strcmp(name, path_segment(&rig.timeline, 1).text) == 0)
-        return repository_fail(r, REPOSITORY_E_UNAVAILABLE, "it is away");
+        return repository_fail(r, REPOSITORY_E_UNAVAILABLE, "unreachable");
     return repository_file_kind.get(r, name, offset, to, size, ret_got);
 }
 
-Test(merge, a_segment_that_was_not_read_stays)
+Test(merge, a_segment_that_could_not_be_read_is_kept)
 {
     struct repository *handles[FILE_SEGMENTS] = { rig.handles[0], rig.handles[1] };
     char url[128], path[1024];
@@ -221,14 +221,14 @@ Test(merge, a_segment_that_was_not_read_stays)
     struct merge_result result;
     snprintf(url, sizeof url, "file://%s", rig.root);
     snprintf(path, sizeof path, "%s/%s", rig.root, path_segment(&rig.timeline, 8).text);
-    cr_assert_eq(truncate(path, 0), 0); /* the file ends before this one */
+    cr_assert_eq(truncate(path, 0), 0); /* the bundle ends before this segment */
     archive_rig_catalog(&rig, &catalog);
     for (size_t i = 2; i < FILE_SEGMENTS; i++)
         cr_assert_eq(repository_open(&handles[i], url, &error), REPOSITORY_OK);
-    frail = repository_file_kind;
-    frail.get = frail_get;
+    faulty = repository_file_kind;
+    faulty.get = faulty_get;
     for (size_t i = 0; i < FILE_SEGMENTS; i++)
-        handles[i]->kind = &frail;
+        handles[i]->kind = &faulty;
     rig.worker_pool.handles = handles;
     rig.worker_pool.handle_count = FILE_SEGMENTS;
     bool is_done = merge(&catalog, &result);
@@ -240,21 +240,21 @@ Test(merge, a_segment_that_was_not_read_stays)
         repository_close(handles[i]);
 }
 
-/* As when `backup prune` runs beside a restore. */
-Test(merge, a_reader_finds_what_was_merged_meanwhile)
+/* This happens when `backup prune` runs concurrently with a restore. */
+Test(merge, a_reader_finds_segments_that_were_merged_concurrently)
 {
     struct catalog before, catalog;
     struct merge_result result;
     archive_rig_catalog(&rig, &before);
     archive_rig_catalog(&rig, &catalog);
     cr_assert(merge(&catalog, &result));
-    log_expect(&before, "with the list from before");
+    log_expect(&before, "with the stale listing");
     catalog_done(&before);
     catalog_done(&catalog);
 }
 
-/* Bundles copies of the segments from `first` to `last`, which needs no key. */
-static void bundle_plant(uint64_t first, uint64_t last, bool spoils_first_body)
+/* Plants a bundle with copies of the segments from `first` to `last`, which requires no key. */
+static void bundle_plant(uint64_t first, uint64_t last, bool corrupts_first_body)
 {
     struct bundle merged = { 0 };
     struct error error;
@@ -265,7 +265,7 @@ static void bundle_plant(uint64_t first, uint64_t last, bool spoils_first_body)
         cr_assert_eq(stored_log_file(rig.repository, &rig.timeline, (struct path_log){ index, 0 },
                                      &segment, &bytes, &size, &error),
                      STORED_OK);
-        bytes[size - 1] ^= spoils_first_body && index == first;
+        bytes[size - 1] ^= corrupts_first_body && index == first;
         cr_assert(bundle_add(&merged, &segment, slice_of(bytes, size)));
         free(bytes);
     }

@@ -80,7 +80,7 @@ Test(planted, oversized_objects_are_not_read)
     expect_too_large(stored_base_rows(r, &base, 0, &bytes, &size, &error));
 }
 
-static void expect_log_is_whole(void)
+static void expect_log_is_complete(void)
 {
     for (uint64_t index = 1; index <= 40; index++) {
         struct path_log file;
@@ -98,7 +98,7 @@ Test(planted, a_bundle_does_not_hide_the_end_of_the_log)
 {
     plant(path_log(&rig.timeline, (struct path_log){ 1, 999 }));
     plant(path_log(&rig.timeline, (struct path_log){ 2, 998 }));
-    expect_log_is_whole();
+    expect_log_is_complete();
 }
 
 Test(planted, files_inside_the_log_displace_nothing)
@@ -106,13 +106,13 @@ Test(planted, files_inside_the_log_displace_nothing)
     plant(path_log(&rig.timeline, (struct path_log){ 5, 25 }));
     plant(path_segment(&rig.timeline, 27));
     plant(path_segment(&rig.timeline, 28));
-    expect_log_is_whole();
+    expect_log_is_complete();
 }
 
-Test(planted, slow_folders_do_not_hide_a_timeline)
+Test(planted, slow_directories_do_not_hide_a_timeline)
 {
     char path[256];
-    for (int i = 0; i < 1030; i++) { /* without the repository's fsyncs */
+    for (int i = 0; i < 1030; i++) { /* bypass the repository to avoid its fsyncs */
         int size = snprintf(path, sizeof path, "%s/0000000000000abc/0%04d", rig.root, i);
         cr_assert_eq(mkdir(path, 0700), 0);
         snprintf(path + size, sizeof path - (size_t)size, "/x");
@@ -150,7 +150,7 @@ Test(planted, a_restore_point_does_not_hide_an_alarm)
 
 Test(planted, a_copied_restore_point_does_not_outrank_the_original)
 {
-    struct recovery_target recovery_target;
+    struct recovery_target target;
     char from[1024], to[1024];
     const struct timeline_id other = { .cluster_id = 1, .name = "other" };
     struct restore_point restore_point = { .name = "m", .revision = 20 };
@@ -164,8 +164,8 @@ Test(planted, a_copied_restore_point_does_not_outrank_the_original)
     snprintf(from, sizeof from, "%s/%s", rig.root, path_dir(&other, "restore-points").text);
     snprintf(to, sizeof to, "%s/%s", rig.root, path_dir(&rig.timeline, "restore-points").text);
     cr_assert_eq(rename(from, to), 0);
-    cr_assert(recovery_target_restore_point_find("m", &catalog, &recovery_target));
-    cr_assert_eq(recovery_target.revision, 20);
+    cr_assert(recovery_target_restore_point_find("m", &catalog, &target));
+    cr_assert_eq(target.revision, 20);
 }
 
 Test(planted, malformed_names_are_not_records)
@@ -197,7 +197,7 @@ static void bundles_plant(uint64_t count)
 {
     char path[1024];
     plant(path_log(&rig.timeline, (struct path_log){ 1, 100 }));
-    for (uint64_t i = 1; i < count; i++) { /* without the repository's fsyncs */
+    for (uint64_t i = 1; i < count; i++) { /* bypass the repository to avoid its fsyncs */
         snprintf(path, sizeof path, "%s/%s", rig.root,
                  path_log(&rig.timeline, (struct path_log){ 1, 100 + i }).text);
         cr_assert_eq(mknod(path, S_IFREG | 0600, 0), 0);
@@ -230,10 +230,10 @@ Test(planted, damaged_bundles_cost_a_linear_number_of_requests)
         plant(path_log(&rig.timeline, (struct path_log){ 2 + i, 100 + i }));
     archive_rig_catalog(&rig, &catalog);
     cr_assert_eq(catalog_end(&catalog).index, 40);
-    cr_assert_lt(get_count, 2 * 30 + 20); /* the last valid header is looked for, too */
+    cr_assert_lt(get_count, 2 * 30 + 20); /* includes the search for the last valid header */
 }
 
-Test(planted, an_occupied_name_is_success_only_with_the_same_bytes)
+Test(planted, creating_an_existing_object_succeeds_only_with_the_same_bytes)
 {
     char path[256];
     struct repository *r = rig.repository;
@@ -273,15 +273,15 @@ Test(planted, a_timeline_without_a_base_backup_makes_the_latest_point_unavailabl
 
 Test(planted, a_time_in_the_first_of_two_timelines_without_a_base_backup_is_unavailable)
 {
-    const struct recovery_target recovery_target = { .kind = RECOVERY_TARGET_TIME,
-                                                     .wall_ms = 1900000000500 };
+    const struct recovery_target target = { .kind = RECOVERY_TARGET_TIME,
+                                            .wall_ms = 1900000000500 };
     archive_rig_fork(&rig,
                      (struct timeline_record){ .parent_index = 40, .began_ms = 1900000000000 });
     archive_rig_log(&rig, 10, 1900000000000);
     archive_rig_fork(&rig,
                      (struct timeline_record){ .parent_index = 50, .began_ms = 1900000001000 });
     archive_rig_catalog(&rig, &catalog);
-    cr_assert_not(plan_check_timeline(&catalog, &recovery_target, &error));
+    cr_assert_not(plan_check_timeline(&catalog, &target, &error));
 }
 
 Test(planted, a_bundle_name_that_overflows_hides_nothing)
@@ -295,7 +295,7 @@ Test(planted, a_bundle_name_that_overflows_hides_nothing)
     cr_assert_eq(catalog_end(&catalog).index, 40);
 }
 
-Test(planted, a_hard_link_does_not_make_an_occupied_name_ours)
+Test(planted, a_hard_link_does_not_make_an_existing_object_look_like_ours)
 {
     struct repository_put *put;
     char pattern[128], other[128];
@@ -314,24 +314,24 @@ Test(planted, a_hard_link_does_not_make_an_occupied_name_ours)
 
 Test(planted, a_damaged_restore_point_does_not_hide_the_others)
 {
-    struct recovery_target recovery_target;
+    struct recovery_target target;
     const struct restore_point keep = { .name = "keep", .revision = 20 };
     cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &keep, &error), STORED_OK);
     cr_assert_eq(repository_put(rig.repository, path_restore_point(&rig.timeline, "x").text,
                                 REPOSITORY_IF_ABSENT, slice_of_text("junk")),
                  REPOSITORY_OK);
     archive_rig_catalog(&rig, &catalog);
-    cr_assert(recovery_target_restore_point_find("keep", &catalog, &recovery_target), "%s",
+    cr_assert(recovery_target_restore_point_find("keep", &catalog, &target), "%s",
               catalog.error->message);
-    cr_assert_eq(recovery_target.revision, 20);
-    cr_assert_not(recovery_target_restore_point_find("x", &catalog, &recovery_target));
+    cr_assert_eq(target.revision, 20);
+    cr_assert_not(recovery_target_restore_point_find("x", &catalog, &target));
     cr_assert_not_null(strstr(catalog.error->message, "restore-points/x"), "%s",
                        catalog.error->message);
 }
 
 Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_points)
 {
-    struct recovery_target recovery_target;
+    struct recovery_target target;
     uint64_t index;
     bool found;
     const struct restore_point before = { .name = "before", .revision = 20 };
@@ -345,12 +345,12 @@ Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_point
                      (struct timeline_record){ .parent_index = 50, .began_ms = 1900000001000 });
     archive_rig_base(&rig, 3000);
     archive_rig_catalog(&rig, &catalog);
-    cr_assert(recovery_target_restore_point_find("before", &catalog, &recovery_target), "%s",
+    cr_assert(recovery_target_restore_point_find("before", &catalog, &target), "%s",
               catalog.error->message);
     cr_assert_str_eq(catalog.timeline.id.name, base.timeline.name);
     catalog_done(&catalog);
     archive_rig_catalog(&rig, &catalog);
-    cr_assert_not(recovery_target_restore_point_find("between", &catalog, &recovery_target));
+    cr_assert_not(recovery_target_restore_point_find("between", &catalog, &target));
     catalog_done(&catalog);
     archive_rig_catalog(&rig, &catalog);
     cr_assert_not(catalog_open_parent(&catalog, &index, &found));
@@ -359,14 +359,14 @@ Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_point
 
 Test(planted, a_restore_point_is_not_restored_without_its_last_entries)
 {
-    struct recovery_target recovery_target;
+    struct recovery_target target;
     struct plan plan;
     const struct restore_point restore_point = { .name = "m", .revision = 40, .index = 41 };
     cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
                  STORED_OK);
     archive_rig_catalog(&rig, &catalog);
-    cr_assert(recovery_target_restore_point_find("m", &catalog, &recovery_target));
-    cr_assert_not(plan_make(&catalog, &recovery_target, &plan, &error));
+    cr_assert(recovery_target_restore_point_find("m", &catalog, &target));
+    cr_assert_not(plan_make(&catalog, &target, &plan, &error));
 }
 
 Test(planted, a_window_bounds_the_catalog_of_a_long_log)

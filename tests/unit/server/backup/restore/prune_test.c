@@ -11,7 +11,7 @@
 
 static struct archive_rig rig;
 
-/* Five days, each with a complete state and then two segments of ten entries. */
+/* Creates five days of archive, each with a base backup followed by two segments of ten entries. */
 static void setup(void)
 {
     archive_rig_begin(&rig);
@@ -46,7 +46,7 @@ static struct prune_result prune(uint64_t window_ms, uint64_t now_ms, bool is_dr
     return result;
 }
 
-static void restore_point(const char *name, int64_t revision)
+static void restore_point_add(const char *name, int64_t revision)
 {
     struct restore_point restore_point = { .revision = revision };
     struct error error = { 0 };
@@ -55,9 +55,9 @@ static void restore_point(const char *name, int64_t revision)
                  STORED_OK, "%s", error.message);
 }
 
-static void expect(const char *folder, const char *names)
+static void expect(const char *directory, const char *names)
 {
-    cr_assert_str_eq(archive_rig_names(&rig, folder), names);
+    cr_assert_str_eq(archive_rig_names(&rig, directory), names);
 }
 
 #define BASE(revision, id) revision "/manifest " revision "/rows-" id "-000000 "
@@ -66,7 +66,7 @@ static void expect(const char *folder, const char *names)
     BASE("21", "00000000000003fd") \
     BASE("41", "0000000000000411") BASE("61", "0000000000000425") BASE("81", "0000000000000439")
 
-Test(prune, keeps_what_restores_the_window)
+Test(prune, keeps_what_the_recovery_window_needs)
 {
     struct prune_result result = prune(DAY_MS, 99 * DAY_MS, true);
     cr_assert_eq(result.bases_removed, 3);
@@ -80,10 +80,10 @@ Test(prune, keeps_what_restores_the_window)
     cr_assert_eq(result.objects_removed, 0);
 }
 
-Test(prune, keeps_what_restores_a_restore_point)
+Test(prune, keeps_what_a_restore_point_needs)
 {
-    restore_point("deploy", 25); /* in the first segment behind the state at 21 */
-    restore_point("state", 41);
+    restore_point_add("deploy", 25); /* in the first segment after the base backup at 21 */
+    restore_point_add("state", 41);
     prune(0, 99 * DAY_MS, false);
     expect("base", BASE("21", "00000000000003fd") BASE("41", "0000000000000411")
                        BASE("81", "0000000000000439"));
@@ -101,21 +101,21 @@ Test(prune, keeps_the_entries_between_a_restore_points_revision_and_its_index)
     expect("log", "22.seg 32.seg 82.seg 92.seg ");
 }
 
-/* Then the mark may be anywhere before the next state. */
-Test(prune, keeps_what_restores_a_restore_point_in_a_log_without_revisions)
+/* Without revisions, the restore point could be anywhere before the next base backup. */
+Test(prune, keeps_what_a_restore_point_needs_in_a_log_without_revisions)
 {
     rig.forgets_revisions = true;
     for (uint64_t day = 6; day <= 8; day++) {
         archive_rig_log(&rig, 10, day * DAY_MS);
         archive_rig_base(&rig, day * DAY_MS);
     }
-    restore_point("deploy", 105);
+    restore_point_add("deploy", 105);
     prune(0, 99 * DAY_MS, false);
     expect("base", BASE("81", "0000000000000439") BASE("131", "000000000000046b"));
     expect("log", "82.seg 92.seg 102.seg 122.seg ");
 }
 
-Test(prune, removes_what_dropped_uploads_have_left)
+Test(prune, removes_the_leftovers_of_abandoned_uploads)
 {
     static const uint64_t indexes[] = { 30, 95, 96 };
     prune(99 * DAY_MS, 99 * DAY_MS, false);
@@ -124,12 +124,12 @@ Test(prune, removes_what_dropped_uploads_have_left)
                                     path_base_file(&rig.timeline, indexes[i], "rows-1-000000").text,
                                     REPOSITORY_IF_ABSENT, slice_of_text("rows")),
                      REPOSITORY_OK);
-    /* Perhaps a newer version can read it. */
+    /* An unreadable manifest is kept, because a newer version may be able to read it. */
     cr_assert_eq(repository_put(rig.repository, path_base_manifest(&rig.timeline, 94).text,
                                 REPOSITORY_IF_ABSENT, slice_of_text("unknown")),
                  REPOSITORY_OK);
     cr_assert_eq(prune(99 * DAY_MS, 99 * DAY_MS, false).objects_removed, 2);
-    expect("base", BASES "94/manifest 96/rows-1-000000 "); /* the last one may be on its way */
+    expect("base", BASES "94/manifest 96/rows-1-000000 "); /* the last may still be uploading */
 }
 
 Test(prune, keeps_the_last_verification)
@@ -157,13 +157,13 @@ Test(prune, keeps_the_last_drill)
     cr_assert_eq(drilled_ms, 2);
 }
 
-Test(prune, a_change_from_the_future_makes_nothing_old)
+Test(prune, a_timestamp_in_the_future_expires_nothing)
 {
     archive_rig_log(&rig, 1, 9000 * DAY_MS); /* a leader whose clock was wrong */
     cr_assert_eq(prune(14 * DAY_MS, 6 * DAY_MS, false).bases_removed, 0);
 }
 
-Test(prune, a_damaged_restore_point_stops_it)
+Test(prune, a_damaged_restore_point_blocks_pruning)
 {
     struct catalog catalog;
     struct prune_result result;
@@ -183,7 +183,7 @@ Test(prune, a_damaged_restore_point_stops_it)
 
 /* ---- refusals ---- */
 
-/* Returns the error; "": none. */
+/* Runs a prune. Returns the error message, or "" on success. */
 static const char *attempt(struct prune_options options)
 {
     static struct error error;
@@ -198,26 +198,26 @@ static const char *attempt(struct prune_options options)
     return ok ? "" : error.message;
 }
 
-Test(prune, an_alarm_stops_it_until_somebody_accepts_it)
+Test(prune, an_alarm_blocks_pruning_until_it_is_forced)
 {
     static const struct restore_point found[] = { { "before-41", 21, 0, "app/ is gone", false, 0 },
                                                   { "before-101", 81, 0, "web/ is gone", false,
                                                     0 } };
-    const struct prune_options usual = { .is_forced = false };
+    const struct prune_options defaults = { .is_forced = false };
     struct error error;
-    restore_point("before-2027", 81); /* an operator's */
+    restore_point_add("before-2027", 81); /* created by an operator */
     cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[0], &error), STORED_OK);
     cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true, .is_dry = true }), "");
-    cr_assert_not_null(strstr(attempt(usual), "app/ is gone"));
+    cr_assert_not_null(strstr(attempt(defaults), "app/ is gone"));
     expect("base", BASES);
     cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true }), "");
-    cr_assert_str_eq(attempt(usual), "");
+    cr_assert_str_eq(attempt(defaults), "");
     expect("base", BASE("21", "00000000000003fd") BASE("81", "0000000000000439"));
     cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[1], &error), STORED_OK);
-    cr_assert_not_null(strstr(attempt(usual), "web/ is gone"));
+    cr_assert_not_null(strstr(attempt(defaults), "web/ is gone"));
 }
 
-Test(prune, a_shorter_window_than_before_needs_force)
+Test(prune, shortening_the_window_requires_force)
 {
     struct prune_options options = { .rules.window_ms = 20 * DAY_MS,
                                      .first_window_ms = 14 * DAY_MS };
@@ -231,7 +231,7 @@ Test(prune, a_shorter_window_than_before_needs_force)
     expect("window", "1 2 ");
 }
 
-/* ---- a repository that still has to keep some objects ---- */
+/* ---- a repository in which some objects are still locked ---- */
 
 static struct repository_kind locked;
 
@@ -242,18 +242,18 @@ static enum repository_err locked_remove(struct repository *r, const char *name)
     return repository_file_kind.remove(r, name);
 }
 
-Test(prune, what_is_locked_stays_for_a_later_run)
+Test(prune, locked_objects_are_left_for_a_later_run)
 {
     locked = repository_file_kind;
     locked.remove = locked_remove;
     for (size_t i = 0; i < rig.worker_pool.handle_count; i++)
         rig.handles[i]->kind = &locked;
-    char states[4096];
-    snprintf(states, sizeof states, "%s", archive_rig_names(&rig, "base"));
+    char base_names[4096];
+    snprintf(base_names, sizeof base_names, "%s", archive_rig_names(&rig, "base"));
     struct prune_result result = prune(DAY_MS, 9 * DAY_MS, false);
     cr_assert_gt(result.objects_locked, result.bases_removed);
     cr_assert_gt(result.objects_removed, 1);
-    cr_assert_str_eq(archive_rig_names(&rig, "base"), states); /* not one without its files */
+    cr_assert_str_eq(archive_rig_names(&rig, "base"), base_names); /* no manifest lost its files */
     for (size_t i = 0; i < rig.worker_pool.handle_count; i++)
         rig.handles[i]->kind = &repository_file_kind;
     cr_assert_eq(prune(DAY_MS, 9 * DAY_MS, false).objects_removed,
@@ -289,8 +289,8 @@ Test(prune, a_damaged_base_backup_replaces_nothing)
 /* The older base backup stays too, but is no substitute once the log between them is gone. */
 Test(prune, keeps_the_log_that_leads_to_a_damaged_base_backup)
 {
-    restore_point("older", 21);
-    restore_point("damaged", 41);
+    restore_point_add("older", 21);
+    restore_point_add("damaged", 41);
     struct object_path rows = path_base_file(&rig.timeline, 41, "rows-0000000000000411-000000");
     cr_assert_eq(repository_remove(rig.repository, rows.text), REPOSITORY_OK);
     cr_assert_not_null(strstr(attempt((struct prune_options){ .is_forced = true }), "41/manifest"));

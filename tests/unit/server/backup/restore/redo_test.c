@@ -1,4 +1,4 @@
-/* What a plan says about the window of the archive. */
+/* Tests what a recovery plan reports about the archive's recovery window. */
 #include "server/backup/restore/redo.h"
 
 #include <criterion/criterion.h>
@@ -8,7 +8,7 @@
 
 static struct archive_rig rig;
 
-/* Complete states at 1, 4 and 7 s, which are revisions 10, 40 and 70. The log ends at 8 s. */
+/* Creates base backups at 1, 4 and 7 s (revisions 10, 40 and 70). The log ends at 8 s. */
 static void setup(void)
 {
     archive_rig_begin(&rig);
@@ -31,40 +31,41 @@ static void on_warning(void *owner, const char *text)
     error_set(owner, "warning: %s", text);
 }
 
-static const char *said_of(uint64_t wall_ms)
+static const char *message_for(uint64_t wall_ms)
 {
-    static struct error said;
+    static struct error report;
     struct catalog catalog;
     struct plan plan;
-    error_clear(&said);
+    error_clear(&report);
     archive_rig_catalog(&rig, &catalog);
     if (plan_make(&catalog,
                   &(struct recovery_target){ .kind = RECOVERY_TARGET_TIME, .wall_ms = wall_ms },
-                  &plan, &said))
-        plan_warn(&catalog, &plan, on_warning, &said);
+                  &plan, &report))
+        plan_warn(&catalog, &plan, on_warning, &report);
     catalog_done(&catalog);
-    return said.message;
+    return report.message;
 }
 
-Test(play, a_time_behind_the_end_gets_a_warning)
+Test(play, a_time_after_the_end_of_the_log_gets_a_warning)
 {
-    cr_assert_str_empty(said_of(2000));
-    cr_assert_str_empty(said_of(8000));
-    cr_assert(strstr(said_of(8001), "warning: the archive ends before this time"));
-    cr_assert(strstr(said_of(8001), "00:00:08.000Z, revisions 10 to 80. "));
+    cr_assert_str_empty(message_for(2000));
+    cr_assert_str_empty(message_for(8000));
+    cr_assert(strstr(message_for(8001), "warning: the archive ends before this time"));
+    cr_assert(strstr(message_for(8001), "00:00:08.000Z, revisions 10 to 80. "));
 }
 
-/* At first the log behind the oldest state stays, as it does for a mark. */
-Test(play, the_window_begins_behind_what_was_pruned)
+/* At first the log right after the oldest base backup is kept, as it would be for a restore
+ * point. */
+Test(play, the_window_starts_after_the_pruned_segments)
 {
     static const uint64_t removed[] = { 21, 31, 11, 1 };
     for (size_t i = 0; i < sizeof removed / sizeof removed[0]; i++) {
         cr_assert_eq(
             repository_remove(rig.repository, path_segment(&rig.timeline, removed[i]).text),
             REPOSITORY_OK);
-        cr_assert(strstr(said_of(500), "revisions 40 to 80, and only isolated"), "%s",
-                  said_of(500));
-        cr_assert(strstr(said_of(3000), "warning: the archive may not cover this time"));
-        cr_assert_str_empty(said_of(5000));
+        cr_assert(strstr(message_for(500), "revisions 40 to 80, and only isolated"), "%s",
+                  message_for(500));
+        cr_assert(strstr(message_for(3000), "warning: the archive may not cover this time"));
+        cr_assert_str_empty(message_for(5000));
     }
 }

@@ -1,4 +1,4 @@
-/* A replay of the log: what it makes of entries that change more than its memory holds. */
+/* Tests log replay with entries whose changes do not fit in the memtable. */
 #include "server/backup/restore/replay.h"
 
 #include <criterion/criterion.h>
@@ -13,13 +13,13 @@
 #include "tests/support/snapshot_rig.h"
 
 static struct archive_rig archive;
-static struct machine_rig member; /* in memory: the state must be the same as here */
+static struct machine_rig member; /* the in-memory reference that the replay must match */
 static struct base base;
 static struct replay *replay;
 static char dir[sizeof archive.root + 16];
 static struct error error;
 
-/* Puts the member's state into the archive. */
+/* Uploads the member's state as a base backup. */
 static void base_make(void)
 {
     const struct machine_state *state = machine_state(member.machine);
@@ -59,7 +59,7 @@ static void setup(void)
         .repository = archive.repository,
         .dir = dir,
         .base = &base,
-        .memtable_bytes = 1, /* each entry fills it, and each slice of one */
+        .memtable_bytes = 1, /* every entry, and every slice of one, fills it */
     };
     cr_assert(replay_open(&replay, &options, &error), "%s", error.message);
 }
@@ -73,7 +73,7 @@ static void teardown(void)
 
 TestSuite(replay, .init = setup, .fini = teardown);
 
-/* Applies the command here and there. */
+/* Applies the command to both the reference member and the replay. */
 static void apply(const Holdfastpb__Command *command)
 {
     struct slice payload;
@@ -95,7 +95,7 @@ static void put(const char *key, const char *value)
     apply(&command);
 }
 
-/* Makes 900 keys from "k" on, and one more. */
+/* Creates 900 keys with the prefix "k", and the key "last". */
 static void fill(void)
 {
     static char keys[900][8];
@@ -110,8 +110,8 @@ static void fill(void)
     apply(&command);
 }
 
-/* Two keys are left, here and in what was restored. */
-static void expect_the_same(void)
+/* Checks that the replayed state matches the reference and has two keys left. */
+static void expect_same_state(void)
 {
     struct kv_range all = { .end_is_open = true };
     struct kv_counting counting = { .on_loop = true, .steps_max = UINT64_MAX };
@@ -127,7 +127,7 @@ static void expect_the_same(void)
     cr_assert_eq(count, 2);
 }
 
-Test(replay, a_large_delete_is_flushed_in_parts)
+Test(replay, a_large_delete_spills)
 {
     fill();
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
@@ -135,10 +135,10 @@ Test(replay, a_large_delete_is_flushed_in_parts)
     command.delete_range = make_delete(&member.arena, "k", "l");
     apply(&command);
     put("first", "again");
-    expect_the_same();
+    expect_same_state();
 }
 
-Test(replay, a_large_transaction_still_reads_what_it_has_changed)
+Test(replay, a_large_transaction_still_reads_its_own_writes)
 {
     fill();
     make_txn *txn = make_txn_empty(&member.arena);
@@ -148,10 +148,10 @@ Test(replay, a_large_transaction_still_reads_what_it_has_changed)
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
     apply(&command);
-    expect_the_same();
+    expect_same_state();
 }
 
-/* A second flush waits for the first one, so the file shows that there were some. */
+/* Each flush waits for the previous one, so the file size shows that at least one has completed. */
 Test(replay, flushes_when_few_entries_fill_the_memtable)
 {
     static uint8_t value[1 << 20];

@@ -1,4 +1,4 @@
-/* On a real file system: a restore is mostly about directories. */
+/* Uses a real file system, because a restore is mostly directory operations. */
 #include "server/backup/restore/snapshot_restore.h"
 
 #include <criterion/criterion.h>
@@ -15,8 +15,8 @@ static int entry_remove(const char *path, const struct stat *st, int kind, struc
     return remove(path);
 }
 
-/* As a shell completes it. */
-Test(restore, slow_takes_a_data_directory_with_a_slash_at_its_end)
+/* Shell completion adds the slash. */
+Test(restore, slow_accepts_a_data_directory_with_a_trailing_slash)
 {
     char parent[] = "/tmp/holdfast-restore-XXXXXX";
     char data_dir[64];
@@ -45,9 +45,9 @@ Test(restore, slow_takes_a_data_directory_with_a_slash_at_its_end)
     bool ok = restore_run(&options, &result, &error);
     loop_close(loop);
     snprintf(data_dir, sizeof data_dir, "%s/data/identity", parent);
-    bool is_there = access(data_dir, F_OK) == 0;
+    bool exists = access(data_dir, F_OK) == 0;
     nftw(parent, entry_remove, 8, FTW_DEPTH | FTW_PHYS);
     cr_assert(ok, "%s", error.message);
-    cr_assert(is_there);
+    cr_assert(exists);
     cr_assert_eq(result.revision, 12);
 }

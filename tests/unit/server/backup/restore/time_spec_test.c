@@ -1,4 +1,4 @@
-/* Moments as people write them. */
+/* Tests parsing of the times that operators give as recovery targets. */
 #include "server/backup/restore/time_spec.h"
 
 #include <criterion/criterion.h>
@@ -7,18 +7,18 @@
 
 static const uint64_t NOW_MS = 1797998400000; /* 2026-12-23T04:00:00Z */
 
-Test(when, reads_times_and_how_long_ago)
+Test(when, parses_absolute_and_relative_times)
 {
     static const struct {
         const char *text;
         uint64_t wall_ms;
     } rows[] = {
-        { "2026-12-23T04:00:00Z", 1797998400999 }, /* the whole second */
+        { "2026-12-23T04:00:00Z", 1797998400999 }, /* end of that second */
         { "2026-12-23T04:00:00.250Z", 1797998400250 },
         { "2026-12-23 04:00:00.25Z", 1797998400250 },
         { "2026-12-23T06:00:00.000+02:00", 1797998400000 },
         { "2026-12-23T02:30:00.000-0130", 1797998400000 },
-        { "2026-12-23T04:00Z", 1797998459999 }, /* the whole minute */
+        { "2026-12-23T04:00Z", 1797998459999 }, /* end of that minute */
         { "10m ago", 1797997800000 },
         { "1h30m ago", 1797993000000 },
         { "8760h ago", 1766462400000 },
@@ -39,7 +39,7 @@ Test(when, a_time_without_a_zone_is_local)
     cr_assert_eq(wall_ms, NOW_MS);
 }
 
-Test(when, refuses_what_is_no_time)
+Test(when, rejects_invalid_times)
 {
     static const char *const texts[] = {
         "",

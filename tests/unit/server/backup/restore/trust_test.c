@@ -19,13 +19,13 @@ static void teardown(void)
 
 TestSuite(trust, .init = setup, .fini = teardown);
 
-/* `says` is NULL if the reader may go on. */
-static void expect(const struct backup_keys *keys, const char *says)
+/* `expected` is part of the error message, or NULL if the check should pass. */
+static void expect(const struct backup_keys *keys, const char *expected)
 {
     struct error error = { 0 };
     repository_keys_set(rig.repository, keys);
-    cr_assert_eq(trust_check(rig.repository, &error), says == NULL, "%s", error.message);
-    cr_assert(says == NULL || strstr(error.message, says), "%s", error.message);
+    cr_assert_eq(trust_check(rig.repository, &error), expected == NULL, "%s", error.message);
+    cr_assert(expected == NULL || strstr(error.message, expected), "%s", error.message);
 }
 
 Test(trust, a_key_file_needs_a_signer)

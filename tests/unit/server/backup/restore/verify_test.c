@@ -74,7 +74,7 @@ static struct verify_result verify(uint64_t window_ms)
     return verify_sample(window_ms, (struct sample){ .days = 1 });
 }
 
-/* Replaces a byte in the middle. */
+/* Flips a bit in the middle of the object. */
 static void damage(struct object_path name)
 {
     uint8_t *bytes;
@@ -88,7 +88,7 @@ static void damage(struct object_path name)
     free(bytes);
 }
 
-Test(verify, finds_nothing_wrong_with_a_whole_backup)
+Test(verify, an_intact_archive_has_no_problems)
 {
     struct verify_result result = verify(14 * DAY_MS);
     cr_assert_str_eq(problems, "");
@@ -96,7 +96,7 @@ Test(verify, finds_nothing_wrong_with_a_whole_backup)
     cr_assert_eq(result.since_ms, DAY_MS);
 }
 
-Test(verify, names_a_damaged_file_and_what_is_left)
+Test(verify, reports_a_damaged_file_and_the_remaining_window)
 {
     damage(path_segment(&rig.timeline, 11));
     struct verify_result result = verify(14 * DAY_MS);
@@ -106,7 +106,7 @@ Test(verify, names_a_damaged_file_and_what_is_left)
     cr_assert_eq(result.since_ms, 3 * DAY_MS);
 }
 
-Test(verify, a_missing_part_of_the_log_is_a_problem_in_the_window_alone)
+Test(verify, a_missing_segment_is_a_problem_only_within_the_window)
 {
     cr_assert_eq(repository_remove(rig.repository, path_segment(&rig.timeline, 6).text),
                  REPOSITORY_OK);
@@ -114,8 +114,8 @@ Test(verify, a_missing_part_of_the_log_is_a_problem_in_the_window_alone)
     cr_assert_eq(verify(DAY_MS).problems, 0, "%s", problems);
 }
 
-/* One leader had a gap, and began the log anew behind it. The next one had what was missing. */
-Test(verify, a_gap_that_was_filled_is_none)
+/* One leader hit a gap and restarted the log after it. The next leader filled the gap. */
+Test(verify, a_filled_gap_is_not_a_problem)
 {
     rig.sum = 0;
     archive_rig_log(&rig, 5, 3 * DAY_MS);
@@ -125,26 +125,26 @@ Test(verify, a_gap_that_was_filled_is_none)
     cr_assert_eq(verify(14 * DAY_MS).problems, 1, "%s", problems);
 }
 
-Test(verify, a_damaged_state_does_not_count)
+Test(verify, a_damaged_base_backup_is_not_restorable)
 {
     damage(path_base_manifest(&rig.timeline, bases[0].pos.index));
     cr_assert_eq(verify(14 * DAY_MS).problems, 1, "%s", problems);
-    damage(path_base_manifest(&rig.timeline, bases[0].pos.index)); /* and back */
+    damage(path_base_manifest(&rig.timeline, bases[0].pos.index)); /* undo the damage */
     damage(base_file_name(&bases[0], 0));
     struct verify_result result = verify(14 * DAY_MS);
     cr_assert_eq(result.problems, 1, "%s", problems);
     cr_assert_eq(result.since_ms, 3 * DAY_MS);
 }
 
-/* ---- shares ---- */
+/* ---- sampling ---- */
 
 static struct verify_result check(void)
 {
     return verify_sample(14 * DAY_MS, (struct sample){ .days = 0 });
 }
 
-/* The first state has two files of the log behind it and one before it, the second one has one. */
-Test(verify, each_file_has_its_day)
+/* The first base backup has one segment before it and two after it. The second has one after it. */
+Test(verify, each_file_is_sampled_once_per_cycle)
 {
     enum { DAYS = 7 };
     const size_t objects[DAYS] = { 0, 0, 4, 0, 2, 0, 0 };
@@ -157,7 +157,7 @@ Test(verify, each_file_has_its_day)
     }
 }
 
-Test(verify, a_damaged_file_is_found_on_its_day)
+Test(verify, a_damaged_file_is_found_on_the_day_it_is_sampled)
 {
     damage(path_segment(&rig.timeline, 11));
     cr_assert_eq(check().problems, 0, "%s", problems);
@@ -170,7 +170,7 @@ static void lose(struct object_path name)
     cr_assert_eq(repository_remove(rig.repository, name.text), REPOSITORY_OK);
 }
 
-Test(verify, a_check_finds_what_is_missing)
+Test(verify, a_check_finds_missing_files)
 {
     struct verify_result result = check();
     cr_assert_eq(result.problems, 0, "%s", problems);
@@ -184,8 +184,8 @@ Test(verify, a_check_finds_what_is_missing)
     cr_assert_not_null(strstr(problems, "is missing entries 11 to 15"), "%s", problems);
 }
 
-/* `backup prune` removes a state after the check has begun. */
-Test(verify, a_check_misses_nothing_that_is_being_pruned)
+/* `backup prune` removes a base backup after the check has started. */
+Test(verify, a_check_does_not_report_files_that_are_being_pruned)
 {
     struct catalog catalog;
     archive_rig_catalog(&rig, &catalog);
@@ -198,8 +198,8 @@ Test(verify, a_check_misses_nothing_that_is_being_pruned)
     cr_assert_eq(result.since_ms, 3 * DAY_MS);
 }
 
-/* Somebody put the log of another time there. */
-Test(verify, a_check_compares_the_sums_of_neighbours)
+/* The segment comes from a different history. */
+Test(verify, a_check_compares_the_sums_of_adjacent_segments)
 {
     rig.sum = 1;
     archive_rig_log(&rig, 5, 3 * DAY_MS);
@@ -207,7 +207,7 @@ Test(verify, a_check_compares_the_sums_of_neighbours)
     cr_assert_not_null(strstr(problems, "does not continue"), "%s", problems);
 }
 
-Test(verify, what_can_be_restored_ends_at_the_first_gap_behind_a_whole_state)
+Test(verify, the_window_ends_at_the_first_gap_after_an_intact_base_backup)
 {
     for (uint64_t day = 4; day <= 6; day++)
         archive_rig_log(&rig, 5, day * DAY_MS);

@@ -1,4 +1,5 @@
-/* Whatever part of a repository is hidden, a standby is never led or copied backwards. */
+/* Whichever parts of a repository are hidden, a standby must never follow or copy an earlier
+ * history. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 
@@ -12,9 +13,10 @@ enum { STEPS_MAX = 4, PARTS = 3, ENTRIES = 10, NONE = -1 };
 #define CLAIMED (2 * ERAS_APART)
 #define INSTEAD (3 * ERAS_APART)
 
-enum kind { END, BOOTSTRAP, RESTORE, PROMOTION, GIVES_WAY, FORCE, GAP };
+enum kind { END, BOOTSTRAP, RESTORE, PROMOTION, PREEMPTED, FORCE, GAP };
 
-/* A timeline. A story lists them in their true order, whatever their clocks and terms say. */
+/* One timeline. A scenario lists them in their true order, regardless of their timestamps and
+ * terms. */
 struct step {
     enum kind kind;
     int parent;
@@ -23,8 +25,9 @@ struct step {
 };
 
 static struct archive_rig rig;
-static struct timeline_id places[STEPS_MAX];
-static struct history_pos ends[STEPS_MAX]; /* of a standby that has all of a timeline */
+static struct timeline_id timeline_ids[STEPS_MAX];
+/* the position of a standby that has the whole timeline */
+static struct history_pos ends[STEPS_MAX];
 static struct history_pos bases[STEPS_MAX];
 static const struct step *steps;
 static int count;
@@ -39,7 +42,7 @@ static struct history_id history_of(const struct step *step)
     return (struct history_id){ .began_ms = step->began_s * 1000,
                                 .source_ms = id.began_ms,
                                 .first_term = step->era * ERA_TERMS + 1,
-                                .is_promoted = step->kind == PROMOTION || step->kind == GIVES_WAY };
+                                .is_promoted = step->kind == PROMOTION || step->kind == PREEMPTED };
 }
 
 /* Each timeline forks off the end of its parent, and has a base backup halfway. */
@@ -53,18 +56,18 @@ static void timeline_add(int i)
                                         .parent_term = fork.term,
                                         .first_term = rig.term,
                                         .is_failover = step->kind == PROMOTION,
-                                        .is_preempted = step->kind == GIVES_WAY,
+                                        .is_preempted = step->kind == PREEMPTED,
                                         .continues = step->kind == FORCE || step->kind == GAP,
                                         .history = history_of(step) };
     if (step->parent != NONE)
-        rig.timeline = places[step->parent];
+        rig.timeline = timeline_ids[step->parent];
     archive_rig_fork(&rig, timeline);
     if (step->kind == GAP)
         rig.index += ENTRIES;
     archive_rig_log(&rig, ENTRIES, 1);
     bases[i] = (struct history_pos){ timeline.history, archive_rig_base(&rig, 1).pos };
     archive_rig_log(&rig, ENTRIES, 1);
-    places[i] = rig.timeline;
+    timeline_ids[i] = rig.timeline;
     ends[i] = (struct history_pos){ timeline.history, { rig.term, rig.index } };
 }
 
@@ -73,12 +76,12 @@ static void part_toggle(int part)
     static const char *const names[PARTS] = { "timeline", "log", "base" };
     char shown[512], hidden[512];
     snprintf(shown, sizeof shown, "%s/%s/%s", rig.root,
-             timeline_id_text(&places[part / PARTS]).text, names[part % PARTS]);
+             timeline_id_text(&timeline_ids[part / PARTS]).text, names[part % PARTS]);
     snprintf(hidden, sizeof hidden, "%s/hidden-%d", rig.root, part);
     cr_assert(rename(shown, hidden) == 0 || rename(hidden, shown) == 0);
 }
 
-static bool is_of(const struct history_id *id, int i)
+static bool is_history_of(const struct history_id *id, int i)
 {
     uint8_t a[HISTORY_ID_BYTES], b[HISTORY_ID_BYTES];
     history_id_encode(id, a);
@@ -88,16 +91,17 @@ static bool is_of(const struct history_id *id, int i)
 
 static bool may_follow(int own, unsigned hidden)
 {
-    struct timeline_history timeline_history = { 0 };
+    struct timeline_history history = { 0 };
     struct error error;
     if (timeline_history_find(rig.repository, rig.timeline.cluster_id, ends[own].id, ends[own].pos,
-                              &timeline_history, &error) == TIMELINE_HISTORY_FAILED)
+                              &history, &error) == TIMELINE_HISTORY_FAILED)
         return false;
     bool is_forward = false;
     for (int i = own; i < count; i++)
-        is_forward |= is_of(&timeline_history.history, i) && steps[i].kind != GIVES_WAY;
+        is_forward |= is_history_of(&history.history, i) && steps[i].kind != PREEMPTED;
     if (!is_forward)
-        cr_assert_fail("a standby of timeline %d is led back; hidden: %#x", own, hidden);
+        cr_assert_fail("a standby of timeline %d follows an earlier history; hidden: %#x", own,
+                       hidden);
     return true;
 }
 
@@ -107,10 +111,11 @@ static bool may_copy(const struct history_pos *base, int own, unsigned hidden)
         return false;
     bool is_forward = false;
     for (int i = own + 1; i < count; i++)
-        is_forward |= is_of(&base->id, i) && base->pos.index == bases[i].pos.index &&
-                      steps[i].kind != GIVES_WAY;
+        is_forward |= is_history_of(&base->id, i) && base->pos.index == bases[i].pos.index &&
+                      steps[i].kind != PREEMPTED;
     if (!is_forward)
-        cr_assert_fail("a standby of timeline %d is copied back; hidden: %#x", own, hidden);
+        cr_assert_fail("a standby of timeline %d copies an earlier history; hidden: %#x", own,
+                       hidden);
     return true;
 }
 
@@ -123,7 +128,7 @@ static void decisions_check(unsigned hidden)
         base = bootstrap_newest_base(&c);
     catalog_done(&c);
     for (int own = 0; own < count; own++) {
-        if (steps[own].kind == GIVES_WAY) /* no standby ever has its data */
+        if (steps[own].kind == PREEMPTED) /* no standby ever has its data */
             continue;
         bool follows = may_follow(own, hidden), copies = may_copy(&base, own, hidden);
         if (hidden == 0)
@@ -133,13 +138,13 @@ static void decisions_check(unsigned hidden)
 }
 
 /* Visits the subsets in Gray code order, so that each differs from the last by one rename. */
-static void story_check(const struct step story[STEPS_MAX])
+static void scenario_check(const struct step scenario[STEPS_MAX])
 {
     archive_rig_begin(&rig);
     cr_assert_eq(repository_remove(rig.repository, path_timeline_object(&rig.timeline).text),
                  REPOSITORY_OK);
-    steps = story;
-    for (count = 0; count < STEPS_MAX && story[count].kind != END; count++)
+    steps = scenario;
+    for (count = 0; count < STEPS_MAX && scenario[count].kind != END; count++)
         timeline_add(count);
     for (unsigned i = 0; i < 1u << (count * PARTS); i++) {
         if (i > 0)
@@ -149,22 +154,23 @@ static void story_check(const struct step story[STEPS_MAX])
     archive_rig_end(&rig);
 }
 
-#define STORY(name, ...)                                                                  \
-    Test(order, name)                                                                     \
-    {                                                                                     \
-        story_check((struct step[STEPS_MAX]){ { BOOTSTRAP, NONE, 0, 10 }, __VA_ARGS__ }); \
+#define SCENARIO(name, ...)                                                                  \
+    Test(order, name)                                                                        \
+    {                                                                                        \
+        scenario_check((struct step[STEPS_MAX]){ { BOOTSTRAP, NONE, 0, 10 }, __VA_ARGS__ }); \
     }
 
-STORY(undone_promotion, { PROMOTION, 0, CLAIMED, 20 }, { RESTORE, 0, 1, 30 })
-STORY(sibling_restores, { RESTORE, 0, 1, 20 }, { GAP, 1, 1, 30 }, { RESTORE, 0, 1, 40 })
-STORY(promotion_after_a_restore, { RESTORE, 0, 1, 20 }, { PROMOTION, 0, CLAIMED, 30 })
-STORY(instead_of_one_that_began_later, { PROMOTION, 0, CLAIMED, 30 }, { PROMOTION, 0, INSTEAD, 20 })
-STORY(promotion_that_gave_way, { GIVES_WAY, 0, 9, 30 }, { PROMOTION, 0, 5, 20 })
-STORY(gaps, { GAP, 0, 0, 20 }, { GAP, 1, 0, 30 })
-STORY(forced_twice, { FORCE, 0, 9, 20 }, { FORCE, 0, 5, 30 })
-STORY(forced_after_a_promotion, { FORCE, 0, 9, 30 }, { PROMOTION, 0, CLAIMED, 20 })
+SCENARIO(undone_promotion, { PROMOTION, 0, CLAIMED, 20 }, { RESTORE, 0, 1, 30 })
+SCENARIO(sibling_restores, { RESTORE, 0, 1, 20 }, { GAP, 1, 1, 30 }, { RESTORE, 0, 1, 40 })
+SCENARIO(promotion_after_a_restore, { RESTORE, 0, 1, 20 }, { PROMOTION, 0, CLAIMED, 30 })
+SCENARIO(promotion_that_overrules_one_with_a_later_clock, { PROMOTION, 0, CLAIMED, 30 },
+         { PROMOTION, 0, INSTEAD, 20 })
+SCENARIO(preempted_promotion, { PREEMPTED, 0, 9, 30 }, { PROMOTION, 0, 5, 20 })
+SCENARIO(gaps, { GAP, 0, 0, 20 }, { GAP, 1, 0, 30 })
+SCENARIO(forced_twice, { FORCE, 0, 9, 20 }, { FORCE, 0, 5, 30 })
+SCENARIO(forced_after_a_promotion, { FORCE, 0, 9, 30 }, { PROMOTION, 0, CLAIMED, 20 })
 
-Test(order, a_bootstrap_succeeds_nothing)
+Test(order, a_bootstrap_is_not_the_successor_of_any_history)
 {
     const struct history_id old = { .began_ms = 1000, .first_term = 1 };
     const struct history_id new = { .began_ms = 2000, .first_term = 1 };

@@ -13,7 +13,7 @@ Test(promotion, only_data_of_the_promoted_history_is_kept)
         const char *rule;
         struct raft_pos pos;
         uint64_t timeline, hash, hash_at_point;
-        const char *why; /* NULL: it is kept */
+        const char *why; /* NULL: the data is kept */
     } rows[] = {
         { "the same state", { 5, 100 }, 7, 1000, 1000, NULL },
         { "a sibling at the same position", { 5, 100 }, 7, 1001, 1001, "history differs" },
@@ -23,7 +23,7 @@ Test(promotion, only_data_of_the_promoted_history_is_kept)
         { "no common index below", { 5, 97 }, 7, 970, 0, "too far behind" },
         { "a continuation", { 6, 150 }, 7, 1500, 1000, NULL },
         { "a longer sibling", { 5, 150 }, 7, 1500, 1001, "history differs" },
-        { "a sibling that began alike", { 5, 150 }, 8, 1500, 1000, "history differs" },
+        { "a sibling with an equal hash", { 5, 150 }, 8, 1500, 1000, "history differs" },
         { "a restore from the point", { ERA_TERMS, 150 }, 7, 1500, 1000, "history differs" },
         { "no common index above", { 5, 150 }, 7, 1500, 0, "too far ahead" },
     };
@@ -34,7 +34,7 @@ Test(promotion, only_data_of_the_promoted_history_is_kept)
     }
 }
 
-Test(promotion, a_term_without_a_claim_tells_data_apart_without_its_hash)
+Test(promotion, a_term_without_a_claim_depends_on_the_position_but_not_the_hash)
 {
     const struct membership initial_members = { 0 };
     const struct promotion_point point = { { 5, 100 }, 7, 1, { 1000 } };

@@ -1,4 +1,4 @@
-/* Where a follower of the archive goes on, when another cluster has taken over. */
+/* Tests where a standby continues reading the archive after another cluster was promoted. */
 #include "server/backup/standby/timeline_history.h"
 
 #include <criterion/criterion.h>
@@ -12,7 +12,7 @@ enum { FORK = 20, NEW_TERM = 1000001 };
 static struct archive_rig rig;
 static struct timeline_id old, new;
 
-/* The old cluster has written ten more entries behind the fork, and then begun one more line. */
+/* The old cluster writes ten more entries after the fork, and then starts another timeline. */
 static void setup(void)
 {
     archive_rig_begin(&rig);
@@ -41,15 +41,14 @@ static void teardown(void)
 
 TestSuite(timeline_history, .init = setup, .fini = teardown);
 
-static enum timeline_history_err find(struct raft_pos at,
-                                      struct timeline_history *ret_timeline_history)
+static enum timeline_history_err find(struct raft_pos at, struct timeline_history *ret_history)
 {
     struct error error = { 0 };
     return timeline_history_find(rig.repository, old.cluster_id, (struct history_id){ 0 }, at,
-                                 ret_timeline_history, &error);
+                                 ret_history, &error);
 }
 
-Test(timeline_history, leads_over_the_fork)
+Test(timeline_history, follows_the_log_across_the_fork)
 {
     static const struct {
         const char *rule;
@@ -58,89 +57,103 @@ Test(timeline_history, leads_over_the_fork)
         const struct timeline_id *timeline;
         uint64_t first_index, last_index;
     } rows[] = {
-        { "before the fork, the old line counts", { 1, 5 }, TIMELINE_HISTORY_OK, &old, 1, FORK },
+        { "before the fork, the old timeline applies",
+          { 1, 5 },
+          TIMELINE_HISTORY_OK,
+          &old,
+          1,
+          FORK },
         { "up to the fork", { 1, 19 }, TIMELINE_HISTORY_OK, &old, 11, FORK },
-        { "and behind it the new one", { 1, FORK }, TIMELINE_HISTORY_OK, &new, 21, UINT64_MAX },
-        { "what the old cluster has written since",
+        { "after the fork, the new timeline applies",
+          { 1, FORK },
+          TIMELINE_HISTORY_OK,
+          &new,
+          21,
+          UINT64_MAX },
+        { "the old cluster's later entries have diverged",
           { 1, 25 },
           TIMELINE_HISTORY_DIVERGED,
           NULL,
           0,
           0 },
-        { "and the new one", { NEW_TERM, 25 }, TIMELINE_HISTORY_OK, &new, 21, UINT64_MAX },
+        { "the new cluster's entries have not",
+          { NEW_TERM, 25 },
+          TIMELINE_HISTORY_OK,
+          &new,
+          21,
+          UINT64_MAX },
         { "the end", { NEW_TERM, 40 }, TIMELINE_HISTORY_OK, &new, 41, UINT64_MAX },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct timeline_history timeline_history;
-        cr_assert_eq(find(rows[i].at, &timeline_history), rows[i].err, "%s", rows[i].rule);
+        struct timeline_history history;
+        cr_assert_eq(find(rows[i].at, &history), rows[i].err, "%s", rows[i].rule);
         if (rows[i].err != TIMELINE_HISTORY_OK)
             continue;
-        cr_assert_str_eq(timeline_history.timeline.name, rows[i].timeline->name, "%s",
-                         rows[i].rule);
-        cr_assert_eq(timeline_history.file.first_index, rows[i].first_index, "%s", rows[i].rule);
-        cr_assert_eq(timeline_history.last_index, rows[i].last_index, "%s", rows[i].rule);
+        cr_assert_str_eq(history.timeline.name, rows[i].timeline->name, "%s", rows[i].rule);
+        cr_assert_eq(history.file.first_index, rows[i].first_index, "%s", rows[i].rule);
+        cr_assert_eq(history.last_index, rows[i].last_index, "%s", rows[i].rule);
     }
 }
 
-/* So a member that comes back need not read what it has. */
-Test(timeline_history, names_the_fork)
+/* This saves a returning member from rereading the log that it already has. */
+Test(timeline_history, reports_the_fork_point)
 {
-    struct timeline_history timeline_history;
-    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &timeline_history), TIMELINE_HISTORY_OK);
-    cr_assert_eq(timeline_history.known[0].index, FORK);
-    cr_assert_eq(timeline_history.known[0].term, 1);
-    cr_assert_eq(find((struct raft_pos){ 1, FORK }, &timeline_history), TIMELINE_HISTORY_OK);
-    cr_assert_eq(timeline_history.fork_index, FORK);
-    cr_assert_eq(timeline_history.fork_hash, 99);
+    struct timeline_history history;
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(history.known[0].index, FORK);
+    cr_assert_eq(history.known[0].term, 1);
+    cr_assert_eq(find((struct raft_pos){ 1, FORK }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(history.fork_index, FORK);
+    cr_assert_eq(history.fork_hash, 99);
 }
 
-Test(timeline_history, says_when_the_log_is_gone)
+Test(timeline_history, reports_a_log_that_was_pruned)
 {
-    struct timeline_history timeline_history;
+    struct timeline_history history;
     cr_assert_eq(repository_remove(rig.repository, path_segment(&old, 1).text), REPOSITORY_OK);
-    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &timeline_history), TIMELINE_HISTORY_GONE);
-    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &timeline_history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), TIMELINE_HISTORY_GONE);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), TIMELINE_HISTORY_OK);
 }
 
-Test(timeline_history, says_when_a_timeline_ends_before_the_fork)
+Test(timeline_history, reports_a_timeline_that_ends_before_the_fork)
 {
-    struct timeline_history timeline_history;
+    struct timeline_history history;
     for (uint64_t first = 11; first <= 21; first += 10)
         cr_assert_eq(repository_remove(rig.repository, path_segment(&old, first).text),
                      REPOSITORY_OK);
-    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &timeline_history), TIMELINE_HISTORY_OK,
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), TIMELINE_HISTORY_OK,
                  "there is nothing to copy yet");
     rig.timeline = new;
     archive_rig_base(&rig, 2000000);
-    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &timeline_history), TIMELINE_HISTORY_GONE);
-    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &timeline_history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), TIMELINE_HISTORY_GONE);
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), TIMELINE_HISTORY_OK);
 }
 
-/* Its clock was ahead of the next leader's. */
-Test(timeline_history, passes_a_timeline_that_its_leader_has_left)
+/* The abandoning leader's clock was ahead of the next leader's. */
+Test(timeline_history, skips_an_abandoned_timeline)
 {
-    struct timeline_history timeline_history;
+    struct timeline_history history;
     rig.timeline = old;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 9000000,
                                                      .parent_index = FORK,
                                                      .parent_term = 1,
                                                      .first_term = NEW_TERM,
                                                      .is_failover = true });
-    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &timeline_history), TIMELINE_HISTORY_OK);
-    cr_assert_str_eq(timeline_history.timeline.name, new.name);
+    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_str_eq(history.timeline.name, new.name);
     rig.term = NEW_TERM;
-    archive_rig_log(&rig, 10, 1); /* it was not left */
-    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &timeline_history), TIMELINE_HISTORY_OK);
-    cr_assert_str_eq(timeline_history.timeline.name, rig.timeline.name);
+    archive_rig_log(&rig, 10, 1); /* no longer abandoned */
+    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_str_eq(history.timeline.name, rig.timeline.name);
 }
 
 static enum timeline_history_end end_check(uint64_t index)
 {
-    struct timeline_history timeline_history;
+    struct timeline_history history;
     struct error error;
-    if (find((struct raft_pos){ NEW_TERM, index }, &timeline_history) != TIMELINE_HISTORY_OK)
+    if (find((struct raft_pos){ NEW_TERM, index }, &history) != TIMELINE_HISTORY_OK)
         return TIMELINE_HISTORY_END_UNKNOWN;
-    return timeline_history_check_end(&timeline_history, index, &error);
+    return timeline_history_check_end(&history, index, &error);
 }
 
 static void plant(struct path_log file)
@@ -166,12 +179,12 @@ Test(timeline_history, the_end_is_unknown_while_a_damaged_file_may_lie_beyond_it
 
 Test(timeline_history, an_error_does_not_prove_that_a_later_timeline_has_no_base_backup)
 {
-    struct timeline_history timeline_history;
+    struct timeline_history history;
     char link[1024];
     for (uint64_t first = 11; first <= 21; first += 10)
         cr_assert_eq(repository_remove(rig.repository, path_segment(&old, first).text),
                      REPOSITORY_OK);
     snprintf(link, sizeof link, "%s/%s/base", rig.root, timeline_id_text(&new).text);
     cr_assert_eq(symlink("nowhere", link), 0);
-    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &timeline_history), TIMELINE_HISTORY_FAILED);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), TIMELINE_HISTORY_FAILED);
 }

@@ -10,9 +10,9 @@ static uint64_t last_index;
 
 static struct backlog_cost cost_of(struct keyspace_cost cost)
 {
-    struct backlog_cost of_root = backlog_cost_of(cost, COMMAND_BYTES, VALUE_BYTES, STORE_BYTES);
-    of_root.user_read_bytes = 0;
-    return of_root;
+    struct backlog_cost root_cost = backlog_cost_of(cost, COMMAND_BYTES, VALUE_BYTES, STORE_BYTES);
+    root_cost.user_read_bytes = 0;
+    return root_cost;
 }
 
 static bool admits(struct backlog_cost cost)
@@ -20,7 +20,7 @@ static bool admits(struct backlog_cost cost)
     return backlog_admits(&backlog, &(struct backlog_cost){ 0 }, &cost);
 }
 
-/* Proposes entries one at a time until they have to wait. Returns how many. */
+/* Proposes entries one at a time until the backlog is full. Returns the number proposed. */
 static uint64_t fill(struct backlog_cost cost)
 {
     uint64_t before = last_index;
@@ -112,13 +112,13 @@ Test(backlog, sees_both_branches_of_nested_transactions)
     cr_assert_eq(cost.operations, 3);
 }
 
-Test(backlog, users_get_only_a_part_of_the_reads)
+Test(backlog, users_get_only_part_of_the_read_budget)
 {
-    struct backlog_cost of_root = cost_of((struct keyspace_cost){ .ranges = 1 });
-    struct backlog_cost of_user = of_root;
-    of_user.user_read_bytes = of_user.read_bytes;
-    cr_assert_eq(fill(of_user), 2);
-    cr_assert_eq(fill(of_root), 14);
+    struct backlog_cost root_cost = cost_of((struct keyspace_cost){ .ranges = 1 });
+    struct backlog_cost user_cost = root_cost;
+    user_cost.user_read_bytes = user_cost.read_bytes;
+    cr_assert_eq(fill(user_cost), 2);
+    cr_assert_eq(fill(root_cost), 14);
     cr_assert(backlog_on_applied(&backlog, 1));
-    cr_assert_eq(fill(of_user), 1);
+    cr_assert_eq(fill(user_cost), 1);
 }

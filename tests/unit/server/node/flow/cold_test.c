@@ -2,7 +2,7 @@
 
 #include <criterion/criterion.h>
 
-Test(cold, one_wait_of_the_loop_is_enough)
+Test(cold, one_page_fault_on_the_loop_marks_the_store_cold)
 {
     struct cold c = { 0 };
     cold_on_turn(&c, 0);
@@ -11,7 +11,7 @@ Test(cold, one_wait_of_the_loop_is_enough)
     cr_assert(c.is_cold);
 }
 
-Test(cold, warm_again_after_enough_reads_in_a_row)
+Test(cold, enough_consecutive_reads_without_faults_mark_it_warm)
 {
     struct cold c = { 0 };
     cold_on_turn(&c, 1);
@@ -24,5 +24,5 @@ Test(cold, warm_again_after_enough_reads_in_a_row)
     cold_on_reads(&c, 1, false);
     cr_assert_not(c.is_cold);
     cold_on_turn(&c, 1);
-    cr_assert_not(c.is_cold, "the count stands still");
+    cr_assert_not(c.is_cold, "the fault count has not changed");
 }

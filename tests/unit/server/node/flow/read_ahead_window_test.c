@@ -8,16 +8,16 @@ static struct read_ahead_window cold(void)
     return t;
 }
 
-/* Begins all jobs that are due; returns how many. */
+/* Starts all jobs that are due, and returns their number. */
 static uint32_t begin_all(struct read_ahead_window *t, uint64_t applied, uint64_t last)
 {
-    uint32_t begun = 0;
-    for (; read_ahead_window_is_due(t, applied, last); begun++)
+    uint32_t started = 0;
+    for (; read_ahead_window_is_due(t, applied, last); started++)
         read_ahead_window_begin(t, last);
-    return begun;
+    return started;
 }
 
-Test(read_ahead_window, warm_entries_are_applied_at_once)
+Test(read_ahead_window, warm_entries_are_applied_immediately)
 {
     struct read_ahead_window t = { 0 };
     cr_assert_not(read_ahead_window_is_due(&t, 10, 500));
@@ -38,7 +38,7 @@ Test(read_ahead_window, cold_entries_wait_for_their_job_in_order)
     cr_assert_eq(read_ahead_window_limit(&t, 14), 13, "the next entry has no job yet");
 }
 
-Test(read_ahead_window, no_more_jobs_than_there_are)
+Test(read_ahead_window, the_number_of_jobs_is_capped)
 {
     enum { ENTRIES = 1000, MOST = READ_AHEAD_WINDOW_JOBS_MAX * READ_AHEAD_WINDOW_ENTRIES_MAX };
     struct read_ahead_window t = cold();
@@ -50,7 +50,7 @@ Test(read_ahead_window, no_more_jobs_than_there_are)
     cr_assert_eq(t.jobs[0].first, MOST + 1);
 }
 
-Test(read_ahead_window, warm_again_after_enough_entries)
+Test(read_ahead_window, turns_warm_after_enough_entries)
 {
     struct read_ahead_window t = cold();
     uint64_t at = 0;
@@ -63,7 +63,7 @@ Test(read_ahead_window, warm_again_after_enough_entries)
     cr_assert_eq(read_ahead_window_limit(&t, at + 7), at + 7);
 }
 
-Test(read_ahead_window, entries_that_replaced_others_have_jobs_of_their_own)
+Test(read_ahead_window, entries_that_overwrite_others_get_new_jobs)
 {
     struct read_ahead_window t = cold();
     begin_all(&t, 10, 20);

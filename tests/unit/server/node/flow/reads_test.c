@@ -45,20 +45,20 @@ static void assert_ended(const size_t *order, size_t count)
 {
     cr_assert_eq(ended_count, count);
     for (size_t i = 0; i < count; i++) {
-        cr_assert_eq(ended[i].read, order[i], "place %zu", i);
+        cr_assert_eq(ended[i].read, order[i], "position %zu", i);
         cr_assert_eq(ended[i].error, ETCD_OK);
     }
 }
 
 Test(reads, wait_for_a_confirmation_and_then_for_its_index)
 {
-    cr_assert_eq(reads_next_context(&set), 0, "nothing gathered");
+    cr_assert_eq(reads_next_context(&set), 0, "no reads are waiting");
     add(0);
     reads_on_applied(&set, 100);
     cr_assert_eq(ended_count, 0, "not confirmed");
     uint64_t context = reads_next_context(&set);
     cr_assert_neq(context, 0);
-    add(1); /* after the question: it has to ask itself */
+    add(1); /* arrives after the ReadIndex request, so it needs its own */
     reads_on_confirmed(&set, context, 7);
     reads_on_applied(&set, 6);
     cr_assert_eq(ended_count, 0);
@@ -66,7 +66,7 @@ Test(reads, wait_for_a_confirmation_and_then_for_its_index)
     assert_ended((const size_t[]){ 0 }, 1);
 }
 
-Test(reads, an_answer_holds_for_all_that_were_asked_before)
+Test(reads, a_confirmation_covers_all_earlier_requests)
 {
     uint64_t contexts[3];
     for (size_t i = 0; i < 3; i++) {
@@ -82,7 +82,7 @@ Test(reads, an_answer_holds_for_all_that_were_asked_before)
     assert_ended((const size_t[]){ 0, 1, 2 }, 3);
 }
 
-Test(reads, end_in_the_order_of_their_indexes)
+Test(reads, complete_in_index_order)
 {
     uint64_t contexts[3];
     static const uint64_t indexes[] = { 9, 5, 7 };
@@ -98,7 +98,7 @@ Test(reads, end_in_the_order_of_their_indexes)
     assert_ended((const size_t[]){ 1, 2, 0 }, 3);
 }
 
-Test(reads, a_few_questions_are_under_way_and_further_reads_share_the_next)
+Test(reads, in_flight_requests_are_capped_and_later_reads_share_the_next)
 {
     uint64_t first = 0;
     for (size_t i = 0; i < READS_CONTEXTS_MAX; i++) {
@@ -119,7 +119,7 @@ Test(reads, a_few_questions_are_under_way_and_further_reads_share_the_next)
     cr_assert_eq(ended_count, READS_CONTEXTS_MAX + 2);
 }
 
-Test(reads, refused_ones_ask_again)
+Test(reads, are_retried_when_refused)
 {
     add(0);
     uint64_t first = reads_next_context(&set);
@@ -129,13 +129,13 @@ Test(reads, refused_ones_ask_again)
     cr_assert_gt(second, first);
     reads_on_confirmed(&set, first, 1);
     reads_on_applied(&set, 1);
-    cr_assert_eq(ended_count, 0, "the first question's answer is nobody's now");
+    cr_assert_eq(ended_count, 0, "the response to the first request is stale");
     reads_on_confirmed(&set, second, 1);
     reads_on_applied(&set, 1);
     cr_assert_eq(ended_count, 2);
 }
 
-Test(reads, cancelled_ones_do_not_block_the_contexts)
+Test(reads, cancelled_reads_do_not_block_the_contexts)
 {
     for (size_t i = 0; i < READS_CONTEXTS_MAX; i++) {
         add(i);
@@ -150,7 +150,7 @@ Test(reads, cancelled_ones_do_not_block_the_contexts)
     cr_assert_neq(reads_next_context(&set), 0);
 }
 
-Test(reads, have_a_cap_and_a_time_out)
+Test(reads, have_a_cap_and_a_timeout)
 {
     for (size_t i = 0; i < COUNT_MAX; i++)
         add(i);
@@ -186,15 +186,15 @@ Test(reads, all_fail_together)
         cr_assert_eq(ended[i].error, ETCD_E_STOPPED);
 }
 
-static bool passes_if_odd(const struct read *read)
+static bool overtakes_if_odd(const struct read *read)
 {
     return (read - reads) % 2 == 1;
 }
 
-Test(reads, pass_a_long_delete_if_they_may)
+Test(reads, overtake_a_background_delete_if_allowed)
 {
     for (size_t i = 0; i < 4; i++) {
-        reads[i].may_overtake = i < 3 ? passes_if_odd : NULL;
+        reads[i].may_overtake = i < 3 ? overtakes_if_odd : NULL;
         add(i);
     }
     reads_on_confirmed(&set, reads_next_context(&set), 7);
@@ -208,7 +208,7 @@ Test(reads, pass_a_long_delete_if_they_may)
     assert_ended((size_t[]){ 1, 0, 2, 3 }, 4);
 }
 
-Test(reads, that_are_held_need_no_confirmation)
+Test(reads, held_reads_need_no_confirmation)
 {
     reads[0].done = on_done;
     cr_assert(reads_hold(&set, &reads[0], 7));
@@ -219,7 +219,7 @@ Test(reads, that_are_held_need_no_confirmation)
     assert_ended((size_t[]){ 0 }, 1);
 }
 
-static bool passes_slowly(const struct read *read)
+static bool checks_slowly(const struct read *read)
 {
     (void)read;
     fake_io_advance(fake, READS_SLICE_US / 1000 + 1);
@@ -237,7 +237,7 @@ Test(reads, are_served_in_slices)
     for (size_t i = 0; i < 2; i++) {
         add(i);
         reads[i].done = on_done_slowly;
-        reads[i].may_overtake = passes_slowly;
+        reads[i].may_overtake = checks_slowly;
     }
     reads_on_confirmed(&set, reads_next_context(&set), 7);
     cr_assert_not(reads_on_detached(&set, 7));

@@ -44,12 +44,12 @@ static void add_and_send(size_t first, size_t end, uint64_t term)
         requests_sent(&set, add(i), term);
 }
 
-/* The queue is these, in this order. */
+/* Checks that the queue holds exactly these requests, in this order. */
 static void assert_queue(const size_t *order, size_t count)
 {
     struct list *at = set.queued.next;
     for (size_t i = 0; i < count; i++, at = at->next)
-        cr_assert_eq(LIST_ENTRY(at, struct request, link), &requests[order[i]], "place %zu", i);
+        cr_assert_eq(LIST_ENTRY(at, struct request, link), &requests[order[i]], "position %zu", i);
     cr_assert_eq(at, &set.queued);
 }
 
@@ -66,10 +66,10 @@ Test(requests, are_queued_sent_found_and_finished)
     cr_assert_eq(ended_count, 1);
     cr_assert_null(requests_find(&set, r->id));
     fake_io_advance(fake, 10 * TIMEOUT_MS);
-    cr_assert_eq(ended_count, 1, "its timer is gone");
+    cr_assert_eq(ended_count, 1, "its timer was cancelled");
 }
 
-Test(requests, nobody_waits_for_id_0)
+Test(requests, ids_skip_0_when_they_wrap)
 {
     set.next_id = UINT64_MAX;
     cr_assert_eq(add(0)->id, UINT64_MAX);
@@ -84,7 +84,7 @@ static uint64_t random_zero(struct io *io)
     return 0;
 }
 
-Test(requests, ids_never_begin_at_0)
+Test(requests, ids_never_start_at_0)
 {
     struct io_ops ops = *fake_io_io(fake)->ops;
     ops.random = random_zero;
@@ -106,7 +106,7 @@ Test(requests, have_a_cap)
     add(COUNT_MAX);
 }
 
-Test(requests, time_out_and_say_whether_a_leader_was_lost)
+Test(requests, time_out_and_report_whether_a_leader_was_lost)
 {
     add(0);
     fake_io_advance(fake, TIMEOUT_MS / 2);
@@ -121,7 +121,7 @@ Test(requests, time_out_and_say_whether_a_leader_was_lost)
     cr_assert_eq(set.timed_out, 2);
 }
 
-Test(requests, of_an_earlier_term_are_sent_again_in_their_order)
+Test(requests, requests_from_an_earlier_term_are_resent_in_order)
 {
     add_and_send(0, 2, 3);
     add_and_send(2, 3, 4);
@@ -136,7 +136,7 @@ Test(requests, of_an_earlier_term_are_sent_again_in_their_order)
     assert_queue((const size_t[]){ 3, 0, 1, 2, 4 }, 5);
 }
 
-Test(requests, what_is_applied_and_passed_by_others_is_not_sent_again)
+Test(requests, a_running_background_delete_is_not_resent)
 {
     add_and_send(0, 2, 3);
     requests_on_detached(&set, &requests[0]);
@@ -148,7 +148,7 @@ Test(requests, what_is_applied_and_passed_by_others_is_not_sent_again)
     cr_assert_eq(ended_count, 2);
 }
 
-Test(requests, refused_in_their_term_go_to_the_head)
+Test(requests, a_request_refused_in_its_term_returns_to_the_head_of_the_queue)
 {
     add_and_send(0, 1, 3);
     add(1);
@@ -160,8 +160,8 @@ Test(requests, refused_in_their_term_go_to_the_head)
     assert_queue((const size_t[]){ 0, 1 }, 2);
 }
 
-/* 1. sent in term 3, refused; 2. the refusal is slow, term 4 is applied, sent again; 3. the
- * refusal arrives while the second try is in the new leader's log. */
+/* A request is sent in term 3 and refused, but the refusal is delayed. Term 4 is applied, so the
+ * request is resent. The refusal arrives while the second attempt is in the new leader's log. */
 Test(requests, a_late_refusal_does_not_send_a_third_time)
 {
     add_and_send(0, 1, 3);
@@ -172,7 +172,7 @@ Test(requests, a_late_refusal_does_not_send_a_third_time)
     cr_assert_eq(requests[0].state, REQUEST_SENT);
 }
 
-Test(requests, cancelled_ones_are_told_nothing)
+Test(requests, cancelled_requests_get_no_callback)
 {
     add(0);
     add_and_send(1, 2, 1);
@@ -196,7 +196,7 @@ Test(requests, all_fail_together)
         cr_assert_eq(requests[i].reply.error, ETCD_E_STOPPED);
 }
 
-Test(requests, what_a_snapshot_passed_ends_and_is_not_sent_again)
+Test(requests, requests_skipped_by_a_snapshot_time_out_and_are_not_resent)
 {
     add_and_send(0, 2, 3);
     add_and_send(2, 4, 5);
@@ -210,16 +210,16 @@ Test(requests, what_a_snapshot_passed_ends_and_is_not_sent_again)
     assert_queue((size_t[]){ 2, 3, 4 }, 3);
 }
 
-Test(requests, what_a_lost_link_took_is_sent_again)
+Test(requests, requests_lost_with_a_link_are_resent)
 {
-    cr_assert_not(requests_on_link_lost(&set, 3), "nothing was under way");
+    cr_assert_not(requests_on_link_lost(&set, 3), "nothing was in flight");
     add_and_send(0, 1, 2);
     add_and_send(1, 3, 3);
     cr_assert(requests_on_link_lost(&set, 3));
     add_and_send(3, 4, 3);
     requests_on_last_index(&set, 3, 1, 50);
     requests_on_applied(&set, 60);
-    assert_queue(NULL, 0); /* that answer was to an earlier loss */
+    assert_queue(NULL, 0); /* that response was for an earlier link loss */
     requests_on_last_index(&set, 3, 2, 70);
     requests_on_applied(&set, 69);
     assert_queue(NULL, 0);

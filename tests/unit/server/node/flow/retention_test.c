@@ -2,7 +2,7 @@
 
 #include "server/node/flow/retention.h"
 
-Test(retention, by_entries)
+Test(retention, is_limited_by_entry_count)
 {
     static const struct {
         uint64_t applied, floor;
@@ -13,19 +13,19 @@ Test(retention, by_entries)
         cr_assert_eq(retention_floor(&r, rows[i].applied), rows[i].floor, "%zu", i);
 }
 
-Test(retention, by_bytes_of_whole_flushes)
+Test(retention, is_limited_by_bytes_in_whole_flushes)
 {
     struct retention r;
     retention_init(&r, 1000000, 250);
-    cr_assert_eq(retention_floor(&r, 5), 1, "what was flushed before this start is not weighed");
+    cr_assert_eq(retention_floor(&r, 5), 1, "flushes from before the start are not counted");
     retention_on_flush(&r, 10, 100);
     retention_on_flush(&r, 20, 100);
     retention_on_flush(&r, 30, 100);
-    cr_assert_eq(retention_floor(&r, 30), 1, "200 bytes behind the first");
+    cr_assert_eq(retention_floor(&r, 30), 1, "200 bytes follow the first flush");
     retention_on_flush(&r, 40, 100);
     cr_assert_eq(retention_floor(&r, 40), 11);
     retention_on_flush(&r, 45, 50);
-    cr_assert_eq(retention_floor(&r, 45), 11, "exactly as many bytes as are kept");
+    cr_assert_eq(retention_floor(&r, 45), 11, "exactly at the byte limit");
     retention_on_flush(&r, 46, 1000);
     cr_assert_eq(retention_floor(&r, 46), 46);
     retention_reset(&r);

@@ -4,8 +4,8 @@
 
 #include "server/node/flow/write_order.h"
 
-/* A write is a letter, which is also its user: m is the member and r is root. A capital letter is a
- * forwarded write. */
+/* Each write is a letter that also names its user: m is the member and r is root. A capital letter
+ * is a forwarded write. */
 static struct write_order order;
 static char taken[32];
 static size_t capacity;

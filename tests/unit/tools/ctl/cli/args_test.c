@@ -5,7 +5,7 @@
 
 enum { WORDS_MAX = 16 };
 
-/* Splits on spaces; parses into `args`. */
+/* Splits `line` at spaces and parses it into `args`. */
 static bool parse(const char *line, struct ctl_args *args, struct ctl_error *error)
 {
     static char copy[512];
@@ -18,8 +18,8 @@ static bool parse(const char *line, struct ctl_args *args, struct ctl_error *err
     return ctl_parse(args, ctl_commands, words, count, error);
 }
 
-/* One of the flags of the command that was parsed. */
-static const struct flag *own(const struct ctl_args *args, const char *name)
+/* Returns the parsed command's flag with this name. */
+static const struct flag *command_flag(const struct ctl_args *args, const char *name)
 {
     const struct flag *const *flag = args->command->flags;
     while (*flag != NULL && strcmp((*flag)->name, name) != 0)
@@ -56,7 +56,7 @@ Test(ctl_args, commands_are_found_among_flags)
     }
 }
 
-Test(ctl_args, dashes_are_counted_among_a_commands_arguments)
+Test(ctl_args, records_the_position_of_a_double_dash)
 {
     static const struct {
         const char *line;
@@ -74,7 +74,7 @@ Test(ctl_args, dashes_are_counted_among_a_commands_arguments)
     }
 }
 
-Test(ctl_args, forms_of_a_value)
+Test(ctl_args, accepts_every_syntax_for_a_flag_value)
 {
     static const char *const lines[] = { "get a -w json", "get a -wjson", "get a -w=json",
                                          "get a --write-out json", "get -w simple a -w json" };
@@ -87,16 +87,16 @@ Test(ctl_args, forms_of_a_value)
     }
 }
 
-Test(ctl_args, values_and_defaults)
+Test(ctl_args, parses_values_and_applies_defaults)
 {
     static struct ctl_args args;
     struct ctl_error error;
     cr_assert(parse("get a --prefix --keys-only=false --limit 0x10 --command-timeout=1m30s "
                     "--endpoints a:1,b:2 --endpoints c:3",
                     &args, &error));
-    cr_assert(ctl_flag_bool(&args, own(&args, "prefix")));
-    cr_assert_not(ctl_flag_bool(&args, own(&args, "keys-only")));
-    cr_assert_eq(ctl_flag_int(&args, own(&args, "limit")), 16);
+    cr_assert(ctl_flag_bool(&args, command_flag(&args, "prefix")));
+    cr_assert_not(ctl_flag_bool(&args, command_flag(&args, "keys-only")));
+    cr_assert_eq(ctl_flag_int(&args, command_flag(&args, "limit")), 16);
     cr_assert_eq(ctl_flag_ms(&args, &ctl_command_timeout_flag), 90000);
     cr_assert_eq(ctl_flag_ms(&args, &ctl_dial_timeout_flag), 2000);
     cr_assert_eq(args.endpoint_count, 3);
@@ -106,27 +106,27 @@ Test(ctl_args, values_and_defaults)
     cr_assert_eq(args.endpoint_count, 1);
 }
 
-Test(ctl_args, a_window_may_be_months_but_no_timeout)
+Test(ctl_args, a_window_may_last_months_but_a_timeout_may_not)
 {
     static struct ctl_args args;
     struct ctl_error error;
     cr_assert(parse("backup prune --window 720h", &args, &error));
-    cr_assert_eq(ctl_flag_ms(&args, own(&args, "window")), 2592000000);
+    cr_assert_eq(ctl_flag_ms(&args, command_flag(&args, "window")), 2592000000);
     cr_assert_not(parse("get a --command-timeout 720h", &args, &error));
 }
 
-Test(ctl_args, the_same_name_belongs_to_its_command)
+Test(ctl_args, flags_with_the_same_name_are_scoped_to_their_command)
 {
     static struct ctl_args args;
     struct ctl_error error;
     cr_assert(parse("get a --rev 7", &args, &error));
-    cr_assert_eq(ctl_flag_int(&args, own(&args, "rev")), 7);
+    cr_assert_eq(ctl_flag_int(&args, command_flag(&args, "rev")), 7);
     cr_assert_eq(ctl_flag_int(&args, ctl_hashkv_command.flags[0]), 0);
     cr_assert(parse("endpoint hashkv --rev 8", &args, &error));
-    cr_assert_eq(ctl_flag_int(&args, own(&args, "rev")), 8);
+    cr_assert_eq(ctl_flag_int(&args, command_flag(&args, "rev")), 8);
 }
 
-Test(ctl_args, mistakes_are_named)
+Test(ctl_args, errors_identify_the_mistake)
 {
     static const struct {
         const char *line, *text;
@@ -169,7 +169,7 @@ Test(ctl_args, mistakes_are_named)
     }
 }
 
-Test(ctl_args, no_command_and_half_a_command_ask_for_help)
+Test(ctl_args, a_missing_or_incomplete_command_shows_help)
 {
     static struct ctl_args args;
     struct ctl_error error;
@@ -180,7 +180,7 @@ Test(ctl_args, no_command_and_half_a_command_ask_for_help)
     cr_assert(slice_equal(args.group, slice_of_text("endpoint")));
 }
 
-Test(ctl_args, a_flag_wins_over_the_environment)
+Test(ctl_args, a_flag_overrides_the_environment)
 {
     static struct ctl_args args;
     struct ctl_error error;
@@ -200,7 +200,7 @@ Test(ctl_args, a_flag_wins_over_the_environment)
     cr_assert_eq(ctl_flag_ms(&args, &ctl_dial_timeout_flag), 1000);
 }
 
-Test(ctl_args, the_server_on_the_command_line_wins_over_all_variables)
+Test(ctl_args, a_server_on_the_command_line_overrides_all_variables)
 {
     static struct ctl_args args;
     struct ctl_error error;
@@ -218,20 +218,20 @@ Test(ctl_args, the_server_on_the_command_line_wins_over_all_variables)
     cr_assert(slice_equal(args.endpoints[0], slice_of_text("e:1")));
 }
 
-Test(ctl_args, odd_variables_are_named)
+Test(ctl_args, unknown_and_invalid_variables_are_reported)
 {
     static struct ctl_args args;
     struct ctl_error error;
     const char *unknown = NULL;
-    char *misspelt[] = { (char[]){ "HOLDFASTCTL_ENDPOINT=x" }, NULL };
+    char *misspelled[] = { (char[]){ "HOLDFASTCTL_ENDPOINT=x" }, NULL };
     char *bad[] = { (char[]){ "ETCDCTL_HEX=perhaps" }, NULL };
     cr_assert(parse("get a", &args, &error));
-    cr_assert(ctl_parse_environment(&args, misspelt, &unknown, &error));
+    cr_assert(ctl_parse_environment(&args, misspelled, &unknown, &error));
     cr_assert_str_eq(unknown, "HOLDFASTCTL_ENDPOINT=x");
     cr_assert_not(ctl_parse_environment(&args, bad, &unknown, &error));
 }
 
-Test(ctl_args, every_flag_has_a_valid_default_and_a_name_of_its_own)
+Test(ctl_args, every_flag_has_a_valid_default_and_a_unique_name)
 {
     static const struct ctl_args defaults;
     for (size_t i = 0; i < ctl_global_flags.count; i++)
@@ -255,8 +255,8 @@ Test(ctl_args, values_can_be_copied_and_overridden)
     static struct ctl_args args;
     struct ctl_error error;
     cr_assert(parse("migrate --user a --from-user b --cert c", &args, &error));
-    ctl_flag_copy(&args, &ctl_user_flag, own(&args, "from-user"));
-    ctl_flag_copy(&args, &ctl_cert_flag, own(&args, "from-cert"));
+    ctl_flag_copy(&args, &ctl_user_flag, command_flag(&args, "from-user"));
+    ctl_flag_copy(&args, &ctl_cert_flag, command_flag(&args, "from-cert"));
     cr_assert_str_eq(ctl_flag_text(&args, &ctl_user_flag), "b");
     cr_assert_str_eq(ctl_flag_text(&args, &ctl_cert_flag), "");
     cr_assert_not(ctl_flag_is_given(&args, &ctl_cert_flag));

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 /* Widths are counted in characters, and no line ends with spaces. */
-Test(rows, columns)
+Test(rows, aligns_columns)
 {
     static const char *const headings[] = { "NAME", "ZONE", "TOOK", "N" };
     struct ctl_rows rows = ctl_rows_make(headings, 4, 2);

@@ -6,7 +6,7 @@
 
 #include "cluster.pb-c.h"
 
-/* Golden texts, as etcdctl printed them for the same responses. */
+/* The expected texts are what etcdctl printed for the same responses. */
 
 static Etcdserverpb__ResponseHeader header;
 static Mvccpb__KeyValue pair;
@@ -55,15 +55,15 @@ static void expect(struct sink *s, const char *expected, size_t size)
     rewind(s->ctl.out);
 }
 
-/* The answer in a format is this text. */
-#define EXPECT(s, wanted, form, answer, expected)  \
-    do {                                           \
-        (s)->ctl.format = wanted;                  \
-        ctl_show(&(s)->ctl, form, answer);         \
-        expect(s, expected, sizeof(expected) - 1); \
+/* Checks that the response prints as `expected` in the given format. */
+#define EXPECT(s, wanted, form, response, expected) \
+    do {                                            \
+        (s)->ctl.format = wanted;                   \
+        ctl_show(&(s)->ctl, form, response);        \
+        expect(s, expected, sizeof(expected) - 1);  \
     } while (0)
 
-Test(show, get)
+Test(show, prints_a_get_in_each_format)
 {
     struct sink s;
     Etcdserverpb__RangeResponse r = ETCDSERVERPB__RANGE_RESPONSE__INIT;
@@ -94,7 +94,7 @@ Test(show, get)
     sink_close(&s);
 }
 
-Test(show, a_format_that_an_answer_has_not)
+Test(show, rejects_an_unsupported_format)
 {
     struct ctl_error error;
     const struct ctl ctl = { .format = CTL_TABLE };
@@ -103,7 +103,7 @@ Test(show, a_format_that_an_answer_has_not)
     cr_assert_eq(error.code, CTL_EXIT_BAD_FEATURE);
 }
 
-Test(show, what_is_zero_is_left_out_of_json)
+Test(show, json_omits_zero_values)
 {
     struct sink s;
     Etcdserverpb__RangeResponse range = ETCDSERVERPB__RANGE_RESPONSE__INIT;
@@ -115,7 +115,7 @@ Test(show, what_is_zero_is_left_out_of_json)
     sink_close(&s);
 }
 
-Test(show, put_and_del_with_previous)
+Test(show, prints_previous_values_of_put_and_del)
 {
     struct sink s;
     Etcdserverpb__PutResponse put = ETCDSERVERPB__PUT_RESPONSE__INIT;
@@ -140,7 +140,7 @@ Test(show, put_and_del_with_previous)
     sink_close(&s);
 }
 
-Test(show, txn)
+Test(show, prints_a_transaction)
 {
     struct sink s;
     Etcdserverpb__PutResponse put = ETCDSERVERPB__PUT_RESPONSE__INIT;
@@ -170,7 +170,7 @@ Test(show, txn)
     sink_close(&s);
 }
 
-Test(show, ids_in_hexadecimal_json)
+Test(show, prints_hexadecimal_ids_in_json)
 {
     struct sink s;
     char *clients[] = { (char[]){ "http://c:1" }, (char[]){ "http://c:2" } };
@@ -195,7 +195,7 @@ Test(show, ids_in_hexadecimal_json)
     sink_close(&s);
 }
 
-Test(show, rows)
+Test(show, prints_rows_as_text_and_as_a_table)
 {
     static const char *const headings[] = { "ID", "NAME" };
     static const char simple[] = "abc, \xc3\xbc\n";

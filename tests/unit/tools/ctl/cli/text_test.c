@@ -62,7 +62,7 @@ Test(text, quotes_as_go_does)
     expect_rows(text_print_quoted, rows, sizeof rows / sizeof rows[0]);
 }
 
-Test(text, json_strings_as_go_writes_them)
+Test(text, escapes_json_strings_as_go_does)
 {
     static const struct row rows[] = {
         ROW("a\"b\\", "\"a\\\"b\\\\\""),
@@ -73,7 +73,7 @@ Test(text, json_strings_as_go_writes_them)
     expect_rows(text_print_json, rows, sizeof rows / sizeof rows[0]);
 }
 
-Test(text, base64_of_rfc_4648)
+Test(text, base64_follows_rfc_4648)
 {
     static const struct row rows[] = {
         ROW("", ""),        ROW("f", "Zg=="),          ROW("fo", "Zm8="),
@@ -124,7 +124,7 @@ Test(text, every_prefix_of_a_literal_is_refused)
     }
 }
 
-Test(text, grpc_messages_decode)
+Test(text, decodes_percent_encoded_grpc_messages)
 {
     static const struct {
         const char *wire, *text;

@@ -1,4 +1,4 @@
-/* What speaks against a restart. */
+/* Tests the conditions that make a restart unsafe. */
 #include "tools/ctl/cluster/restart_check.h"
 
 #include <criterion/criterion.h>
@@ -8,7 +8,7 @@ enum { MEMBERS = 3 };
 static Holdfastpb__MemberState members[MEMBERS];
 static Holdfastpb__MemberState *pointers[MEMBERS];
 
-static Holdfastpb__ClusterStateResponse all_well(void)
+static Holdfastpb__ClusterStateResponse healthy_cluster(void)
 {
     static char names[MEMBERS][3] = { "n1", "n2", "n3" };
     Holdfastpb__ClusterStateResponse state = HOLDFASTPB__CLUSTER_STATE_RESPONSE__INIT;
@@ -23,9 +23,9 @@ static Holdfastpb__ClusterStateResponse all_well(void)
     return state;
 }
 
-Test(restart_check, a_member_that_is_behind_is_not_called_down)
+Test(restart_check, a_lagging_member_is_not_reported_as_down)
 {
-    const Holdfastpb__ClusterStateResponse state = all_well();
+    const Holdfastpb__ClusterStateResponse state = healthy_cluster();
     cr_assert_eq(restart_check_of(&state).type, RESTART_CHECK_NOTHING);
     members[2].is_caught_up = false;
     members[2].entries_behind = 2000;
@@ -34,9 +34,9 @@ Test(restart_check, a_member_that_is_behind_is_not_called_down)
     cr_assert_str_eq(restart_check.text, "n3 is behind the others (2000 entries)");
 }
 
-Test(restart_check, a_member_that_is_down_comes_first)
+Test(restart_check, a_member_that_is_down_is_reported_first)
 {
-    const Holdfastpb__ClusterStateResponse state = all_well();
+    const Holdfastpb__ClusterStateResponse state = healthy_cluster();
     members[1].is_up = members[1].is_caught_up = false;
     members[0].is_caught_up = members[2].is_caught_up = false;
     struct restart_check restart_check = restart_check_of(&state);
@@ -46,7 +46,7 @@ Test(restart_check, a_member_that_is_down_comes_first)
 
 Test(restart_check, learners_may_be_behind)
 {
-    const Holdfastpb__ClusterStateResponse state = all_well();
+    const Holdfastpb__ClusterStateResponse state = healthy_cluster();
     members[1].votes = members[1].is_up = false;
     cr_assert_eq(restart_check_of(&state).type, RESTART_CHECK_NOTHING);
 }

@@ -6,7 +6,7 @@
 
 enum { WORDS_MAX = 16 };
 
-/* Splits on spaces; parses into `args`. */
+/* Splits `line` at spaces and parses it into `args`. */
 static bool parse(const char *line, struct ctl_args *args, struct ctl_error *error)
 {
     static char copy[512];
@@ -19,7 +19,7 @@ static bool parse(const char *line, struct ctl_args *args, struct ctl_error *err
     return ctl_parse(args, ctl_commands, words, count, error);
 }
 
-Test(ctl_requests, get_ranges)
+Test(ctl_requests, get_builds_the_right_range)
 {
     static const struct {
         const char *line, *key, *end;
@@ -46,7 +46,7 @@ Test(ctl_requests, get_ranges)
     }
 }
 
-Test(ctl_requests, mistakes_keep_etcdctl_texts_and_codes)
+Test(ctl_requests, errors_match_the_texts_and_exit_codes_of_etcdctl)
 {
     static const struct {
         const char *line, *text;

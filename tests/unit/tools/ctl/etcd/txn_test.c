@@ -7,7 +7,7 @@ static struct slice of_pb(ProtobufCBinaryData bytes)
     return slice_of(bytes.data, bytes.len);
 }
 
-Test(txn, compares)
+Test(txn, parses_compares)
 {
     static const struct {
         const char *line;
@@ -53,7 +53,7 @@ Test(txn, a_compared_value_may_hold_anything)
     ctl_txn_done(&txn);
 }
 
-Test(txn, malformed_compares_are_quoted)
+Test(txn, errors_quote_a_malformed_compare)
 {
     static const struct {
         const char *line, *text;
@@ -93,7 +93,7 @@ Test(txn, every_prefix_of_a_compare_is_refused)
     ctl_txn_done(&txn);
 }
 
-Test(txn, requests)
+Test(txn, parses_requests)
 {
     struct ctl_txn txn;
     struct ctl_error error;
@@ -129,7 +129,7 @@ Test(txn, many_requests_fit)
     ctl_txn_done(&txn);
 }
 
-Test(txn, bad_requests_are_quoted)
+Test(txn, errors_quote_an_invalid_request)
 {
     static const struct {
         const char *line, *text;
