@@ -204,7 +204,7 @@ def test_a_backup_and_its_timers(machines):
     first.sh("holdfastctl put a b")
     wait_until(lambda: first.succeeds(f"{backup} verify --keys recovery.key"), "nothing is archived")
     first.sh(commands_after("If the backup is encrypted"))
-    timers = commands_after("turn on the timers")
+    timers = commands_after("enable the timers")
     first.sh(timers)
     for unit in re.findall(r"holdfast-backup@\w+", timers):
         first.sh(f"systemctl start $(systemctl show -P Triggers {unit}.timer)")
@@ -222,7 +222,7 @@ def test_upgrade_and_removal(machines, tmp_path):
     first.sh("holdfastctl rolling-restart --unit holdfast")
     assert all(show(machine, "MainPID") != pid for machine, pid in zip(machines, before))
 
-    first.sh(commands_after("turn on the timers"))
+    first.sh(commands_after("enable the timers"))
     first.sh("apt-get remove -y holdfast")
     assert first.sh("systemctl list-units --no-legend 'holdfast*'") == ""
     first.sh("apt-get purge -y holdfast")
