@@ -1,36 +1,36 @@
-# Configuration of this member. The service reads it at its start, and ignores flags and environment
-# variables. The names are the flags of holdfastd; `man holdfastd` lists all of them.
+# Configuration for this member. The service reads it at startup, and ignores flags and environment
+# variables. The keys are the flag names of holdfastd; see `man holdfastd` for the full list.
 #
-# The pages that are named here are in /usr/share/doc/holdfast, or in share/doc/holdfast below
-# another prefix. runbook.md says what to do when something is wrong.
+# The documents referred to below are in /usr/share/doc/holdfast, or in share/doc/holdfast under
+# your installation prefix. For troubleshooting, see runbook.md.
 #
-# Without changes, this is a cluster with a single member, which only this machine can reach. For
-# a larger cluster, change the lines marked [cluster] on every machine BEFORE the first start. It
-# decides for good which cluster the data directory belongs to.
+# The defaults create a single-member cluster that is reachable only from this machine. For a larger
+# cluster, edit the settings marked [cluster] on every machine BEFORE the first start, which
+# permanently determines the cluster that the data directory belongs to.
 
-# This member's own name in initial-cluster. [cluster]
+# This member's name in initial-cluster. [cluster]
 name: default
 
-# Log and keys. Put them on a fast SSD: each write waits until it is on the disk.
+# Holds the log and the keys. Use a fast SSD, because every write waits for an fsync.
 data-dir: /var/lib/holdfast/data
 
-# Where clients are served, and the addresses that they are told: http://10.0.0.1:2379. [cluster]
+# The URLs to listen on for clients, and to advertise to them, such as http://10.0.0.1:2379. [cluster]
 listen-client-urls: http://localhost:2379
 advertise-client-urls: http://localhost:2379
 
-# The same between members: http://10.0.0.1:2380. [cluster]
+# The same for peer traffic, such as http://10.0.0.1:2380. [cluster]
 listen-peer-urls: http://localhost:2380
 initial-advertise-peer-urls: http://localhost:2380
 
-# All first members, the same text on each of them. [cluster]
+# The initial members. Must be identical on all of them. [cluster]
 #initial-cluster: n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380
 
-# A text of your own, the same on all members. It keeps two clusters apart if one is given the
-# addresses of the other by mistake. [cluster]
+# Any string, identical on all members. It keeps two clusters apart if one is accidentally
+# configured with the other's addresses. [cluster]
 #initial-cluster-token: my-cluster
 
-# TLS for clients and between members: security.md. The addresses above then begin with https://.
-# The user holdfast must be able to read the files. They are read again when they change.
+# TLS for clients and peers; see security.md. The URLs above must then start with https://.
+# The files must be readable by the holdfast user, and are reloaded when they change.
 #cert-file: /etc/holdfast/server.crt
 #key-file: /etc/holdfast/server.key
 #trusted-ca-file: /etc/holdfast/ca.crt
@@ -40,37 +40,38 @@ initial-advertise-peer-urls: http://localhost:2380
 #peer-trusted-ca-file: /etc/holdfast/ca.crt
 #peer-client-cert-auth: true
 
-# How much history is kept, for watches and for reads of older revisions. Without a limit, the store
-# would grow with every change.
+# How much history to retain for watches and reads at past revisions. Without compaction, the store
+# grows with every change.
 auto-compaction-retention: 24h
 
-# Puts are refused when the keys fill this much of the disk. A full disk would stop the member.
-# A member that was away for long, or repairs itself, needs room for the keys twice. Above half of the
-# disk, you then have to enlarge the disk or replace the member: runbook.md, HoldfastSnapshotsFail.
-# With 40%, members get by without your help.
+# Puts are refused once the keys occupy this much of the disk, since a full disk would stop the member.
+# A member that receives a snapshot, after a long outage or during a repair, needs space for two copies
+# of the keys. If they occupy more than half of the disk, you must then enlarge the disk or replace the
+# member; see HoldfastSnapshotsFail in runbook.md. With 40%, members recover without intervention.
 quota-backend-bytes: 80%
 
-# Keeps every change outside the cluster: recovery.md. Without it, what is deleted by mistake is
-# lost. Set the same on all members. A folder must be /srv/backup: the service can write to no other.
-# It belongs to the user holdfast, and is the same on all machines, for example over NFS.
+# Continuously archives every change outside the cluster; see recovery.md. Without it, accidentally
+# deleted data cannot be recovered. Use the same value on all members. For a directory, use /srv/backup,
+# the only one that the service can write to. It must be owned by the holdfast user and shared by all
+# machines, for example over NFS.
 #backup-repository: s3://bucket/prefix
 
-# Encrypts and signs what is kept there. `holdfastctl backup init` makes the file: backup.md.
+# Encrypts and signs the archive. Create the file with `holdfastctl backup init`; see backup.md.
 #backup-keys: /etc/holdfast/members.keys
 
-# An additional address with health and metrics alone, for monitoring that must not reach the keys.
+# An extra listener for health and metrics only, for monitoring systems that must not access the keys.
 #listen-metrics-urls: http://10.0.0.1:2381
 
-# In milliseconds, the same on all members. If members are more than 50 ms apart, set the first to
-# about one round trip, and the second to ten times that.
+# In milliseconds, and identical on all members. If members are more than 50 ms apart, set the
+# heartbeat interval to about one round trip, and the election timeout to ten times that.
 #heartbeat-interval: 100
 #election-timeout: 1000
 
-# debug, info, warn or error. `journalctl -u holdfast` shows the log.
+# debug, info, warn or error. View the log with `journalctl -u holdfast`.
 #log-level: info
 
-# Encrypts the data directory: security.md. Set it before the first start.
+# Encrypts the data directory; see security.md. Set it before the first start.
 #encryption-key: file:/etc/holdfast/key
 
-# Records who called what: security.md. Takes journald, syslog, or a file below /var/log/holdfast.
+# The audit log; see security.md. Accepts journald, syslog, or a file under /var/log/holdfast.
 #audit-log: /var/log/holdfast/audit.log

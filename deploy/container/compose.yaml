@@ -1,7 +1,7 @@
-# Three members in containers on one machine, to try things out. From the root of the repository:
+# A three-member cluster on one machine, for evaluation. Run it from the repository root:
 #     docker compose -f deploy/container/compose.yaml up --build
 #     holdfastctl --endpoints localhost:2379,localhost:22379,localhost:32379 put greeting hello
-# A real cluster has each member on a machine of its own.
+# In production, run each member on a separate machine.
 name: holdfast
 
 x-member: &member

@@ -1,8 +1,8 @@
-# A cluster of three members in Kubernetes, each on a node of its own, and in a zone of its own where
-# there are zones. Set the image to one that your nodes can pull (deploy/container/Containerfile).
+# A three-member cluster on Kubernetes, spread across nodes and, where available, across zones. Set the
+# image to one that your nodes can pull (see deploy/container/Containerfile).
 #
-# Clients and members need certificates. docs/install.md has the commands for the namespace `default`, which
-# make them, and the secret with them:
+# Clients and members need certificates. docs/install.md has the commands that create them and their
+# Secret for the `default` namespace:
 #     holdfastctl certs certs 'member=holdfast.default.svc,*.holdfast-members.default.svc,localhost' root
 apiVersion: v1
 kind: Service
@@ -14,8 +14,8 @@ spec:
   ports:
     - {name: client, port: 2379}
 ---
-# A name for each member: holdfast-0.holdfast-members. They need it before they are ready, to form
-# the cluster.
+# Gives each member a DNS name, such as holdfast-0.holdfast-members. The names must resolve before the
+# pods are ready, so that the members can bootstrap the cluster.
 apiVersion: v1
 kind: Service
 metadata:
@@ -29,7 +29,7 @@ spec:
     - {name: client, port: 2379}
     - {name: peer, port: 2380}
 ---
-# Draining nodes takes one member at a time.
+# Node drains may evict only one member at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -46,8 +46,8 @@ metadata:
   labels: {app: holdfast}
 spec:
   serviceName: holdfast-members
-  replicas: 3 # as many as --initial-cluster names
-  podManagementPolicy: Parallel # none is ready before all have met
+  replicas: 3 # must match --initial-cluster
+  podManagementPolicy: Parallel # no pod becomes ready until all have bootstrapped
   selector:
     matchLabels: {app: holdfast}
   template:
@@ -101,13 +101,13 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            - name: ZONE # from Kubernetes 1.35 on pods know it; before it is empty
+            - name: ZONE # requires Kubernetes 1.35; empty on earlier versions
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}
-            - {name: metrics, containerPort: 2381} # without certificates, which probes do not have
-          # Alive: it answers. Ready: a majority confirms its reads.
+            - {name: metrics, containerPort: 2381} # plain HTTP, because probes have no certificates
+          # Live: the member responds. Ready: a quorum confirms its reads.
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 10

@@ -1,5 +1,5 @@
-# Alert rules for Prometheus. The job that scrapes the members' /metrics is called "holdfast".
-# Each alert has a section of its own name in docs/runbook.md.
+# Prometheus alerting rules. They assume that the job that scrapes the members is named "holdfast".
+# Each alert has a section of the same name in docs/runbook.md.
 groups:
   - name: holdfast
     rules:
@@ -8,7 +8,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} knows no leader: it takes no writes"
+          summary: "{{ $labels.instance }} has no leader and cannot accept writes"
           runbook: docs/runbook.md#holdfastnoleader
 
       - alert: HoldfastQuorumLost
@@ -16,28 +16,28 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "only {{ $value }} members run: the cluster takes no writes"
+          summary: "quorum is lost and writes are failing (members up: {{ $value }})"
           runbook: docs/runbook.md#holdfastquorumlost
 
       - alert: HoldfastMoved
         expr: max by (job) (holdfast_alarm_moved{job="holdfast"}) == 1
         labels: {severity: critical}
         annotations:
-          summary: "the cluster refuses writes: another cluster has taken over"
+          summary: "the cluster is fenced and rejects writes: another cluster has replaced it"
           runbook: docs/runbook.md#holdfastmoved
 
       - alert: HoldfastNoSpace
         expr: max by (job) (holdfast_alarm_nospace{job="holdfast"}) == 1
         labels: {severity: critical}
         annotations:
-          summary: "the cluster refuses puts: a store has reached its quota, or disks are full"
+          summary: "the cluster rejects puts: a store has reached its quota, or disks are full"
           runbook: docs/runbook.md#holdfastnospace
 
       - alert: HoldfastStateDiffers
         expr: holdfast_alarm_corrupt{job="holdfast"} == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} holds other data than its peers, and refuses its clients"
+          summary: "{{ $labels.instance }} has diverged from its peers and rejects client requests"
           runbook: docs/runbook.md#holdfaststatediffers
 
       - alert: HoldfastStoreFillsUp
@@ -47,7 +47,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota"
+          summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its quota"
           runbook: docs/runbook.md#holdfaststorefillsup
 
       - alert: HoldfastDiskLow
@@ -55,7 +55,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} has {{ $value | humanize }}B left"
+          summary: "{{ $labels.instance }} has only {{ $value | humanize }}B of free disk space"
           runbook: docs/runbook.md#holdfastdisklow
 
       - alert: HoldfastMemberDown
@@ -63,7 +63,7 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is down or unreachable"
           runbook: docs/runbook.md#holdfastmemberdown
 
       - alert: HoldfastMemberBehind
@@ -81,7 +81,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} saw {{ $value }} leaders in 15 minutes"
+          summary: "{{ $labels.instance }} saw {{ $value }} leader changes in 15 minutes"
           runbook: docs/runbook.md#holdfastleaderchanges
 
       - alert: HoldfastDiskSlow
@@ -91,7 +91,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "one of 100 journal writes of {{ $labels.instance }} takes {{ $value }} s"
+          summary: "p99 journal fsync latency on {{ $labels.instance }} is {{ $value }} s"
           runbook: docs/runbook.md#holdfastdiskslow
 
       - alert: HoldfastNetworkSlow
@@ -101,7 +101,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "one of 100 pings from {{ $labels.instance }} to its peers takes {{ $value }} s"
+          summary: "p99 round-trip time from {{ $labels.instance }} to its peers is {{ $value }} s"
           runbook: docs/runbook.md#holdfastnetworkslow
 
       - alert: HoldfastPeerUnreachable
@@ -109,7 +109,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not reach a peer"
+          summary: "{{ $labels.instance }} cannot reach a peer"
           runbook: docs/runbook.md#holdfastpeerunreachable
 
       - alert: HoldfastOverloaded
@@ -120,7 +120,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses {{ $value }} requests per second"
+          summary: "{{ $labels.instance }} is rejecting {{ $value }} requests per second"
           runbook: docs/runbook.md#holdfastoverloaded
 
       - alert: HoldfastRequestsTimeOut
@@ -128,28 +128,28 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests per second to {{ $labels.instance }} end without a result"
+          summary: "{{ $value }} requests per second to {{ $labels.instance }} are timing out"
           runbook: docs/runbook.md#holdfastrequeststimeout
 
       - alert: HoldfastConnectionsRefused
         expr: increase(holdfast_connections_refused_total{job="holdfast"}[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has as many connections as it may"
+          summary: "{{ $labels.instance }} has reached a connection limit"
           runbook: docs/runbook.md#holdfastconnectionsrefused
 
       - alert: HoldfastDataRepaired
         expr: increase(holdfast_repairs_started_total{job="holdfast"}[1d]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} found damaged data on its disk"
+          summary: "{{ $labels.instance }} detected corrupt data on its disk and started a repair"
           runbook: docs/runbook.md#holdfastdatarepaired
 
       - alert: HoldfastSnapshotsFail
         expr: increase(holdfast_snapshots_failed_total{job="holdfast"}[1h]) > 3
         labels: {severity: warning}
         annotations:
-          summary: "snapshots from or to {{ $labels.instance }} fail: a member does not catch up"
+          summary: "snapshots to or from {{ $labels.instance }} are failing: a member cannot catch up"
           runbook: docs/runbook.md#holdfastsnapshotsfail
 
       - alert: HoldfastNotCompacted
@@ -159,14 +159,14 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "nobody has compacted the history for two days: the store grows"
+          summary: "the history has not been compacted for two days: the store keeps growing"
           runbook: docs/runbook.md#holdfastnotcompacted
 
       - alert: HoldfastWatchesLost
         expr: increase(holdfast_watches_lost_total{job="holdfast"}[1h]) > 10
         labels: {severity: info}
         annotations:
-          summary: "watches of {{ $labels.instance }} wanted events that were compacted"
+          summary: "watches on {{ $labels.instance }} were canceled because their revisions had been compacted"
           runbook: docs/runbook.md#holdfastwatcheslost
 
       - alert: HoldfastVersionsDiffer
@@ -174,14 +174,14 @@ groups:
         for: 1d
         labels: {severity: info}
         annotations:
-          summary: "members run {{ $value }} versions: an upgrade was not finished"
+          summary: "members are running {{ $value }} different versions: an upgrade is incomplete"
           runbook: docs/runbook.md#holdfastversionsdiffer
 
       - alert: HoldfastCertificateExpires
         expr: holdfast_tls_certificate_days_left{job="holdfast"} < 14
         labels: {severity: warning}
         annotations:
-          summary: "the certificate of {{ $labels.instance }} for {{ $labels.of }} has {{ $value }} days left"
+          summary: "the certificate of {{ $labels.instance }} for {{ $labels.of }} expires in {{ $value }} days"
           runbook: docs/runbook.md#holdfastcertificateexpires
 
       - alert: HoldfastArchiveBehind
@@ -189,14 +189,14 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "the backup repository lacks the changes of the last {{ $value }} seconds"
+          summary: "the archive is {{ $value }} seconds behind the cluster"
           runbook: docs/runbook.md#holdfastarchivebehind
 
       - alert: HoldfastArchiveGap
         expr: increase(holdfast_archive_gaps_total{job="holdfast"}[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "the backup repository was away for too long: some moments cannot be restored"
+          summary: "the archive has a gap after a long repository outage: some points in time cannot be restored"
           runbook: docs/runbook.md#holdfastarchivegap
 
       - alert: HoldfastFenceCheckFailing
@@ -204,30 +204,30 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "the leader cannot tell whether a standby has been promoted"
+          summary: "the leader cannot check whether a standby has been promoted"
           runbook: docs/runbook.md#holdfastfencecheckfailing
 
       - alert: HoldfastArchiveAnomaly
         expr: holdfast_archive_alarm{job="holdfast"} > 0 or increase(holdfast_archive_anomalies_total{job="holdfast"}[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "most keys with a prefix were deleted or rewritten, or a prefix has grown tenfold"
+          summary: "most keys under a prefix were deleted or rewritten, or a prefix has grown tenfold"
           runbook: docs/runbook.md#holdfastarchiveanomaly
 
       - alert: HoldfastArchiveUnverified
         expr: max by (job) (holdfast_archive_verification_age_seconds{job="holdfast"}) > 7 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "nobody has opened the backup for a week: does anybody still have the recovery key?"
+          summary: "the backup has not been verified for a week: check that the recovery key is still available"
           runbook: docs/runbook.md#holdfastarchiveunverified
 
-      # Of any job: scrape standbys apart from the members, or they count for the quorum above.
+      # Matches any job. Scrape standbys in a separate job, or HoldfastQuorumLost counts them as members.
       - alert: HoldfastStandbyBehind
         expr: holdfast_standby_behind_seconds > 60
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "the standby {{ $labels.instance }} has not caught up for {{ $value }} seconds"
+          summary: "standby {{ $labels.instance }} has not caught up for {{ $value }} seconds"
           runbook: docs/runbook.md#holdfaststandbybehind
 
       - alert: HoldfastAuditFails

@@ -1,9 +1,9 @@
 """Private messages.
 
-    forum/mail/NAME/talks/OTHER          {"text", "at", "unread"}: the last message with this person
+    forum/mail/NAME/talks/OTHER          {"text", "at", "unread"}: the latest message in the conversation
     forum/mail/NAME/with/OTHER/TIME-ID   {"author", "text", "at"}
 
-Both people have a copy of their own. One transaction writes them all, so there is never half of it.
+Each user has a separate copy. One transaction writes both, so a message is never half delivered.
 """
 import json
 import secrets
@@ -31,7 +31,7 @@ def serve(service):
         key = f"forum/mail/{name}/talks/{other}"
         head, revision = store.get(key)
         if head and head["unread"]:
-            # If a new message comes in this moment, the comparison fails and it stays unread.
+            # If a new message arrives concurrently, the comparison fails and it stays unread.
             store.commit([store.changed(key) == revision],
                          [store.put(key, json.dumps({**head, "unread": 0}))])
         return messages
@@ -39,7 +39,7 @@ def serve(service):
     @service.route("GET", "live")
     def live(request):
         name = request.signed_in()
-        changes = store.follow(f"forum/mail/{name}/talks/", int(request.query.get("after", 0)))
+        changes = store.watch(f"forum/mail/{name}/talks/", int(request.query.get("after", 0)))
         request.send_events(change and change[1] and {"name": change[0], **change[1]}
                             for change in changes)
 
@@ -48,7 +48,7 @@ def serve(service):
         name, other = request.signed_in(), request.part(1)
         text = request.text("text", 5000)
         if other == name or not store.get(f"forum/users/{other}")[0]:
-            raise Refused("nobody has this name", 404)
+            raise Refused("unknown user", 404)
         at = time.time_ns() // 1_000_000
         message = json.dumps({"author": name, "text": text, "at": at})
         unique = f"{at}-{secrets.token_hex(3)}"

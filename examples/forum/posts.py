@@ -1,11 +1,11 @@
 """Boards, topics, replies.
 
     forum/boards/BOARD                      {"en", "zh"}: its name
-    forum/in/BOARD/topics/TOPIC             the topic, with the number of replies and the last one
-    forum/in/BOARD/recent/NEWEST-TOPIC      TOPIC: an index, the topic with the last reply first
+    forum/in/BOARD/topics/TOPIC             the topic, with its reply count and latest reply
+    forum/in/BOARD/recent/NEWEST-TOPIC      TOPIC: an index, most recent reply first
     forum/in/BOARD/replies/TOPIC/TIME-ID    a reply
 
-All of a board has one prefix. So it can be counted, watched, deleted, and brought back as a whole.
+A board's contents share one prefix, so they can be counted, watched, deleted and restored as a unit.
 """
 import json
 import secrets
@@ -19,7 +19,7 @@ PAGE = 50
 BOARDS = {"lounge": {"en": "Lounge", "zh": "闲聊"},
           "tech": {"en": "Technology", "zh": "技术"},
           "books": {"en": "Books", "zh": "读书"}}
-TIME_MAX = 10 ** 13  # milliseconds: until the year 2286 all times have 13 digits
+TIME_MAX = 10 ** 13  # in milliseconds; timestamps have 13 digits until the year 2286
 
 
 def now_ms():
@@ -27,8 +27,8 @@ def now_ms():
 
 
 def recent_key(board, topic, at):
-    """Keys are in order, and reads begin at the first one: so the newest has to have the smallest
-    number."""
+    """Returns the index key. Ranges are read in ascending key order, so the timestamp is inverted to put the
+    newest topic first."""
     return f"forum/in/{board}/recent/{TIME_MAX - at:013}-{topic}"
 
 
@@ -39,14 +39,14 @@ def serve(service):
                      [store.put(f"forum/boards/{board}", json.dumps(names))])
 
     def topics_of(board, after=""):
-        """A page of topics, the latest reply first: an index costs one more read for each."""
+        """Returns a page of topics, most recent reply first. Each index entry costs one extra read."""
         found = store.list(f"forum/in/{board}/recent/", PAGE, after)
         return [{"board": board, "id": topic, "place": place, **about} for place, topic in found
                 if (about := store.get(f"forum/in/{board}/topics/{topic}")[0])]
 
     @service.route("GET", "boards")
     def boards(request):
-        """Holdfast knows how many keys a range has: a count does not read them."""
+        """Lists the boards. Holdfast counts the keys in a range without reading them."""
         return [{"id": board, **names,
                  "topics": store.range(f"forum/in/{board}/topics/", f"forum/in/{board}/topics0",
                                        limit=1, keys_only=True).count}
@@ -69,26 +69,26 @@ def serve(service):
             raise Refused("not found", 404)
         prefix = f"forum/in/{board}/replies/{topic}/"
         found = store.range(prefix, prefix[:-1] + "0", limit=500)
-        # The page follows the replies from this revision on, so it misses none.
+        # The page watches for replies after this revision, so it misses none.
         return {**about, "board": board, "id": topic, "revision": found.header.revision,
                 "answers": [{"id": kv.key.decode()[len(prefix):], **json.loads(kv.value)}
                             for kv in found.kvs]}
 
     @service.route("GET", "live")
     def live(request):
-        """New replies, as they come: a watch, from the revision of the page that the reader has."""
+        """Streams new replies by watching from the revision at which the page was read."""
         board, topic = request.part(1), request.part(2)
         try:
             revision = int(request.query.get("after", ""))
         except ValueError:
-            raise Refused("not understood") from None
-        changes = store.follow(f"forum/in/{board}/replies/{topic}/", revision)
-        # A browser that lost the stream asks again from the same revision: it knows replies by id.
+            raise Refused("bad request") from None
+        changes = store.watch(f"forum/in/{board}/replies/{topic}/", revision)
+        # A browser reconnects from the same revision, and deduplicates replies by ID.
         request.send_events(change and change[1] and {"id": change[0], **change[1]}
                             for change in changes)
 
     @service.route("POST", "board")
-    def begin(request):
+    def create_topic(request):
         board, author = request.part(1), request.signed_in()
         if not store.get(f"forum/boards/{board}")[0]:
             raise Refused("not found", 404)
@@ -97,7 +97,7 @@ def serve(service):
         about = {"title": request.text("title", TITLE_MAX), "text": request.text("text", TEXT_MAX),
                  "author": author, "at": at, "replies": 0, "last_at": at, "last_by": author}
         key = f"forum/in/{board}/topics/{topic}"
-        # If the answer is lost and the call is made again, it finds the topic and changes nothing.
+        # If the response is lost, the retry finds that the topic exists and changes nothing.
         store.commit([store.created(key) == 0],
                      [store.put(key, json.dumps(about)),
                       store.put(recent_key(board, topic, at), json.dumps(topic))])
@@ -105,7 +105,7 @@ def serve(service):
 
     @service.route("POST", "topic")
     def reply(request):
-        """The reply, the counter and the index change together, or not at all."""
+        """Adds a reply, and updates the counter and the index in the same transaction."""
         board, topic, author = request.part(1), request.part(2), request.signed_in()
         text = request.text("text", TEXT_MAX)
         topic_key = f"forum/in/{board}/topics/{topic}"
@@ -118,7 +118,7 @@ def serve(service):
             key = f"forum/in/{board}/replies/{topic}/{at}-{unique}"
             changed = {**about, "replies": about["replies"] + 1, "last_at": at, "last_by": author}
             if store.commit(
-                    # Somebody else replied since we read the counter: read it again.
+                    # Fails if another reply was added since the read; the loop then retries.
                     [store.changed(topic_key) == revision],
                     [store.put(key, json.dumps({"author": author, "text": text, "at": at})),
                      store.put(topic_key, json.dumps(changed)),
@@ -126,4 +126,4 @@ def serve(service):
                      store.put(recent_key(board, topic, at), json.dumps(topic))]):
                 return {}
             if store.get(key)[0]:
-                return {}  # it was our own first call, whose answer was lost
+                return {}  # our first attempt succeeded, but its response was lost

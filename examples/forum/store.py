@@ -1,8 +1,7 @@
-"""The forum's way to Holdfast: a few functions over Debian's python3-etcd3.
+"""The forum's data access layer: a thin wrapper around Debian's python3-etcd3.
 
-Any etcd client works. This file adds what a program with several servers wants: one list of
-addresses instead of one, calls that are repeated when a member is lost, and a way to follow changes
-that survives the loss of the member that it was reading from.
+Any etcd client works. This file adds what an application needs to use a cluster: multiple endpoints, retries
+when a member fails, and watches that resume on another member.
 """
 import json
 import random
@@ -16,89 +15,89 @@ from etcd3 import etcdrpc as rpc
 CALL_SECONDS = 2
 RETRY_SECONDS = 10
 WATCH_SECONDS = 5
-LOST = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
+RETRYABLE = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 
 
-class Gone(Exception):
-    """Holdfast did not answer for RETRY_SECONDS: no majority of its members can be reached."""
+class Unavailable(Exception):
+    """Holdfast did not respond for RETRY_SECONDS: no quorum is reachable."""
 
 
 class Store:
-    """`endpoints` are "IP:PORT" of the members. All threads of a process can share one Store."""
+    """A thread-safe client. `endpoints` lists the members as "IP:PORT"."""
 
     def __init__(self, endpoints):
-        # gRPC takes the whole list, uses all members in turn, and leaves out those that are lost.
+        # gRPC takes the whole list, balances requests round-robin and skips unreachable members.
         host, _, port = ("ipv4:" + ",".join(endpoints)).rpartition(":")
         self.client = etcd3.client(host, port, timeout=CALL_SECONDS, grpc_options=[
             ("grpc.lb_policy_name", "round_robin"),
-            ("grpc.keepalive_time_ms", 10000),  # finds out members that vanish without a word
+            ("grpc.keepalive_time_ms", 10000),  # detects members that fail silently
             ("grpc.keepalive_timeout_ms", 3000),
             ("grpc.max_reconnect_backoff_ms", 1000),
         ])
         self.put = self.client.transactions.put
         self.delete = self.client.transactions.delete
         self.created = self.client.transactions.create  # 0: the key does not exist
-        self.changed = self.client.transactions.mod     # the revision of the last change
+        self.changed = self.client.transactions.mod     # the revision of the last modification
 
     def call(self, function, *arguments):
-        """Calls until there is an answer. Use it only for what may happen twice without harm."""
+        """Retries until there is a response. Use it only for idempotent operations."""
         deadline = time.monotonic() + RETRY_SECONDS
         while True:
             try:
                 return function(*arguments)
             except (etcd3.exceptions.ConnectionFailedError,
                     etcd3.exceptions.ConnectionTimeoutError) as error:
-                lost = error
+                last_error = error
             except grpc.RpcError as error:
-                if error.code() not in LOST:
+                if error.code() not in RETRYABLE:
                     raise
-                lost = error
+                last_error = error
             if time.monotonic() > deadline:
-                raise Gone("no majority of the Holdfast members answers") from lost
+                raise Unavailable("no quorum of Holdfast members is reachable") from last_error
             time.sleep(random.uniform(0.02, 0.1))
 
     def range(self, start, end, limit=0, keys_only=False, revision=0):
-        """The keys from `start` up to `end`, which is left out, in order. The result has `kvs`,
-        and `header.revision`: what follow() needs to go on from here without a gap."""
+        """Reads the keys in [start, end), in order. The result has `kvs`, and `header.revision`, from which
+        watch() can continue without a gap."""
         request = rpc.RangeRequest(key=start.encode(), range_end=end.encode(), limit=limit,
                                    keys_only=keys_only, revision=revision)
         return self.call(lambda: self.client.kvstub.Range(request, CALL_SECONDS))
 
     def list(self, prefix, limit=0, after=""):
-        """[(rest of the key, value)] below a prefix, at most `limit`, behind the key `after`."""
+        """Returns [(key suffix, value)] for up to `limit` keys under a prefix, starting after `after`."""
         start = prefix + after + "\0" if after else prefix
         found = self.range(start, end_of(prefix), limit)
         return [(kv.key.decode()[len(prefix):], json.loads(kv.value)) for kv in found.kvs]
 
     def get(self, key):
-        """(value, revision of its last change); (None, 0) when the key does not exist."""
+        """Returns (value, mod revision), or (None, 0) if the key does not exist."""
         found = self.range(key, key + "\0").kvs
         return (json.loads(found[0].value), found[0].mod_revision) if found else (None, 0)
 
     def commit(self, when, then):
-        """Carries out all of `then`, or nothing, if all comparisons of `when` hold. True: done.
+        """Applies `then` atomically if all comparisons in `when` hold. Returns whether they did.
 
-        A call whose answer was lost is made again. So `when` must contain something that `then`
-        makes false, and the caller finds out what happened when it gets False.
+        The request is retried if its response is lost, so `when` must include a comparison that `then` makes
+        false. On False, the caller must check whether an earlier attempt succeeded.
         """
         return self.call(lambda: self.client.transaction(when, then, []))[0]
 
     def lease(self, seconds):
-        """Keys with this lease are deleted when nobody has renewed it for so long."""
+        """Grants a lease. Its keys are deleted if it is not renewed within `seconds`."""
         return self.call(self.client.lease, seconds).id
 
     def renew(self, lease):
-        """False: the lease has ended."""
-        return any(answer.TTL > 0 for answer in self.call(
+        """Renews a lease. Returns False if it has expired."""
+        return any(response.TTL > 0 for response in self.call(
             lambda: list(self.client.refresh_lease(lease))))
 
-    def follow(self, prefix, revision):
-        """Yields (rest of the key, value) for each change after this revision, each once and in
-        order; value None: the key was deleted. Yields None at least every WATCH_SECONDS, so that
-        the caller can find out that nobody listens any more.
+    def watch(self, prefix, revision):
+        """Yields (key suffix, value) for each change after `revision`, exactly once and in order. The value
+        is None for a delete. Also yields None at least every WATCH_SECONDS, so that the caller can detect a
+        disconnected client.
 
-        No stream lives longer than that. The next one begins behind the last change, wherever it
-        leads: so a member that hangs or has no leader costs seconds, and no change.
+        Each stream lasts at most that long, and the next resumes after the last change, on any member. A
+        member that hangs or has no leader therefore causes a short delay, but no lost changes.
         """
         while True:
             ended = threading.Event()
@@ -106,18 +105,18 @@ class Store:
                 watch_request(prefix, revision + 1, ended), WATCH_SECONDS,
                 metadata=(("hasleader", "true"),))
             try:
-                for answer in stream:
-                    # Compaction keeps at least the last minutes, and up to those nothing changed.
-                    revision = max(revision, answer.compact_revision - 1)
-                    for event in answer.events:
-                        gone = event.type == event.DELETE
+                for response in stream:
+                    # Compaction retains the last few minutes, so the skipped revisions changed nothing here.
+                    revision = max(revision, response.compact_revision - 1)
+                    for event in response.events:
+                        is_delete = event.type == event.DELETE
                         yield (event.kv.key.decode()[len(prefix):],
-                               None if gone else json.loads(event.kv.value))
+                               None if is_delete else json.loads(event.kv.value))
                         revision = event.kv.mod_revision
-                    if answer.canceled:
+                    if response.canceled:
                         break
             except grpc.RpcError as error:
-                if error.code() not in LOST:
+                if error.code() not in RETRYABLE:
                     raise
             finally:
                 ended.set()
@@ -127,12 +126,12 @@ class Store:
 
 
 def watch_request(prefix, revision, ended):
-    """What a watch stream sends. The stream must stay open: Holdfast ends the watch with it."""
+    """Yields the stream's only request, then blocks: closing the stream would cancel the watch."""
     yield rpc.WatchRequest(create_request=rpc.WatchCreateRequest(
         key=prefix.encode(), range_end=end_of(prefix).encode(), start_revision=revision))
     ended.wait()
 
 
 def end_of(prefix):
-    """The first key behind all keys with this prefix."""
+    """Returns the first key after all keys with this prefix."""
     return prefix[:-1] + chr(ord(prefix[-1]) + 1)

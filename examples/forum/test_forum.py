@@ -1,7 +1,6 @@
-"""The forum in a real browser, while members of its cluster are killed and a board is deleted.
-`make test-forum` runs it.
+"""Tests the forum in a real browser while members are killed and a board is deleted.
 
-It needs Debian's chromium, chromium-driver and python3-selenium.
+Run it with `make test-forum`. Requires Debian's chromium, chromium-driver and python3-selenium.
 """
 import os
 import re
@@ -20,17 +19,17 @@ from selenium.webdriver.support.ui import WebDriverWait
 HERE = Path(__file__).resolve().parent
 BUILD = HERE.parent.parent / "build"
 ARCHIVE = f"--repository=file://{BUILD}/forum/archive"
-PATIENCE_SECONDS = 60
+TIMEOUT_SECONDS = 60
 
 
-class Reader:
-    """A person with a browser."""
+class User:
+    """A forum user with a browser."""
 
     def __init__(self, url, language="en"):
         options = webdriver.ChromeOptions()
         options.add_argument("--headless=new")
         if os.getuid() == 0:
-            options.add_argument("--no-sandbox")  # Chromium does not start as root with it
+            options.add_argument("--no-sandbox")  # Chromium's sandbox does not work as root
         self.browser = webdriver.Chrome(options=options, service=Service("/usr/bin/chromedriver"))
         self.url = url
         self.browser.get(url)
@@ -46,7 +45,7 @@ class Reader:
         self.wait(lambda browser: text in browser.find_element(By.ID, "page").text)
 
     def wait(self, condition):
-        waiting = WebDriverWait(self.browser, PATIENCE_SECONDS, 0.1, [Exception])
+        waiting = WebDriverWait(self.browser, TIMEOUT_SECONDS, 0.1, [Exception])
         return waiting.until(condition)
 
     def send(self, **fields):
@@ -54,7 +53,7 @@ class Reader:
             self.find(f"main [name={name}]").send_keys(text)
         self.find("main button.main").click()
 
-    def begin(self, board, title, text):
+    def create_topic(self, board, title, text):
         self.open("/" + board)
         self.send(title=title, text=text)
         self.sees(text)
@@ -65,8 +64,8 @@ class Reader:
         self.wait(lambda browser: name in browser.find_element(By.ID, "account").text)
 
     def write(self, text):
-        """Replies to the topic that is open. If the forum does not answer, tries again, as a person
-        would: what was written still stands in the form."""
+        """Replies to the open topic. If the request fails, resubmits as a user would: the form keeps its
+        text."""
         self.find("main [name=text]").send_keys(text)
 
         def is_sent(browser):
@@ -81,14 +80,14 @@ class Reader:
 
 
 class Forum:
-    """`run`, and what it says."""
+    """The `run` script and its output."""
 
     def __init__(self):
         self.process = subprocess.Popen([sys.executable, HERE / "run", "--port", "0"], text=True,
                                         stdout=subprocess.PIPE)
         self.members = {}
         self.endpoints = ""
-        self.url = self.read_until(r"web listens on (\S+)")
+        self.url = self.read_until(r"web listening on (\S+)")
 
     def read_until(self, pattern):
         for line in self.process.stdout:
@@ -98,7 +97,7 @@ class Forum:
                 self.endpoints = found[1]
             if found := re.match(pattern, line):
                 return found[1]
-        raise AssertionError("the forum has ended")
+        raise AssertionError("the forum exited")
 
     def kill(self, member):
         os.kill(self.members.pop(member), signal.SIGKILL)
@@ -114,13 +113,13 @@ class Forum:
         return printed
 
     def find_deletion(self, prefix):
-        """The revision that deleted these keys. The archive has it after about a second."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
+        """Returns the revision that deleted these keys. It reaches the archive in about a second."""
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while time.monotonic() < deadline:
             printed = self.start_ctl("blame", prefix, ARCHIVE).communicate()[0]
             if found := re.search(r"^(\d+) .*  delete ", printed, re.M):
                 return int(found[1])
-        raise AssertionError("the archive does not know that the keys were deleted")
+        raise AssertionError("the deletion did not appear in the archive")
 
 
 @pytest.fixture
@@ -133,7 +132,7 @@ def forum():
 
 @pytest.fixture
 def people(forum):
-    mara, lilei = Reader(forum.url), Reader(forum.url, "zh")
+    mara, lilei = User(forum.url), User(forum.url, "zh")
     try:
         mara.join("Mara")
         lilei.join("李雷")
@@ -143,24 +142,24 @@ def people(forum):
         lilei.browser.quit()
 
 
-def test_people_write_while_members_are_lost(forum, people):
+def test_users_post_while_members_fail(forum, people):
     mara, lilei = people
-    mara.begin("tech", "Which tea?", "Green or black?")
+    mara.create_topic("tech", "Which tea?", "Green or black?")
     lilei.open("/tech")
     lilei.wait(lambda browser: browser.find_element(By.LINK_TEXT, "Which tea?").click() or True)
     lilei.sees("Green or black?")
 
     lilei.write("绿茶。")
-    mara.sees("绿茶。")  # without loading the page again
+    mara.sees("绿茶。")  # without reloading the page
 
     forum.kill("n1")
-    mara.write("A member is gone, and I go on.")
-    lilei.sees("A member is gone, and I go on.")
+    mara.write("A member is down, and I can still post.")
+    lilei.sees("A member is down, and I can still post.")
     for i in range(5):
         lilei.write(f"回复 {i}")
     mara.sees("回复 4")
     forum.read_until("(n1): pid")
-    forum.kill("n2")  # all that its zone has
+    forum.kill("n2")  # the only member in its zone
     lilei.write("第二个区域没了，论坛还在。")
     mara.sees("论坛还在")
 
@@ -170,13 +169,13 @@ def test_people_write_while_members_are_lost(forum, people):
     lilei.sees("See you at four.")
 
 
-def test_one_more_instance(forum):
-    """One command, and the others know it."""
-    places = "forum/services/posts/"
+def test_new_instance_is_discovered(forum):
+    """The other instances discover a new one automatically."""
+    prefix = "forum/services/posts/"
 
     def known():
-        return [line for line in forum.ctl("get", places, "--prefix", "--keys-only").splitlines() if line]
-    deadline = time.monotonic() + PATIENCE_SECONDS
+        return [line for line in forum.ctl("get", prefix, "--prefix", "--keys-only").splitlines() if line]
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     with subprocess.Popen([sys.executable, HERE / "run", "--add", "posts"]) as added:
         try:
             while len(known()) < 3 and time.monotonic() < deadline:
@@ -186,23 +185,23 @@ def test_one_more_instance(forum):
             added.terminate()
 
 
-def test_a_board_comes_back(forum, people):
-    """As README.md shows it, while a user goes on writing."""
+def test_deleted_board_is_restored(forum, people):
+    """Follows the procedure in README.md while a user keeps posting."""
     mara, lilei = people
-    mara.begin("tech", "Which tea?", "Green or black?")
+    mara.create_topic("tech", "Which tea?", "Green or black?")
     mara.write("Green, then.")
-    lilei.begin("books", "红楼梦", "第一回")
+    lilei.create_topic("books", "红楼梦", "第一回")
 
     forum.ctl("del", "forum/in/tech/", "--prefix")
     mara.open("/tech")
     mara.sees("Nothing here yet.")
-    mara.begin("tech", "Where is my topic?", "It was here a minute ago.")
+    mara.create_topic("tech", "Where is my topic?", "It was here a minute ago.")
 
     revision = forum.find_deletion("forum/in/tech/topics/")
     restoring = forum.start_ctl("restore", ARCHIVE, f"--revision={revision - 1}",
                                 "--prefix=forum/in/tech/", f"--into={forum.endpoints}")
     lilei.write("第二回")
-    assert "Restored  3 of 3 keys" in restoring.communicate()[0]  # topic, reply, place in the index
+    assert "Restored  3 of 3 keys" in restoring.communicate()[0]  # topic, reply, index entry
     lilei.write("第三回")
 
     mara.open("/tech")

@@ -1,8 +1,8 @@
-"""Who is who: accounts, sessions, who is here.
+"""Accounts, sessions and presence.
 
     forum/users/NAME       {"salt", "hash", "joined"}
-    forum/sessions/TOKEN   NAME        ends with its lease, half an hour after its last use
-    forum/online/NAME      true        the same lease
+    forum/sessions/TOKEN   NAME        expires with its lease, 30 minutes after the last use
+    forum/online/NAME      true        attached to the same lease
 """
 import hashlib
 import json
@@ -13,7 +13,7 @@ import time
 from service import Refused
 
 SESSION_SECONDS = 1800
-NAME = re.compile(r"\w[\w-]{1,19}")  # letters of any language
+NAME = re.compile(r"\w[\w-]{1,19}")  # letters of any script
 
 
 def password_hash(password, salt):
@@ -24,7 +24,7 @@ def serve(service):
     store = service.store
 
     def session(name):
-        """A key with a lease is all that a session needs: no job has to clean up old ones."""
+        """Creates a session. It is a key with a lease, so no cleanup job is needed."""
         token = secrets.token_urlsafe(24)
         lease = store.lease(SESSION_SECONDS)
         store.commit([store.created(f"forum/sessions/{token}") == 0],
@@ -36,13 +36,13 @@ def serve(service):
     def join(request):
         name, password = request.text("name", 20), request.text("password", 200)
         if not NAME.fullmatch(name):
-            raise Refused("this name has characters that names cannot have")
+            raise Refused("invalid name")
         salt = secrets.token_hex(16)
         user = {"salt": salt, "hash": password_hash(password, salt), "joined": int(time.time())}
-        # Two people may want the same name in the same moment: the comparison lets one of them in.
+        # If two users claim the same name concurrently, the comparison lets only one succeed.
         key = f"forum/users/{name}"
         if not store.commit([store.created(key) == 0], [store.put(key, json.dumps(user))]):
-            if store.get(key)[0] != user:  # equal: our own first call, whose answer was lost
+            if store.get(key)[0] != user:  # if equal, our first attempt succeeded but its response was lost
                 raise Refused("this name is taken", 409)
         return session(name)
 
@@ -57,7 +57,7 @@ def serve(service):
 
     @service.route("GET", "session")
     def who(request):
-        """Whose session it is. Each use renews its lease."""
+        """Returns the session's user, and renews its lease."""
         name, lease = store.get(f"forum/sessions/{request.part(1)}")[0] or ("", 0)
         if not name or not store.renew(lease):
             raise Refused("sign in first", 401)

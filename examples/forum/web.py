@@ -1,7 +1,7 @@
-"""What browsers talk to: the page, and the way to the services.
+"""The web front end: serves the page and proxies API requests to the services.
 
-Nothing else of the forum listens beyond this machine. It finds out whose session a request has, and
-tells the service the name.
+It is the only part of the forum meant to be exposed. It resolves each request's session and passes the user
+name to the service.
 """
 import contextlib
 import json
@@ -11,10 +11,11 @@ from pathlib import Path
 from service import Refused
 
 STATIC = Path(__file__).parent / "static"
-KINDS = {".html": "text/html; charset=utf-8", ".css": "text/css", ".js": "text/javascript",
-         ".json": "application/json"}
-SAFE = [("Content-Security-Policy", "default-src 'self'; img-src 'self' data:"), ("X-Content-Type-Options", "nosniff"),
-        ("Referrer-Policy", "same-origin"), ("Cache-Control", "no-cache")]
+CONTENT_TYPES = {".html": "text/html; charset=utf-8", ".css": "text/css", ".js": "text/javascript",
+                 ".json": "application/json"}
+SECURITY_HEADERS = [("Content-Security-Policy", "default-src 'self'; img-src 'self' data:"),
+                    ("X-Content-Type-Options", "nosniff"), ("Referrer-Policy", "same-origin"),
+                    ("Cache-Control", "no-cache")]
 COOKIE = "forum=%s; Path=/; HttpOnly; SameSite=Strict"
 
 
@@ -30,7 +31,7 @@ def serve(service):
         if not token:
             return ""
         try:
-            return service.places.ask("users", "GET", f"/session/{token}")["name"]
+            return service.registry.call("users", "GET", f"/session/{token}")["name"]
         except Refused as error:
             if error.status != 401:
                 raise
@@ -38,11 +39,11 @@ def serve(service):
 
     @service.route("GET", "*")
     def page(request):
-        """Every path but those of files is the page itself, which looks at the path."""
+        """Serves static files. Every other path gets index.html, which does its own routing."""
         name = request.parts[-1] if request.parts[0] == "static" else "index.html"
         if name not in files:
             raise Refused("not found", 404)
-        request.send(200, KINDS[Path(name).suffix], files[name], SAFE)
+        request.send(200, CONTENT_TYPES[Path(name).suffix], files[name], SECURITY_HEADERS)
 
     @service.route("GET", "me")
     def me(request):
@@ -50,38 +51,38 @@ def serve(service):
 
     @service.route("POST", "enter")
     def enter(request):
-        """Signing in and joining: the token goes into a cookie that scripts cannot read."""
+        """Signs in or registers, and stores the token in an HttpOnly cookie."""
         if request.parts[1:] not in (["enter"], ["join"]):
             raise Refused("not found", 404)
-        found = service.places.ask("users", "POST", f"/{request.parts[1]}", request.body)
+        found = service.registry.call("users", "POST", f"/{request.parts[1]}", request.body)
         request.send(200, "application/json", json.dumps({"name": found["name"]}).encode(),
                      [("Set-Cookie", COOKIE % found["token"])])
 
     @service.route("POST", "leave")
     def leave(request):
-        service.places.ask("users", "POST", "/leave", {"token": token_of(request)})
+        service.registry.call("users", "POST", "/leave", {"token": token_of(request)})
         request.send(200, "application/json", b"{}", [("Set-Cookie", COOKIE % "; Max-Age=0")])
 
     def forward(request):
-        """To any instance of the service that the path names; events pass as they come."""
+        """Proxies the request to an instance of the service named in the path. Events are streamed."""
         method = request.handler.command
         if request.parts[1] not in ("posts", "messages") and request.parts[1:] != ["users",
                                                                                    "online"]:
             raise Refused("not found", 404)
         path = request.handler.path.split("/", 3)[3]
         body = json.dumps(request.body) if method == "POST" else None
-        answer, connection = service.places.open(request.parts[1], method, "/" + path, body,
+        response, connection = service.registry.open(request.parts[1], method, "/" + path, body,
                                                  user_of(request))
-        kind = answer.headers["Content-Type"]
+        kind = response.headers["Content-Type"]
         with contextlib.closing(connection):
             if kind != "text/event-stream":
-                request.send(answer.status, kind, answer.read())
+                request.send(response.status, kind, response.read())
                 return
-            request.is_answered = request.handler.close_connection = True
+            request.has_responded = request.handler.close_connection = True
             request.handler.send_response(200)
             request.handler.send_header("Content-Type", kind)
             request.handler.end_headers()
-            while data := answer.read1(65536):
+            while data := response.read1(65536):
                 request.handler.wfile.write(data)
 
     service.route("GET", "api")(forward)

@@ -100,7 +100,7 @@ def test_installation_lifecycle(tmp_path):
     assert (root.path / CONFIGURATION).exists()
     assert not (root.path / UNIT).exists()
     assert not any((root.path / "usr/bin" / name).is_symlink() for name in ALTERNATIVES)
-    assert "stays" in root.dpkg("--purge", "holdfast")
+    assert "was not removed" in root.dpkg("--purge", "holdfast")
     assert not (root.path / CONFIGURATION).parent.exists()
     assert (state / "data").is_dir()
 

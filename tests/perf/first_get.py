@@ -1,8 +1,7 @@
-"""Waits for the first serializable Get that a starting node answers, without a gRPC library.
+"""Waits until a starting node serves its first serializable Get, without using a gRPC library.
 
-The request is always the same, so its bytes are written out here once: HTTP/2's preface, SETTINGS,
-HEADERS and one DATA frame. A DATA frame in return is the answer; an error would come as headers
-alone, and then it is asked again.
+The request is constant, so it is encoded by hand: the HTTP/2 preface, SETTINGS, HEADERS and one DATA frame. A
+DATA frame in the response means success. An error arrives as headers only, and is retried.
 """
 
 import socket
@@ -25,7 +24,7 @@ def text(value):
 
 
 def request(authority, key):
-    """All that the client sends unasked (HPACK literals without indexing, no Huffman)."""
+    """Returns the client's opening bytes (HPACK literals without indexing or Huffman coding)."""
     headers = b"\x83\x86"  # :method POST, :scheme http
     headers += b"\x04" + text(b"/etcdserverpb.KV/Range")
     headers += b"\x01" + text(authority.encode())
@@ -40,15 +39,15 @@ def request(authority, key):
 def read_exactly(connection, count):
     got = b""
     while len(got) < count:
-        piece = connection.recv(count - len(got))
-        if not piece:
+        chunk = connection.recv(count - len(got))
+        if not chunk:
             raise ConnectionError("closed")
-        got += piece
+        got += chunk
     return got
 
 
-def is_answered(connection):
-    """True at the first DATA; False if the stream ends without any."""
+def has_response(connection):
+    """Returns True at the first DATA frame, or False if the stream ends without one."""
     while True:
         head = read_exactly(connection, 9)
         payload = read_exactly(connection, int.from_bytes(head[:3], "big"))
@@ -66,15 +65,15 @@ def is_answered(connection):
 
 
 def wait_for_get(port, key=b"none", timeout_s=300):
-    """Returns once the node at this port of loopback has answered a Get."""
+    """Returns once the node on this loopback port has served a Get."""
     deadline = time.monotonic() + timeout_s
     while time.monotonic() < deadline:
         try:
             with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
                 connection.sendall(request(f"127.0.0.1:{port}", key))
-                if is_answered(connection):
+                if has_response(connection):
                     return
         except OSError:
             pass
         time.sleep(RETRY_S)
-    raise TimeoutError(f"no serializable get from port {port} within {timeout_s} s")
+    raise TimeoutError(f"port {port} did not serve a serializable get within {timeout_s} s")

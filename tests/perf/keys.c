@@ -23,19 +23,19 @@ struct slice perf_value(void)
     return slice_of(value, sizeof value);
 }
 
-uint32_t *perf_shuffled(struct prng *chance, uint32_t count)
+uint32_t *perf_shuffled(struct prng *rng, uint32_t count)
 {
     uint32_t *numbers = malloc(count * sizeof *numbers);
     ASSERT(numbers);
     for (uint32_t i = 0; i < count; i++) {
-        uint32_t j = (uint32_t)prng_below(chance, i + 1);
+        uint32_t j = (uint32_t)prng_below(rng, i + 1);
         numbers[i] = numbers[j];
         numbers[j] = i;
     }
     return numbers;
 }
 
-static void make_room(struct perf_keys *k, uint32_t key_count)
+static void versions_grow(struct perf_keys *k, uint32_t key_count)
 {
     k->versions = realloc(k->versions, key_count * sizeof *k->versions);
     ASSERT(k->versions);
@@ -47,7 +47,7 @@ static void make_room(struct perf_keys *k, uint32_t key_count)
 void perf_keys_put(struct perf_keys *k, uint32_t number)
 {
     if (number >= k->key_count)
-        make_room(k, 2 * (number + 1));
+        versions_grow(k, 2 * (number + 1));
     struct kv_record record = store_rig_record(perf_key(number), perf_value(),
                                                (struct kv_revision){ .main = ++k->revision });
     record.version = ++k->versions[number];
@@ -65,13 +65,13 @@ struct store_flush perf_keys_freeze(struct perf_keys *k)
 
 void perf_keys_open(struct perf_keys *k, uint32_t count)
 {
-    *k = (struct perf_keys){ .chance = prng_seeded(42), .revision = 1 };
+    *k = (struct perf_keys){ .rng = prng_seeded(42), .revision = 1 };
     store_rig_init(&k->store);
     enum store_err opened = store_rig_open(&k->store);
     ASSERT(opened == STORE_OK);
     enum kv_err err = kv_open(&k->kv, k->store.store, VIEWS);
     ASSERT(err == KV_OK);
-    uint32_t *numbers = perf_shuffled(&k->chance, count);
+    uint32_t *numbers = perf_shuffled(&k->rng, count);
     for (uint32_t i = 0; i < count; i++)
         perf_keys_put(k, numbers[i]);
     free(numbers);

@@ -1,4 +1,4 @@
-"""Runs holdfast-bench and takes the figures out of its result."""
+"""Runs holdfast-bench and extracts metrics from its output."""
 
 import json
 import subprocess
@@ -7,13 +7,13 @@ import time
 import machine
 from machine import Refused
 
-EXTRA_S = 300  # on top of its own time: then a run counts as hanging
-UNTIL_DONE_S = 7200  # limit for a run that lasts until its work is done
+EXTRA_S = 300  # a run that exceeds its duration by this much is considered hung
+UNTIL_DONE_S = 7200  # timeout for runs with a fixed amount of work
 SAMPLE_S = 0.5
 
 
 class Bench:
-    """Calls the load generator; each pair has one `--seed`, the same for both systems."""
+    """Runs the load generator. Both systems in a pair get the same `--seed`."""
 
     def __init__(self, program, seed, flags):
         self.program = program
@@ -31,7 +31,7 @@ class Bench:
                                 stderr=subprocess.PIPE, text=True, start_new_session=True)
 
     def run(self, endpoints, pids, workload, arguments, limit_s=UNTIL_DONE_S, watch=None):
-        """Returns the run's JSON; calls `watch` now and then while it runs."""
+        """Returns the run's JSON output. Calls `watch` periodically while it runs."""
         return finish(self.start(endpoints, pids, workload, arguments), limit_s, watch)
 
     def limit(self, directory, rounds):
@@ -43,7 +43,7 @@ class Bench:
 
 
 def finish(process, limit_s, watch=None):
-    """Waits for a started holdfast-bench; it is gone when this returns or raises."""
+    """Waits for holdfast-bench and returns its output. The process is reaped even on an exception."""
     deadline = time.monotonic() + limit_s
     try:
         while True:
@@ -54,18 +54,18 @@ def finish(process, limit_s, watch=None):
                 break
             except subprocess.TimeoutExpired:
                 if time.monotonic() > deadline:
-                    raise Refused(f"{process.args} does not end") from None
+                    raise Refused(f"{process.args} timed out") from None
     except BaseException:
         process.kill()
         process.wait()
         raise
     if process.returncode != 0 or not out.strip():
-        raise Refused(f"{' '.join(process.args)} ended with {process.returncode}: {err.strip()}")
+        raise Refused(f"{' '.join(process.args)} exited with status {process.returncode}: {err.strip()}")
     return json.loads(out)
 
 
 def stop(process):
-    """Ends a run whose result is not needed any more."""
+    """Stops a run whose result is no longer needed."""
     process.terminate()
     try:
         process.communicate(timeout=10)
@@ -74,8 +74,8 @@ def stop(process):
         process.communicate()
 
 
-def figures(raw, nodes, entry_bytes):
-    """The figures of a workload's run, in the table's units. `entry_bytes` is key and value."""
+def metrics(raw, nodes, entry_bytes):
+    """Returns a run's metrics in the table's units. `entry_bytes` is the size of a key plus its value."""
     latency = raw.get("latency_us") or {}
     found = {
         "ops_per_s": raw.get("ops_per_s"),
@@ -84,7 +84,7 @@ def figures(raw, nodes, entry_bytes):
         "event_cpu_us": raw.get("server_cpu_us_per_event") or None,
         "client_cpu_us": raw.get("client_cpu_us_per_op"),
         "written_bytes": raw.get("server_written_bytes_per_op"),
-        # A read that found no key counts as an error: it did not do the work that the row is about.
+        # An empty read counts as an error, because it skipped the work being measured.
         "errors": sum((raw.get("errors") or {}).values()) + raw.get("empty_answers", 0),
     }
     for name in ("p50", "p90", "p99", "p999", "p9999", "max"):
@@ -96,7 +96,7 @@ def figures(raw, nodes, entry_bytes):
 
 
 class MemoryWatch:
-    """The most anonymous memory that a node of the cluster has had."""
+    """Tracks the peak anonymous memory of any node in the cluster."""
 
     def __init__(self, pids):
         self.pids = pids

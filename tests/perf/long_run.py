@@ -1,4 +1,4 @@
-"""The long phase: much data, restarts with it, and the leader's sudden death."""
+"""The long phase: a large data set, restarts with it, and leader failover."""
 
 import math
 import signal
@@ -14,22 +14,22 @@ VALUE_BYTES = 1024
 KEYS = 1_000_000
 REVISIONS_MEMORY = 1_700_000
 REVISIONS_RESTART = 1_800_000
-KILLS = 20  # of the leader, over all pairs
-LOADED_S = 3  # how long writes go on before a kill
-GAP_S = 10  # of writes around a kill of the leader
-# Writes per second then, in an open loop: etcd's members lose calls that they passed on to a leader
-# that died, and a closed loop would soon have nothing but such calls, and measure its own timeout.
+KILLS = 20  # leader kills, summed over all pairs
+LOADED_S = 3  # duration of the write load before a kill
+GAP_S = 10  # duration of the write load around a leader kill
+# Its rate in writes per second. The loop is open because etcd's members lose requests that they forwarded
+# to a dead leader: a closed loop would soon be stuck on those, and measure only its own timeout.
 GAP_RATE = 1000
 MB = 1_000_000
 
 
 def scaled(count, scale):
-    """Scales a count, but keeps enough keys for the calls in flight."""
+    """Scales a count, keeping enough keys for the requests in flight."""
     return max(round(count * scale), 1000)
 
 
 def put_more(session, cluster, revisions, watch=None):
-    """Puts existing keys again, at random."""
+    """Overwrites existing keys at random."""
     scale = session.options.scale
     session.loaded(session.bench().run(
         cluster.target(session.options.target), (), "put-random",
@@ -47,34 +47,34 @@ def load_and_memory(session, cluster):
          "--keys", scaled(KEYS, session.options.scale), "--value-bytes", VALUE_BYTES,
          "--warm-up", 0], watch=memory)
     session.record(name, rows.LOAD,
-                   load.figures(raw, NODES, rows.KEY_BYTES + VALUE_BYTES), raw)
+                   load.metrics(raw, NODES, rows.KEY_BYTES + VALUE_BYTES), raw)
     put_more(session, cluster, REVISIONS_MEMORY - KEYS, memory)
     session.record(name, rows.MEMORY, {"anonymous_mb": memory.now() / MB,
                                        "peak_mb": max(memory.peak, memory.now()) / MB})
 
 
-def a_follower(cluster):
+def any_follower(cluster):
     leader = cluster.leader()
     return next(n for n in cluster.nodes if n is not leader)
 
 
-def start_and_ask(node):
-    """Milliseconds from exec to the first serializable get answered."""
-    began = time.monotonic()
+def time_restart(node):
+    """Starts the node, and returns the milliseconds from exec to its first serializable get."""
+    started = time.monotonic()
     node.start()
     wait_for_get(node.client_port)
-    return 1000 * (time.monotonic() - began)
+    return 1000 * (time.monotonic() - started)
 
 
 def restart_after_term(session, cluster):
-    node = a_follower(cluster)
+    node = any_follower(cluster)
     node.end(signal.SIGTERM)
-    session.record(cluster.system.name, rows.RESTART_TERM, {"first_get_ms": start_and_ask(node)})
+    session.record(cluster.system.name, rows.RESTART_TERM, {"first_get_ms": time_restart(node)})
     cluster.leader()
 
 
 def restart_after_kill(session, cluster):
-    node = a_follower(cluster)
+    node = any_follower(cluster)
     writes = session.bench().start(
         cluster.target("leader"), (), "put-random",
         ["--connections", 16, "--in-flight", 4,
@@ -85,12 +85,12 @@ def restart_after_kill(session, cluster):
         node.end(signal.SIGKILL)
     finally:
         load.stop(writes)
-    session.record(cluster.system.name, rows.RESTART_KILL, {"first_get_ms": start_and_ask(node)})
+    session.record(cluster.system.name, rows.RESTART_KILL, {"first_get_ms": time_restart(node)})
     cluster.leader()
 
 
 def run_data(session, system):
-    wanted = [n for n in rows.MUCH_DATA if session.is_chosen(n)]
+    wanted = [n for n in rows.LARGE_DATA if session.is_chosen(n)]
     if not wanted:
         return
     with session.cluster(system) as cluster:
@@ -106,7 +106,7 @@ def run_data(session, system):
 
 
 def kill_leader(session, cluster):
-    """Kills the leader during writes through all members; starts it again after the writes."""
+    """Kills the leader while writing through all members, and restarts it afterwards."""
     writes = session.bench().start(
         cluster.endpoints(), (), "put",
         ["--rate", GAP_RATE, "--connections", 15, "--in-flight", 400, "--seconds", GAP_S,

@@ -1,4 +1,4 @@
-"""What the comparison runs on: cores, kernel, file system; and what /proc says about a process."""
+"""Describes the benchmark machine (cores, kernel, file system), and reads process statistics from /proc."""
 
 import os
 import platform
@@ -9,11 +9,11 @@ IN_MEMORY = {"tmpfs", "ramfs", "devtmpfs"}
 
 
 class Refused(Exception):
-    """The comparison cannot be made in this way; the text says why."""
+    """The benchmark cannot run; the message gives the reason."""
 
 
 def mount_of(path):
-    """(device, mount point, type) of the file system that holds a path."""
+    """Returns (device, mount point, type) of the file system that contains a path."""
     path = os.path.realpath(path)
     best = ("", "", "")
     with open("/proc/mounts", encoding="utf-8", errors="replace") as mounts:
@@ -27,21 +27,21 @@ def mount_of(path):
 
 
 def check_disk(directory):
-    """Returns the file system's type; refuses one in memory, where a sync costs nothing."""
+    """Returns the file system type. Rejects in-memory file systems, where fsync is free."""
     os.makedirs(directory, exist_ok=True)
     kind = mount_of(directory)[2]
     if kind in IN_MEMORY:
-        raise Refused(f"{directory} is on {kind}, where nothing is durable and a sync is free: "
-                      "name a directory on a disk with DIR=")
+        raise Refused(f"{directory} is on {kind}, where writes are not durable and fsync is free; "
+                      "set DIR to a directory on a disk")
     return kind
 
 
 def pin(cores):
-    """Pins this process, and so all processes that it starts, to these cores."""
+    """Pins this process and its future children to these cores."""
     try:
         os.sched_setaffinity(0, cores)
     except OSError as error:
-        raise Refused(f"cannot pin to the cores {sorted(cores)}: {error}") from None
+        raise Refused(f"cannot pin to cores {sorted(cores)}: {error}") from None
 
 
 def processor():
@@ -51,19 +51,19 @@ def processor():
 
 
 def version_of(program, *arguments):
-    """The program's version line; of Holdfast's lines, not the one about its API."""
-    answer = subprocess.run([program, *(arguments or ("--version",))], capture_output=True,
+    """Returns the program's version line. For Holdfast, this is its own version, not the API's."""
+    result = subprocess.run([program, *(arguments or ("--version",))], capture_output=True,
                             text=True, check=False)
-    lines = (answer.stdout or answer.stderr).strip().splitlines()
+    lines = (result.stdout or result.stderr).strip().splitlines()
     own = [line for line in lines if line.startswith("Holdfast")] or lines or ["?"]
     return own[0].replace("Version: ", "")
 
 
 def commit():
-    """The commit that was built, with a + if there are changes; empty outside of git."""
-    told = subprocess.run(["git", "describe", "--always", "--dirty=+", "--exclude=*"],
+    """Returns the current commit, with a + if the tree is dirty, or "" outside git."""
+    result = subprocess.run(["git", "describe", "--always", "--dirty=+", "--exclude=*"],
                           capture_output=True, text=True, check=False)
-    return told.stdout.strip()
+    return result.stdout.strip()
 
 
 def describe(directory, cores):
@@ -78,12 +78,12 @@ def describe(directory, cores):
 
 
 def anonymous_bytes(pid):
-    """RssAnon: the process's memory that does not belong to a file."""
+    """Returns RssAnon, the process's resident memory that is not file-backed."""
     with open(f"/proc/{pid}/status", encoding="utf-8") as status:
         found = re.search(r"^RssAnon:\s*(\d+) kB$", status.read(), re.MULTILINE)
     return 1024 * int(found[1]) if found else 0
 
 
 def load_average():
-    """The last minute's load: on a quiet machine little more than that of the comparison itself."""
+    """Returns the one-minute load average."""
     return os.getloadavg()[0]

@@ -1,7 +1,6 @@
-"""Three nodes of either system, started and stopped alike: same flags, fixed loopback ports.
+"""Starts and stops a three-node cluster of either system, with the same flags and fixed loopback ports.
 
-Whatever is started here is stopped here, by its pid, also when an exception or a signal ends the
-comparison.
+Every process started here is stopped here, by its PID, even after an exception or a signal.
 """
 
 import json
@@ -15,13 +14,13 @@ import time
 from machine import Refused
 
 NODES = 3
-START_S = 60  # until a cluster has a leader, and until a node ends by itself
-# Both systems get this quota: etcd's default is 2 GiB, which the long rows would fill.
+START_S = 60  # timeout for electing a leader, and for a node to exit
+# Both systems get this quota, because the long phase would exceed etcd's default of 2 GiB.
 FLAGS = ["--quota-backend-bytes", str(8 << 30)]
 
 
 class Transport:
-    """How clients and members talk: plainly, or with TLS and certificates on both sides."""
+    """The transport for clients and peers: plaintext or mTLS."""
 
     def __init__(self):
         self.scheme = "http"
@@ -40,7 +39,7 @@ class Transport:
 
 
 class System:
-    """A program that can run as three nodes."""
+    """A server program to benchmark."""
 
     def __init__(self, name, program, first_port, transport):
         self.name = name
@@ -85,12 +84,12 @@ class Node:
             "--listen-peer-urls", self.peer_url,
             "--initial-advertise-peer-urls", self.peer_url, *self.flags]
         with open(self.log_path, "ab") as log:
-            # A session of its own: Ctrl-C reaches the comparison alone, which then stops the nodes.
+            # Use a new session, so that Ctrl-C reaches only the driver, which then stops the nodes.
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
                                             stderr=log, start_new_session=True)
 
     def end(self, number):
-        """Sends the signal, and returns when the process is gone."""
+        """Sends the signal and waits for the process to exit."""
         process, self.process = self.process, None
         if process is None:
             return
@@ -101,13 +100,13 @@ class Node:
             process.kill()
             process.wait()
 
-    def last_words(self):
+    def log_tail(self):
         with open(self.log_path, encoding="utf-8", errors="replace") as log:
             return "".join(log.readlines()[-5:])
 
 
 class Cluster:
-    """`with Cluster(...) as cluster`: a fresh directory, and three nodes with a leader."""
+    """A context manager for three nodes in a fresh directory. Entering it waits for a leader."""
 
     def __init__(self, system, directory, ctl):
         self.system = system
@@ -147,30 +146,30 @@ class Cluster:
                 try:
                     probe.bind(("127.0.0.1", port))
                 except OSError:
-                    raise Refused(f"port {port} of 127.0.0.1 is in use; BASE_PORT= names "
+                    raise Refused(f"port {port} on 127.0.0.1 is in use; set BASE_PORT to use "
                                   "other ports") from None
 
     def statuses(self):
-        """Returns [(node, its Status)] for the nodes that answer."""
-        asked = subprocess.run(
+        """Returns [(node, Status)] for the nodes that respond."""
+        result = subprocess.run(
             [self.ctl, "--endpoints", self.endpoints(), "--command-timeout", "2s",
              *self.system.transport.client_flags, "endpoint", "status", "-w", "json"],
             capture_output=True, text=True, check=False, env={**os.environ, "ETCDCTL_API": "3"})
         by_endpoint = {n.endpoint: n for n in self.nodes}
         try:
-            answers = json.loads(asked.stdout)
+            replies = json.loads(result.stdout)
         except ValueError:
             return []
-        return [(by_endpoint[a["Endpoint"].removeprefix("http://")], a["Status"]) for a in answers or []]
+        return [(by_endpoint[a["Endpoint"].removeprefix("http://")], a["Status"]) for a in replies or []]
 
     def leader(self):
-        """The node that all running nodes name as leader; asks until they agree."""
+        """Polls until all running nodes agree on a leader, and returns it."""
         deadline = time.monotonic() + START_S
         while time.monotonic() < deadline:
             running = [n for n in self.nodes if n.process is not None]
             for node in running:
                 if node.process.poll() is not None:
-                    raise Refused(f"{self.system.program} ended by itself:\n{node.last_words()}")
+                    raise Refused(f"{self.system.program} exited unexpectedly:\n{node.log_tail()}")
             seen = self.statuses()
             leaders = {status.get("leader", 0) for _, status in seen}
             if len(seen) == len(running) and len(leaders) == 1 and 0 not in leaders:
@@ -185,7 +184,7 @@ class Cluster:
         return ",".join(n.endpoint for n in self.nodes)
 
     def target(self, which):
-        """Where the load goes: `leader` or `all`."""
+        """Returns the endpoints that receive the load. `which` is `leader` or `all`."""
         return self.leader().endpoint if which == "leader" else self.endpoints()
 
     def pids(self):

@@ -1,7 +1,6 @@
-/* Whole members: three of them in the simulator's world, without faults, and clients that ask one
- * of them, with 64 calls at a time or one. The instructions of all three members count, and those
- * of the simulated world. Its checkers and disks do not count, nor do the clients' sessions and
- * their handling of answers. */
+/* End-to-end operations on a simulated three-member cluster without faults. Clients send 1 or 64
+ * concurrent requests to one member. The counts include all three members and the simulated
+ * environment, but not its checkers and disks, nor the clients' sessions and response handling. */
 #include <stdio.h>
 #include <string.h>
 
@@ -54,7 +53,7 @@ static void cluster_open(void)
             ASSERT(scenario_await(&scenario_run, last)->is_ok);
     }
     ASSERT(scenario_await(&scenario_run, last)->is_ok);
-    scenario_advance(&scenario_run, SETTLE_MS); /* what the puts lead to: flushes, trims */
+    scenario_advance(&scenario_run, SETTLE_MS); /* finishes the resulting flushes and trims */
 }
 
 static void cluster_close(void)
@@ -106,7 +105,7 @@ static void get_64_at_follower(void)
     prepare(begin_get, follower, PERF_BATCH);
 }
 
-/* Runs until all calls are answered, and what follows from them has reached all members. */
+/* Runs until every request has a response and its effects have reached all members. */
 static void run(void)
 {
     for (uint32_t i = 0; i < op_count; i++)

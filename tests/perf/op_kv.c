@@ -1,5 +1,4 @@
-/* The key space: the memtable, reads of one key, pages and counts as a Range makes them,
- * flushes. */
+/* Keyspace operations: memtable inserts, point reads, range pages and counts, and flushes. */
 #include <stdlib.h>
 
 #include "proto/range_response.h"
@@ -12,9 +11,9 @@ enum { KEYS = 10000, PAGE_KEYS = 100, ARENA_BYTES = 64 << 20, LOG_ENTRIES = 1000
 static struct perf_keys keys;
 static struct arena arena;
 static uint32_t *numbers;
-static uint32_t at; /* how many of `numbers` were used */
+static uint32_t at; /* index of the next unused element of `numbers` */
 
-/* ---- the memtable alone ---- */
+/* ---- memtable ---- */
 
 static struct memtable *memtable;
 static struct kv_record record;
@@ -22,8 +21,8 @@ static int64_t revision;
 
 static void memtable_open_of(uint32_t count)
 {
-    struct prng chance = prng_seeded(1);
-    numbers = perf_shuffled(&chance, count);
+    struct prng rng = prng_seeded(1);
+    numbers = perf_shuffled(&rng, count);
     memtable = memtable_new(hash_seed_fixed(1));
     ASSERT(memtable);
 }
@@ -73,7 +72,7 @@ static void reads_open(uint32_t in_store)
 {
     perf_keys_open(&keys, in_store);
     arena_init(&arena, ARENA_BYTES);
-    numbers = perf_shuffled(&keys.chance, KEYS);
+    numbers = perf_shuffled(&keys.rng, KEYS);
     for (uint32_t i = 0; i < KEYS - in_store; i++)
         perf_keys_put(&keys, numbers[i]);
 }
@@ -114,11 +113,11 @@ static void get_prepare(void)
 
 static void range_prepare(void)
 {
-    uint32_t first = (uint32_t)prng_below(&keys.chance, KEYS - PAGE_KEYS);
+    uint32_t first = (uint32_t)prng_below(&keys.rng, KEYS - PAGE_KEYS);
     request_of(first, first + PAGE_KEYS);
 }
 
-/* A page of keys; the answer's count is still that of all keys. */
+/* Requests one page. The response still counts all keys in the range. */
 static void page_prepare(void)
 {
     request_of(0, KEYS);
@@ -131,7 +130,7 @@ static void count_prepare(void)
     request.count_only = true;
 }
 
-/* Does the same as read_now in server/services/read.c. */
+/* Mirrors read_on_loop in server/services/read.c. */
 static void read_once(void)
 {
     struct kv_view *view;
@@ -170,7 +169,7 @@ static void flush_prepare(void)
 {
     if (has_frozen)
         kv_flushed(keys.kv);
-    numbers = perf_shuffled(&keys.chance, 2 * KEYS);
+    numbers = perf_shuffled(&keys.rng, 2 * KEYS);
     for (uint32_t i = 0; i < KEYS; i++)
         perf_keys_put(&keys, numbers[i]);
     free(numbers);

@@ -1,5 +1,5 @@
-/* The way of an entry: the leader seals it, it is verified, put into a frame for a member and taken
- * out again, and written to the journal. */
+/* The path of a log entry: sealing on the leader, verification, encoding and decoding of the peer
+ * frame, and the journal write. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,7 +16,7 @@ enum {
     FRAME_BYTES_MAX = 4 << 20,
     ARENA_BYTES = 1 << 20,
     SEGMENT_BYTES = 1 << 20,
-    HELD_MAX = 4, /* writes of one round: batch, hard state, mark */
+    HELD_MAX = 4, /* writes per round: batch, hard state, mark */
 };
 
 static struct peer_entries made;
@@ -40,7 +40,7 @@ static void entries_close(void)
 
 static uint8_t payload[PAYLOAD_BYTES];
 
-/* As server/node/replica/propose.c makes the batch of a turn. */
+/* Mirrors how server/node/replica/propose.c builds a turn's batch. */
 static void seal(void)
 {
     struct entry_header header = { .type = RAFT_ENTRY_COMMAND,
@@ -69,7 +69,7 @@ static void verify(void)
     }
 }
 
-/* ---- between members ---- */
+/* ---- peer frames ---- */
 
 static struct peer_out *frame_of_entries(void)
 {
@@ -94,7 +94,7 @@ static void encode(void)
 static uint8_t frame_header[PEER_FRAME_HEADER_BYTES];
 static size_t body_bytes;
 
-/* Puts the body into a block of its own, as a connection receives it. */
+/* Copies the body into a separate block, as a connection does on receipt. */
 static void decode_prepare(void)
 {
     struct peer_out *out = frame_of_entries();
@@ -132,7 +132,7 @@ static uint64_t last_index;
 static struct slice slices[PERF_BATCH];
 static struct raft_pos positions[PERF_BATCH];
 
-/* The disk is not counted: writes that the journal begins are held back until the round is over. */
+/* To exclude the disk from the count, journal writes are held back until the round is over. */
 static struct io_ops held_ops;
 static const struct io_ops *disk_ops;
 static struct {

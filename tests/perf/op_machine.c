@@ -1,5 +1,5 @@
-/* The state machine: applies 64 committed entries in one batch, each with a reply, as on the member
- * that the client asked. */
+/* The state machine: applies a batch of 64 committed entries and builds a reply for each, as the
+ * member that received the requests does. */
 #include <stdlib.h>
 
 #include "proto/pb_arena.h"
@@ -25,7 +25,7 @@ static struct slice payloads[PERF_BATCH];
 static void machine_begin(void)
 {
     perf_keys_open(&keys, KEYS);
-    numbers = perf_shuffled(&keys.chance, KEYS);
+    numbers = perf_shuffled(&keys.rng, KEYS);
     membership_init(&membership);
     struct membership_member member = { .id = 1, .name = "n1", .roles = RAFT_VOTER };
     enum membership_err put = membership_put(&membership, &member);
@@ -79,7 +79,7 @@ static struct slice put_pack(uint32_t number)
     return packed(&command);
 }
 
-/* A transaction that puts the key if it exists. */
+/* Packs a transaction that puts the key if it exists. */
 static struct slice txn_pack(uint32_t number)
 {
     Etcdserverpb__PutRequest put = put_of(number);
@@ -138,7 +138,7 @@ static void txn_prepare(void)
 static void delete_begin(void)
 {
     machine_begin();
-    ProtobufCBinaryData zero = { 1, (uint8_t *)"" }; /* from this key on, and without end: all */
+    ProtobufCBinaryData zero = { 1, (uint8_t *)"" }; /* as key and range end: all keys */
     Etcdserverpb__DeleteRangeRequest delete_range = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     delete_range.key = delete_range.range_end = zero;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
@@ -147,7 +147,7 @@ static void delete_begin(void)
     payloads[0] = packed(&command);
 }
 
-/* One slice of a deletion that goes on for all rounds. */
+/* Runs one slice of a background delete that spans all rounds. */
 static void delete_slice(void)
 {
     enum kv_err begun = machine_batch_begin(machine);

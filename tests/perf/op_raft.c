@@ -1,10 +1,10 @@
-/* The consensus core: from a turn's proposals to their commit on the leader, the same entries on a
- * follower, and a read point. */
+/* The Raft core: proposing and committing a turn's entries on the leader, appending them on a
+ * follower, and confirming a read index. */
 #include "tests/perf/operations.h"
 #include "tests/support/peer_entries.h"
 #include "tests/support/raft_rig.h"
 
-enum { ENTRY_PAYLOAD_BYTES = PERF_VALUE_BYTES + PERF_KEY_BYTES + 8, ROOM_BYTES = 64 << 20 };
+enum { ENTRY_PAYLOAD_BYTES = PERF_VALUE_BYTES + PERF_KEY_BYTES + 8, WINDOW_BYTES = 64 << 20 };
 
 static struct rig rig;
 static struct raft_entry entries[PERF_BATCH];
@@ -44,20 +44,20 @@ static void flushed(uint64_t index)
 
 static void accept(uint64_t from, uint64_t match)
 {
-    receive(
-        (struct raft_msg){ .type = RAFT_MSG_APPEND_RESULT,
-                           .from = from,
-                           .term = raft_status(rig.raft).term,
-                           .append_result = { .match = match, .window_free_bytes = ROOM_BYTES } });
+    receive((struct raft_msg){
+        .type = RAFT_MSG_APPEND_RESULT,
+        .from = from,
+        .term = raft_status(rig.raft).term,
+        .append_result = { .match = match, .window_free_bytes = WINDOW_BYTES } });
 }
 
 static void core_open(void)
 {
     rig = rig_defaults();
     rig.options.window_entries_max = 1 << 12;
-    rig.options.window_bytes_max = ROOM_BYTES;
+    rig.options.window_bytes_max = WINDOW_BYTES;
     rig.options.window_bytes_keep = 64 << 10;
-    rig.options.uncommitted_bytes_max = ROOM_BYTES / 2;
+    rig.options.uncommitted_bytes_max = WINDOW_BYTES / 2;
     rig.options.append_bytes_max = 1 << 20;
     rig.options.inflight_max = 64;
     rig.options.inflight_bytes_max = 16 << 20;
@@ -81,7 +81,7 @@ static void leader_open(void)
     applied(1);
 }
 
-/* The core looks only at positions and sizes, so the bytes may belong to other entries. */
+/* The core inspects only positions and sizes, so the bytes need not match. */
 static void entries_at(struct raft_pos pos)
 {
     for (uint32_t i = 0; i < PERF_BATCH; i++, pos.index++) {
@@ -149,16 +149,16 @@ static void follow(void)
 static void read_point(void)
 {
     step((struct raft_event){ .type = RAFT_EV_READ, .read = { ++context } });
-    const struct raft_msg *asked = rig_message(&rig, RAFT_MSG_HEARTBEAT, 2);
-    ASSERT(asked);
-    uint64_t round = asked->heartbeat.round;
+    const struct raft_msg *sent = rig_message(&rig, RAFT_MSG_HEARTBEAT, 2);
+    ASSERT(sent);
+    uint64_t round = sent->heartbeat.round;
     uint32_t confirmed = 0;
     for (uint64_t from = 2; from <= 3; from++) {
         receive((struct raft_msg){
             .type = RAFT_MSG_HEARTBEAT_RESULT,
             .from = from,
             .term = raft_status(rig.raft).term,
-            .heartbeat_result = { .round = round, .window_free_bytes = ROOM_BYTES } });
+            .heartbeat_result = { .round = round, .window_free_bytes = WINDOW_BYTES } });
         confirmed += rig.ready.read_count;
     }
     ASSERT(confirmed == 1);

@@ -1,5 +1,5 @@
-/* Requests and answers through HTTP/2 and gRPC, on a connection in memory that is flushed once per
- * turn; and the decoding and checking of a Put. */
+/* Requests and responses through HTTP/2 and gRPC, on an in-memory connection that is flushed once
+ * per turn. Also covers decoding and validating a Put. */
 #include <nghttp2/nghttp2.h>
 #include <string.h>
 
@@ -14,11 +14,11 @@
 enum {
     REQUEST_BYTES_MAX = PERF_VALUE_BYTES + 64,
     OUT_BYTES_MAX = 64 << 10,
-    PUT_ANSWER_BYTES = 28,
-    GET_ANSWER_BYTES = PERF_VALUE_BYTES + 60,
+    PUT_RESPONSE_BYTES = 28,
+    GET_RESPONSE_BYTES = PERF_VALUE_BYTES + 60,
 };
 
-static struct slice request; /* packed, with its prefix in front */
+static struct slice request; /* packed, including the gRPC prefix */
 static uint8_t request_bytes[REQUEST_BYTES_MAX];
 
 static void put_pack(void)
@@ -46,28 +46,28 @@ static void get_pack(void)
 static struct fake_net net;
 static struct grpc_server *server;
 static int fd;
-static uint64_t answered;
+static uint64_t response_count;
 
-static void answer(struct grpc_call *call, size_t size)
+static void respond(struct grpc_call *call, size_t size)
 {
     uint8_t *to = grpc_call_send(call, size);
     ASSERT(to);
     memset(to, 'a', size);
     grpc_call_finish(call, GRPC_OK, NULL);
-    answered++;
+    response_count++;
 }
 
-/* Does not decode the message: another operation counts what that costs. */
+/* Does not decode the message; put-decode-and-check measures that. */
 static void on_put(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner, (void)message;
-    answer(call, PUT_ANSWER_BYTES);
+    respond(call, PUT_RESPONSE_BYTES);
 }
 
 static void on_get(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner, (void)message;
-    answer(call, GET_ANSWER_BYTES);
+    respond(call, GET_RESPONSE_BYTES);
 }
 
 static const struct grpc_method methods[] = {
@@ -104,7 +104,7 @@ static void server_open(void)
     ASSERT(fd >= 0);
 }
 
-/* ---- the client: makes the bytes of a round, and takes the answers of the one before ---- */
+/* ---- the client: encodes a round's requests, and consumes the previous responses ---- */
 
 static nghttp2_session *client;
 static uint8_t out[OUT_BYTES_MAX];
@@ -117,11 +117,11 @@ static nghttp2_nv field(const char *name, const char *value)
                          strlen(value), NGHTTP2_NV_FLAG_NONE };
 }
 
-static ssize_t on_read(nghttp2_session *ng, int32_t id, uint8_t *to, size_t room, uint32_t *flags,
-                       nghttp2_data_source *source, void *owner)
+static ssize_t on_read(nghttp2_session *ng, int32_t id, uint8_t *to, size_t capacity,
+                       uint32_t *flags, nghttp2_data_source *source, void *owner)
 {
     (void)ng, (void)id, (void)source, (void)owner;
-    ASSERT(request.size <= room);
+    ASSERT(request.size <= capacity);
     memcpy(to, request.data, request.size);
     *flags |= NGHTTP2_DATA_FLAG_EOF;
     return (ssize_t)request.size;
@@ -159,17 +159,17 @@ static void call_submit(const char *path)
     ASSERT(id > 0);
 }
 
-static void answers_take(void)
+static void responses_consume(void)
 {
     struct fake_stream *s = &net.streams[fd];
     ASSERT(nghttp2_session_mem_recv(client, s->out, s->out_size) == (ssize_t)s->out_size);
     s->out_size = 0;
-    ASSERT(closed_streams == answered);
+    ASSERT(closed_streams == response_count);
 }
 
-static void requests_make(const char *path, uint32_t count)
+static void requests_encode(const char *path, uint32_t count)
 {
-    answers_take();
+    responses_consume();
     for (uint32_t i = 0; i < count; i++)
         call_submit(path);
     const uint8_t *made;
@@ -206,7 +206,7 @@ static void on_closed(void *owner)
 
 static void rpc_close(void)
 {
-    answers_take();
+    responses_consume();
     nghttp2_session_del(client);
     bool closed = false;
     fake_net_end(&net, fd);
@@ -220,27 +220,27 @@ static void rpc_close(void)
 
 static void put_one_prepare(void)
 {
-    requests_make("/etcdserverpb.KV/Put", 1);
+    requests_encode("/etcdserverpb.KV/Put", 1);
 }
 
 static void put_batch_prepare(void)
 {
-    requests_make("/etcdserverpb.KV/Put", PERF_BATCH);
+    requests_encode("/etcdserverpb.KV/Put", PERF_BATCH);
 }
 
 static void get_batch_prepare(void)
 {
-    requests_make("/etcdserverpb.KV/Range", PERF_BATCH);
+    requests_encode("/etcdserverpb.KV/Range", PERF_BATCH);
 }
 
-/* One turn: reads the input in pieces as large as the loop's, sends the answers, and completes the
- * send. */
+/* Runs one turn: reads the input in chunks of the event loop's size, sends the responses, and
+ * completes the send. */
 static void turn(void)
 {
-    enum { PIECE_BYTES = 8192 };
+    enum { CHUNK_BYTES = 8192 };
     struct fake_stream *s = &net.streams[fd];
-    for (size_t at = 0; at < out_size; at += PIECE_BYTES) {
-        size_t size = out_size - at < PIECE_BYTES ? out_size - at : PIECE_BYTES;
+    for (size_t at = 0; at < out_size; at += CHUNK_BYTES) {
+        size_t size = out_size - at < CHUNK_BYTES ? out_size - at : CHUNK_BYTES;
         s->recv(s->recv_owner, slice_of(out + at, size), 0);
     }
     grpc_server_flush(server);

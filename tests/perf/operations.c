@@ -1,9 +1,9 @@
 /* operations: runs one of the operations whose instructions tests/perf/check counts.
  *
- *   operations --list    a line for each: its name, then the functions that do not count
- *   operations NAME      runs it, and prints how many operations its counted rounds were
+ *   operations --list    prints each operation's name and the functions that it excludes
+ *   operations NAME      runs the operation, and prints how many times it was measured
  *
- * callgrind collects inside perf_round alone.
+ * callgrind collects only inside perf_round.
  */
 #include "tests/perf/operations.h"
 
@@ -19,8 +19,7 @@ void perf_round(const struct perf_operation *op);
 #define NEVER_INLINE __attribute__((noinline))
 #endif
 
-/* Stays a function of its own, whatever the optimiser does, and does not end in a jump to another
- * function. */
+/* Must be neither inlined nor compiled to a tail call, so that callgrind sees it. */
 NEVER_INLINE void perf_round(const struct perf_operation *op)
 {
     op->round();
@@ -39,7 +38,7 @@ static void run(const struct perf_operation *op)
         if (op->prepare)
             op->prepare();
         if (i < op->rounds / 4)
-            op->round(); /* fills caches, tables and free lists */
+            op->round(); /* warms up caches, tables and free lists */
         else
             perf_round(op);
     }

@@ -1,10 +1,10 @@
-/* operations.h: the operations whose instructions `make perf-check` counts, each with a name.
+/* operations.h: the named operations whose instructions `make perf-check` counts.
  *
- * An operation is a round that is repeated, in memory. It contains only what is to be counted:
- * everything that it needs is made in `open` and `prepare`. Inputs come from seeds, so two runs of
- * one binary execute the same instructions, except for a few.
+ * An operation repeats a round in memory. The round contains only the code to be measured; all
+ * setup belongs in `open` and `prepare`. Inputs are seeded, so two runs of one binary execute
+ * almost exactly the same instructions.
  *
- * Owner:    a process runs one operation; the state is static in the operation's file. */
+ * Owner:    each process runs one operation, whose state is static in its file. */
 #ifndef TESTS_PERF_OPERATIONS_H
 #define TESTS_PERF_OPERATIONS_H
 
@@ -16,12 +16,13 @@ enum { PERF_BATCH = 64, PERF_KEY_BYTES = 8, PERF_VALUE_BYTES = 256 };
 
 struct perf_operation {
     const char *name;
-    uint32_t rounds;     /* counted rounds; a quarter as many run before, uncounted */
-    uint32_t counts_as;  /* number of operations in one round */
-    const char *without; /* functions that belong to the test, separated by spaces: not counted,
-                            nor what they call. None of them calls another. NULL: none */
+    uint32_t rounds;    /* measured rounds; a quarter as many run first as warm-up */
+    uint32_t counts_as; /* number of operations in one round */
+    /* space-separated test functions to exclude, with their callees; they must not call each other.
+     * NULL: none */
+    const char *without;
     void (*open)(void);
-    void (*prepare)(void); /* called before each round; NULL: nothing to do */
+    void (*prepare)(void); /* called before each round; may be NULL */
     void (*round)(void);
     void (*close)(void);
 };

@@ -1,24 +1,24 @@
-"""The plots of docs/performance.md, by gnuplot."""
+"""Draws the plots in docs/performance.md with gnuplot."""
 
 import shutil
 import subprocess
 
-from judge import THEM, US
+from targets import THEM, US
 
 PERCENTILES = (("p50_ms", 50), ("p90_ms", 90), ("p99_ms", 99), ("p999_ms", 99.9),
                ("p9999_ms", 99.99))
 CURVES = ("put-64", "put-1000", "get-1000")
 BARS = ("put-64-one", "put-64", "put-1000-one", "put-1000", "txn-64", "get-1000", "get-1000-ser")
 CANVAS = "set terminal svg size 720,400 background 'white'"
-COLOURS = {THEM: "#b0b0b0", US: "#2060a0"}
+COLORS = {THEM: "#b0b0b0", US: "#2060a0"}
 
 
-def is_there():
+def is_available():
     return shutil.which("gnuplot") is not None
 
 
 def latency_script(results, path):
-    """Places percentiles by their number of nines, so that the tail has room."""
+    """Plots percentiles by their number of nines, to spread out the tail."""
     blocks, curves = [], []
     for workload in CURVES:
         for system in (THEM, US):
@@ -30,7 +30,7 @@ def latency_script(results, path):
             lines = "\n".join(f"{100 / (100 - p):g} {ms:g}" for p, ms in points)
             blocks.append(f"{name} << EOD\n{lines}\nEOD")
             dash = 1 + CURVES.index(workload)
-            curves.append(f"{name} with linespoints dt {dash} lc rgb '{COLOURS[system]}' lw 2 "
+            curves.append(f"{name} with linespoints dt {dash} lc rgb '{COLORS[system]}' lw 2 "
                           f"title '{system} {workload}'")
     if not curves:
         return None
@@ -55,9 +55,9 @@ def throughput_script(results, path):
         f"$d << EOD\n{data}\nEOD", f"{CANVAS}; set output '{path}'",
         "set style data histograms; set style fill solid; set boxwidth 0.9; set grid y\n"
         "set xtics rotate by -25",
-        "set key left top; set ylabel 'operations a second'; set yrange [0:*]",
-        f"plot $d using 2:xtic(1) lc rgb '{COLOURS[THEM]}' title '{THEM}', "
-        f"'' using 3 lc rgb '{COLOURS[US]}' title '{US}'"]) + "\n"
+        "set key left top; set ylabel 'operations per second'; set yrange [0:*]",
+        f"plot $d using 2:xtic(1) lc rgb '{COLORS[THEM]}' title '{THEM}', "
+        f"'' using 3 lc rgb '{COLORS[US]}' title '{US}'"]) + "\n"
 
 
 def draw(results, directory):

@@ -1,4 +1,4 @@
-"""All raw results of a run in one file, and what is computed from them.
+"""Stores the raw results of a run in one file, and computes summaries from them.
 
     {"about": {...}, "runs": [{"system", "pair", "workload", "figures": {...}, "raw": {...}}]}
 """
@@ -22,19 +22,19 @@ class Results:
 
     @staticmethod
     def merged(parts):
-        """Merges the results of several calls; their description is that of the first."""
+        """Merges the results of several invocations, keeping the metadata of the first."""
         whole = Results(parts[0].about)
         for part in parts:
             if part.about["versions"] != whole.about["versions"]:
-                raise ValueError("these results are of different versions")
-            # Pairs stay separate, as if there had been a single call.
+                raise ValueError("cannot merge results from different versions")
+            # Renumber the pairs, as if they came from a single invocation.
             first = 1 + max((r["pair"] for r in whole.runs), default=-1)
             whole.runs += [{**r, "pair": first + r["pair"]} for r in part.runs]
         return whole
 
-    def add(self, system, pair, workload, figures, raw=None):
+    def add(self, system, pair, workload, metrics, raw=None):
         self.runs.append({"system": system, "pair": pair, "workload": workload,
-                          "figures": figures, "raw": raw})
+                          "figures": metrics, "raw": raw})
         self.save()
 
     def save(self):
@@ -47,24 +47,24 @@ class Results:
         os.replace(self.path + ".new", self.path)
 
     def workloads(self):
-        """Names in the order of their first run."""
+        """Returns the workload names in order of their first run."""
         return list(dict.fromkeys(r["workload"] for r in self.runs))
 
-    def values(self, system, workload, figure):
-        return [r["figures"][figure] for r in self.runs
-                if r["system"] == system and r["workload"] == workload and figure in r["figures"]]
+    def values(self, system, workload, metric):
+        return [r["figures"][metric] for r in self.runs
+                if r["system"] == system and r["workload"] == workload and metric in r["figures"]]
 
-    def summary(self, system, workload, figure):
-        """Returns median, lowest and highest value, or None."""
-        found = self.values(system, workload, figure)
+    def summary(self, system, workload, metric):
+        """Returns the median, minimum and maximum, or None."""
+        found = self.values(system, workload, metric)
         return Summary(statistics.median(found), min(found), max(found)) if found else None
 
-    def by_pair(self, system, workload, figure):
+    def by_pair(self, system, workload, metric):
         """Returns {pair: median}, since a pair may have several runs."""
         pairs = {}
         for r in self.runs:
-            if r["system"] == system and r["workload"] == workload and figure in r["figures"]:
-                pairs.setdefault(r["pair"], []).append(r["figures"][figure])
+            if r["system"] == system and r["workload"] == workload and metric in r["figures"]:
+                pairs.setdefault(r["pair"], []).append(r["figures"][metric])
         return {pair: statistics.median(found) for pair, found in pairs.items()}
 
 

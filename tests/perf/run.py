@@ -1,4 +1,4 @@
-"""The short phase: the scenes of rows.py, each on a fresh cluster; and the machine's limits."""
+"""The short phase: probes the machine's limits, and runs each scenario in rows.py on a fresh cluster."""
 
 import os
 
@@ -10,13 +10,13 @@ PROBE_ROUNDS = 2000
 
 
 class Session:
-    """What all runs of one comparison share: programs, settings, and where results go."""
+    """State shared by all runs of a comparison: programs, settings and results."""
 
-    def __init__(self, options, systems, results, say):
+    def __init__(self, options, systems, results, log):
         self.options = options
         self.systems = systems
         self.results = results
-        self.say = say
+        self.log = log
         self.pair = 0
 
     def bench(self):
@@ -29,27 +29,27 @@ class Session:
         return name in self.options.workloads
 
     def loaded(self, raw):
-        """Checks a run that only prepares: it reports nothing, unless calls failed."""
+        """Checks a setup run, and reports any failed requests."""
         failed = sum((raw.get("errors") or {}).values())
         if failed:
-            self.say(f"pair {self.pair + 1}: {failed} of the calls that load data failed: "
+            self.log(f"pair {self.pair + 1}: {failed} requests failed while loading data: "
                      f"{raw['errors']}")
 
-    def record(self, system, workload, figures, raw=None):
-        self.results.add(system, self.pair, workload, figures, raw)
-        told = ", ".join(f"{name} {value:,.4g}" for name, value in figures.items()
+    def record(self, system, workload, metrics, raw=None):
+        self.results.add(system, self.pair, workload, metrics, raw)
+        summary = ", ".join(f"{name} {value:,.4g}" for name, value in metrics.items()
                          if name in ("ops_per_s", "p50_ms", "p99_ms", "cpu_us", "anonymous_mb",
                                      "first_get_ms", "gap_ms", "total_p50_ms",
                                      "events_per_s", "event_cpu_us") or
                          name == "errors" and value)
-        self.say(f"pair {self.pair + 1}: {system}: {workload}: {told}")
+        self.log(f"pair {self.pair + 1}: {system}: {workload}: {summary}")
 
 
 def probe(session):
     raw = session.bench().limit(session.options.dir, PROBE_ROUNDS)
-    figures = {f"{name}_p50_ms": middle(raw[f"{name}_us"]) / 1000
+    metrics = {f"{name}_p50_ms": middle(raw[f"{name}_us"]) / 1000
                for name in ("own_write", "round", "total", "echo") if raw.get(f"{name}_us")}
-    session.record("machine", rows.LIMIT, figures, raw)
+    session.record("machine", rows.LIMIT, metrics, raw)
 
 
 def middle(value):
@@ -75,28 +75,28 @@ def measure(session, cluster, workload):
         cluster.target(session.options.target), cluster.pids(), workload.bench,
         [*workload.arguments(), "--seconds", seconds, "--warm-up", workload.warm_up_s],
         seconds + load.EXTRA_S)
-    figures = load.figures(raw, NODES, rows.KEY_BYTES + workload.value_bytes)
-    session.record(cluster.system.name, workload.name, figures, raw)
+    metrics = load.metrics(raw, NODES, rows.KEY_BYTES + workload.value_bytes)
+    session.record(cluster.system.name, workload.name, metrics, raw)
 
 
-def run_scene(session, system, scene):
-    wanted = [w for w in scene.workloads if session.is_chosen(w.name)]
+def run_scenario(session, system, scenario):
+    wanted = [w for w in scenario.workloads if session.is_chosen(w.name)]
     if not wanted:
         return
     with session.cluster(system) as cluster:
-        if scene.load_keys:
-            load_keys(session, cluster, scene.load_keys, wanted[0].value_bytes)
-        if scene.leases:
-            grant_leases(session, cluster, scene.leases)
+        if scenario.load_keys:
+            load_keys(session, cluster, scenario.load_keys, wanted[0].value_bytes)
+        if scenario.leases:
+            grant_leases(session, cluster, scenario.leases)
         for workload in wanted:
             measure(session, cluster, workload)
 
 
 def run_short(session):
-    """One pair: runs each scene on one system and then on the other, so that both see the machine
-    in the same state."""
+    """Runs one pair: each scenario on one system and then immediately on the other, so that both see the
+    machine in the same state."""
     if session.is_chosen(rows.LIMIT):
         probe(session)
-    for scene in rows.SCENES:
+    for scenario in rows.SCENARIOS:
         for system in session.systems:
-            run_scene(session, system, scene)
+            run_scenario(session, system, scenario)

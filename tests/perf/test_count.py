@@ -1,4 +1,4 @@
-"""What is counted of a profile, the baseline's file, and what counts as a change."""
+"""Tests profile parsing, the baseline format and the regression threshold."""
 
 import pytest
 
@@ -36,16 +36,16 @@ totals: 385
     (["ours"], 85),
     (["not_there"], 385),
 ])
-def test_what_is_the_tests_own_does_not_count(without, instructions):
+def test_excluded_functions_are_not_counted(without, instructions):
     assert counting.instructions_of(PROFILE, without) == instructions
 
 
-def test_a_profile_without_a_total_is_none():
+def test_profile_without_a_total_is_rejected():
     with pytest.raises(ValueError):
         counting.instructions_of("events: Ir\n", [])
 
 
-def test_a_baseline_is_read_as_it_was_written():
+def test_baseline_round_trip():
     counts = {"raft-commit-1": 9335, "page-of-100-in-10000": 8930489}
     text = counting.format_baseline("gcc 12.2.0 x86_64-linux-gnu", counts)
     assert counting.parse_baseline(text) == ("gcc 12.2.0 x86_64-linux-gnu", counts)
@@ -58,7 +58,7 @@ def test_a_baseline_is_read_as_it_was_written():
     "made by: gcc\nraft-commit-1 0\n",
     "made by: gcc\nraft-commit-1 9335 9336\n",
 ])
-def test_anything_else_is_no_baseline(text):
+def test_malformed_baseline_is_rejected(text):
     with pytest.raises(ValueError):
         counting.parse_baseline(text)
 
@@ -85,13 +85,13 @@ def test_the_table_has_every_operation_of_either_side():
 
 @pytest.mark.parametrize("verdicts, code, words", [
     ({"": 3}, 0, "3 of 3"),
-    ({"": 2, "WORSE": 1}, 1, "1 cost more"),
+    ({"": 2, "WORSE": 1}, 1, "1 regressed"),
     ({"": 2, "BETTER": 1}, 1, "UPDATE=1"),
-    ({"": 2, "NEW": 1}, 1, "1 are new"),
-    ({"": 2, "GONE": 2}, 1, "2 are gone"),
-    ({"WORSE": 1, "BETTER": 1}, 1, "find out why"),
+    ({"": 2, "NEW": 1}, 1, "1 added"),
+    ({"": 2, "GONE": 2}, 1, "2 removed"),
+    ({"WORSE": 1, "BETTER": 1}, 1, "investigate with"),
 ])
-def test_every_change_ends_with_one(verdicts, code, words):
-    text, ended = counting.summary_of(verdicts)
-    assert ended == code
+def test_any_change_exits_with_status_1(verdicts, code, words):
+    text, exit_code = counting.summary_of(verdicts)
+    assert exit_code == code
     assert words in text

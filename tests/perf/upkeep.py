@@ -1,4 +1,4 @@
-"""What puts notice of defragmentation, compaction, hashes and snapshots of much data."""
+"""Measures how defragmentation, compaction, hashing and snapshots of a large store affect put latency."""
 
 import os
 import subprocess
@@ -6,40 +6,40 @@ import subprocess
 import load
 import rows
 
-RATE = 1000  # puts a second, in an open loop: a stall delays all that were due in it
+RATE = 1000  # puts per second, in an open loop, so a stall delays every put scheduled during it
 VALUE_BYTES = 1024
 
 
 def command(session, cluster, name):
-    """The command line, or None for the run without any."""
+    """Returns the command line, or None for the baseline run."""
     status = cluster.statuses()[0][1]
-    verbs = {
+    commands = {
         rows.UPKEEP_SNAPSHOT: ["snapshot", "save", os.path.join(cluster.directory, "snapshot")],
         rows.UPKEEP_HASH: ["endpoint", "hashkv"],
         rows.UPKEEP_DEFRAG: ["defrag", "--command-timeout", "600s"],
         rows.UPKEEP_COMPACT: ["compaction", str(status["header"]["revision"])],
     }
-    if name not in verbs:
+    if name not in commands:
         return None
-    return [session.options.ctl, "--endpoints", cluster.leader().endpoint, *verbs[name]]
+    return [session.options.ctl, "--endpoints", cluster.leader().endpoint, *commands[name]]
 
 
 def measure(session, cluster, name, keys):
-    """Puts, and beside them the command on the leader, once."""
+    """Runs the command once on the leader, under a put load."""
     line = command(session, cluster, name)
     puts = session.bench().start(
         cluster.target(session.options.target), cluster.pids(), "put-random",
         ["--rate", RATE, "--connections", 16, "--in-flight", 400, "--keys", keys,
          "--value-bytes", VALUE_BYTES, "--total", RATE * session.options.seconds,
-         # A stall may be longer than the time in which they are due: it counts, too.
+         # A stall may outlast the put schedule, and must be measured in full.
          "--call-timeout", 600_000])
     done = subprocess.run(line, capture_output=True, text=True, check=False) if line else None
     if done and done.returncode != 0:
         load.stop(puts)
         raise load.Refused(f"{' '.join(line)}: {done.stderr.strip()}")
     raw = load.finish(puts, load.EXTRA_S)
-    figures = load.figures(raw, len(cluster.nodes), rows.KEY_BYTES + VALUE_BYTES)
-    session.record(cluster.system.name, name, figures, raw)
+    metrics = load.metrics(raw, len(cluster.nodes), rows.KEY_BYTES + VALUE_BYTES)
+    session.record(cluster.system.name, name, metrics, raw)
 
 
 def run(session, cluster, keys):

@@ -1,12 +1,12 @@
-# Holdfast in etcd's place below a control plane that kubeadm makes. kubeadm writes the static pod of
-# etcd with its own flags, certificates and probes, and this patch names another program for it:
+# Replaces etcd with Holdfast in a kubeadm control plane. kubeadm generates etcd's static pod with its
+# usual flags, certificates and probes, and this patch swaps the image:
 #     kubeadm init --patches deploy/kubernetes/kubeadm
-# The image (deploy/container/Containerfile) has to be on the node, and has `etcd` in its path.
+# The image (deploy/container/Containerfile) must be present on the node. It has `etcd` in its PATH.
 spec:
   containers:
     - name: etcd
       image: holdfast
-      # The data's directory on the node is root's.
+      # The data directory on the node is owned by root.
       securityContext:
         runAsUser: 0
         runAsGroup: 0

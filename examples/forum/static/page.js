@@ -1,5 +1,5 @@
-/* The page: it looks at its own path, asks the services, and draws. Texts of users become text nodes
- * only, so they cannot contain code. */
+/* The single-page front end: routes on the URL path, calls the services and renders the result. User content
+ * is only ever inserted as text nodes, which prevents script injection. */
 import { words } from "./words.js";
 
 const $ = (id) => document.getElementById(id);
@@ -7,10 +7,10 @@ let language = localStorage.language || (navigator.language.startsWith("zh") ? "
 let me = "";
 let streams = []; // live streams of the current page
 
-const say = (word, ...values) =>
+const t = (word, ...values) =>
   (words[language][word] || word).replace(/\{(\d)\}/g, (_, i) => values[i]);
 
-/* make("a", { href: "/" }, "text", child): an element. */
+/* Creates an element: make("a", { href: "/" }, "text", child). */
 function make(tag, options = {}, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(options)) {
@@ -21,12 +21,12 @@ function make(tag, options = {}, ...children) {
   return element;
 }
 
-async function ask(path, body) {
-  const answer = await fetch(path, body && {
+async function api(path, body) {
+  const response = await fetch(path, body && {
     method: "POST", body: JSON.stringify(body), headers: { "Content-Type": "application/json" },
   }).catch(() => null);
-  const value = answer && await answer.json().catch(() => null);
-  if (answer?.ok && value) return value;
+  const value = response && await response.json().catch(() => null);
+  if (response?.ok && value) return value;
   throw new Error(value?.error || "try again");
 }
 
@@ -35,18 +35,18 @@ function notice(text) {
   $("notice").hidden = !text;
 }
 
-function follow(path, take) {
-  const stream = new EventSource(path); // the browser connects again by itself
+function subscribe(path, onEvent) {
+  const stream = new EventSource(path); // the browser reconnects automatically
   stream.onmessage = (event) => {
     const value = JSON.parse(event.data);
-    if (value) take(value);
+    if (value) onEvent(value);
   };
   streams.push(stream);
 }
 
-/* ---- pieces ---- */
+/* ---- components ---- */
 
-/* "5 minutes ago"; the exact time stands in the title. */
+/* Renders a relative time ("5 minutes ago"), with the exact time as a tooltip. */
 function when(ms) {
   const units = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
   const seconds = Math.max(1, (Date.now() - ms) / 1000);
@@ -56,7 +56,7 @@ function when(ms) {
   }, new Intl.RelativeTimeFormat(language).format(-Math.floor(seconds / size), unit));
 }
 
-function face(name) {
+function avatar(name) {
   let hue = 0;
   for (const letter of name) hue = (hue * 31 + letter.codePointAt(0)) % 360;
   const element = make("span", { class: "face", "aria-hidden": "true" }, [...name][0].toUpperCase());
@@ -65,20 +65,20 @@ function face(name) {
 }
 
 const person = (name) => name === me ? make("span", {}, name)
-  : make("a", { href: `/messages/${encodeURIComponent(name)}`, title: say("write to", name) }, name);
+  : make("a", { href: `/messages/${encodeURIComponent(name)}`, title: t("write to", name) }, name);
 
 const post = ({ author, at, text }, isNew) => make("article", { class: isNew ? "post new" : "post" },
-  face(author),
+  avatar(author),
   make("div", {}, make("div", { class: "about" }, person(author), " · ", when(at)),
     make("p", { class: "text" }, text)));
 
-/* A form whose text stays when the forum does not answer. fields: [name, kind] */
+/* Creates a form that keeps its input if submission fails. Each field is [name, kind]. */
 function form(button, fields, send) {
   const inputs = fields.map(([name, kind]) => make(kind === "area" ? "textarea" : "input", {
     name, required: "", type: kind === "area" ? undefined : kind,
     autocomplete: kind === "password" ? "current-password" : "off",
   }));
-  const submit = make("button", { class: "main" }, say(button));
+  const submit = make("button", { class: "main" }, t(button));
   const element = make("form", {
     onsubmit: async (event) => {
       event.preventDefault();
@@ -88,54 +88,54 @@ function form(button, fields, send) {
         await send(Object.fromEntries(inputs.map((input) => [input.name, input.value])));
         element.reset();
       } catch (error) {
-        notice(say(error.message));
+        notice(t(error.message));
       }
       submit.disabled = false;
     },
-  }, ...inputs.map((input) => make("label", {}, say(input.name), input)), submit);
+  }, ...inputs.map((input) => make("label", {}, t(input.name), input)), submit);
   return element;
 }
 
 const toWrite = (element) => me ? element
-  : make("p", { class: "empty" }, make("a", { href: "/enter" }, say("sign in to write")));
+  : make("p", { class: "empty" }, make("a", { href: "/enter" }, t("sign in to write")));
 
-/* ---- pages: each returns what stands in <main> ---- */
+/* ---- pages: each returns the contents of <main> ---- */
 
 const topicRow = (boards) => (topic) => make("div", { class: "row" },
-  face(topic.author),
+  avatar(topic.author),
   make("div", {},
     make("a", { class: "what", href: `/${topic.board}/${topic.id}` }, topic.title),
     make("div", { class: "about" }, boards.find(({ id }) => id === topic.board)?.[language] ?? "", " · ",
       person(topic.author), " · ", when(topic.last_at),
-      ...(topic.replies ? [" · ", say("last by", topic.last_by)] : []))),
-  make("span", { class: "replies", title: say("replies", topic.replies) }, String(topic.replies)));
+      ...(topic.replies ? [" · ", t("last by", topic.last_by)] : []))),
+  make("span", { class: "replies", title: t("replies", topic.replies) }, String(topic.replies)));
 
 async function listPage(boards, board) {
   const path = board ? `/api/posts/board/${board}` : "/api/posts/recent";
-  const topics = await ask(path);
+  const topics = await api(path);
   const rows = topics.map(topicRow(boards));
   const more = board && topics.length === 50 && make("button", {
     class: "link", onclick: async () => {
-      const next = await ask(`${path}?after=${topics.at(-1).place}`);
+      const next = await api(`${path}?after=${topics.at(-1).place}`);
       topics.push(...next);
       more.before(...next.map(topicRow(boards)));
       if (next.length < 50) more.remove();
     },
-  }, say("older"));
-  const write = board && toWrite(make("section", {}, make("h2", {}, say("new topic")),
+  }, t("older"));
+  const write = board && toWrite(make("section", {}, make("h2", {}, t("new topic")),
     form("publish", [["title", "text"], ["text", "area"]],
-      async (fields) => go(`/${board}/${(await ask(path, fields)).id}`))));
-  return [...(rows.length ? rows : [make("p", { class: "empty" }, say("nothing here"))]),
+      async (fields) => go(`/${board}/${(await api(path, fields)).id}`))));
+  return [...(rows.length ? rows : [make("p", { class: "empty" }, t("nothing here"))]),
     more, write].filter(Boolean);
 }
 
 async function topicPage(board, id) {
   const place = `${board}/${id}`;
-  const topic = await ask(`/api/posts/topic/${place}`);
+  const topic = await api(`/api/posts/topic/${place}`);
   const seen = new Set(topic.answers.map((answer) => answer.id));
   const write = toWrite(form("reply", [["text", "area"]],
-    (fields) => ask(`/api/posts/topic/${place}`, fields)));
-  follow(`/api/posts/live/${place}?after=${topic.revision}`, (answer) => {
+    (fields) => api(`/api/posts/topic/${place}`, fields)));
+  subscribe(`/api/posts/live/${place}?after=${topic.revision}`, (answer) => {
     if (!seen.has(answer.id)) write.before(post(answer, true));
     seen.add(answer.id);
   });
@@ -145,42 +145,42 @@ async function topicPage(board, id) {
 }
 
 async function messagesPage() {
-  const { talks } = await ask("/api/messages/talks");
-  return talks.length ? talks.map((talk) => make("div", { class: "row" }, face(talk.name),
+  const { talks } = await api("/api/messages/talks");
+  return talks.length ? talks.map((talk) => make("div", { class: "row" }, avatar(talk.name),
     make("div", {}, make("a", { class: "what", href: `/messages/${encodeURIComponent(talk.name)}` }, talk.name),
       make("div", { class: "about" }, talk.text.slice(0, 80), " · ", when(talk.at))),
     talk.unread ? make("span", { class: "count" }, String(talk.unread)) : ""))
-    : [make("p", { class: "empty" }, say("no messages"))];
+    : [make("p", { class: "empty" }, t("no messages"))];
 }
 
 async function talkPage(other) {
   const path = `/api/messages/talk/${encodeURIComponent(other)}`;
-  const draw = async () => (await ask(path)).map((message) => post(message));
+  const draw = async () => (await api(path)).map((message) => post(message));
   const list = make("section", {}, ...await draw());
   const renew = async () => list.replaceChildren(...await draw());
-  const { revision } = await ask("/api/messages/talks");
-  follow(`/api/messages/live?after=${revision}`, ({ name }) => name === other && renew());
-  return [make("h1", {}, say("write to", other)), list,
-    form("send", [["text", "area"]], async (fields) => { await ask(path, fields); await renew(); })];
+  const { revision } = await api("/api/messages/talks");
+  subscribe(`/api/messages/live?after=${revision}`, ({ name }) => name === other && renew());
+  return [make("h1", {}, t("write to", other)), list,
+    form("send", [["text", "area"]], async (fields) => { await api(path, fields); await renew(); })];
 }
 
 function enterPage(isNew) {
   const word = isNew ? "join" : "enter";
-  return [make("h1", {}, say(word)),
+  return [make("h1", {}, t(word)),
     form(word, [["name", "text"], ["password", "password"]],
-      async (fields) => { await ask(`/enter/${word}`, fields); await go("/"); }),
+      async (fields) => { await api(`/enter/${word}`, fields); await go("/"); }),
     make("p", {}, make("a", { href: isNew ? "/enter" : "/join" },
-      say(isNew ? "have account" : "need account")))];
+      t(isNew ? "have account" : "need account")))];
 }
 
-/* ---- the frame ---- */
+/* ---- layout and navigation ---- */
 
 function account(unread) {
   $("account").replaceChildren(...(me ? [
-    make("a", { href: "/messages" }, say("messages"), unread ? make("span", { class: "count" }, String(unread)) : ""),
+    make("a", { href: "/messages" }, t("messages"), unread ? make("span", { class: "count" }, String(unread)) : ""),
     make("span", {}, me),
-    make("button", { class: "link", onclick: async () => { await ask("/leave", {}); go("/"); } }, say("leave")),
-  ] : [make("a", { href: "/enter" }, say("enter")), make("a", { href: "/join" }, say("join"))]));
+    make("button", { class: "link", onclick: async () => { await api("/leave", {}); go("/"); } }, t("leave")),
+  ] : [make("a", { href: "/enter" }, t("enter")), make("a", { href: "/join" }, t("join"))]));
 }
 
 async function draw() {
@@ -188,25 +188,25 @@ async function draw() {
   streams = [];
   notice("");
   document.documentElement.lang = language;
-  document.querySelectorAll("[data-word]").forEach((element) => { element.textContent = say(element.dataset.word); });
-  $("language").textContent = say("language");
+  document.querySelectorAll("[data-word]").forEach((element) => { element.textContent = t(element.dataset.word); });
+  $("language").textContent = t("language");
   const [first, second] = location.pathname.split("/").slice(1).map(decodeURIComponent);
   try {
     const [user, boards, online] = await Promise.all(
-      [ask("/me"), ask("/api/posts/boards"), ask("/api/users/online")]);
+      [api("/me"), api("/api/posts/boards"), api("/api/users/online")]);
     me = user.name;
-    const talks = me ? (await ask("/api/messages/talks")).talks : [];
+    const talks = me ? (await api("/api/messages/talks")).talks : [];
     account(talks.reduce((sum, talk) => sum + talk.unread, 0));
-    $("online").textContent = say("online", online.length);
-    $("boards").replaceChildren(...[{ id: "", [language]: say("all") }, ...boards].map((board) =>
+    $("online").textContent = t("online", online.length);
+    $("boards").replaceChildren(...[{ id: "", [language]: t("all") }, ...boards].map((board) =>
       make("a", { href: `/${board.id}`, "aria-current": board.id === (first || "") && "page" }, board[language])));
     const page = first === "enter" || first === "join" ? enterPage(first === "join")
       : first === "messages" ? await (second ? talkPage(second) : messagesPage())
         : await (second ? topicPage(first, second) : listPage(boards, first));
     $("page").replaceChildren(...page);
-    document.title = $("page").querySelector("h1")?.textContent || say("forum");
+    document.title = $("page").querySelector("h1")?.textContent || t("forum");
   } catch (error) {
-    notice(say(error.message));
+    notice(t(error.message));
   }
 }
 

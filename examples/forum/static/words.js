@@ -1,4 +1,4 @@
-/* All words of the page, in both languages; errors of the services are keys here, too. */
+/* All UI strings, in both languages. The services return their errors as keys of this table. */
 export const words = {
   en: {
     "language": "中文", "forum": "Forum", "boards": "Boards", "all": "Latest",
@@ -7,17 +7,16 @@ export const words = {
     "new topic": "New topic", "publish": "Publish", "reply": "Reply", "send": "Send",
     "write to": "Write to {0}", "replies": "{0} replies",
     "last by": "last reply by {0}", "older": "Older topics",
-    "nothing here": "Nothing here yet. Begin the first topic.",
-    "no messages": "No messages yet. Choose a name next to a post to write to its author.",
-    "online": "People online: {0}", "sign in to write": "Sign in to write.",
-    "have account": "I have a name already", "need account": "I am new here",
-    "sign in first": "Please sign in first.", "not found": "This page does not exist (any more).",
-    "something is missing": "Please fill in all fields.", "too long": "This text is too long.",
-    "this name is taken": "This name is taken.", "nobody has this name": "Nobody has this name.",
-    "this name has characters that names cannot have":
-      "A name has 2 to 20 letters, digits, “_” or “-”.",
-    "wrong name or password": "Wrong name or password.", "not understood": "That did not work.",
-    "try again": "The forum does not answer just now. What you wrote is still here: try again.",
+    "nothing here": "Nothing here yet. Start the first topic.",
+    "no messages": "No messages yet. Click the name next to a post to message its author.",
+    "online": "Users online: {0}", "sign in to write": "Sign in to write.",
+    "have account": "I already have an account", "need account": "Create an account",
+    "sign in first": "Please sign in first.", "not found": "This page does not exist or has been deleted.",
+    "missing field": "Please fill in all fields.", "too long": "This text is too long.",
+    "this name is taken": "This name is taken.", "unknown user": "There is no user with this name.",
+    "invalid name": "A name must consist of 2 to 20 letters, digits, “_” or “-”.",
+    "wrong name or password": "Wrong name or password.", "bad request": "The request was not valid.",
+    "try again": "The forum is temporarily unavailable. Your text is still in the form, so please try again.",
   },
   zh: {
     "language": "English", "forum": "论坛", "boards": "版块", "all": "最新",
@@ -31,11 +30,10 @@ export const words = {
     "online": "{0} 人在线", "sign in to write": "登录后才能发言。",
     "have account": "已有账号，去登录", "need account": "没有账号，去注册",
     "sign in first": "请先登录。", "not found": "页面不存在或已被删除。",
-    "something is missing": "请填写所有内容。", "too long": "内容太长了。",
-    "this name is taken": "该用户名已被占用。", "nobody has this name": "没有这个用户。",
-    "this name has characters that names cannot have":
-      "用户名须为 2 到 20 个文字、数字、“_”或“-”。",
-    "wrong name or password": "用户名或密码错误。", "not understood": "操作没有成功。",
+    "missing field": "请填写所有内容。", "too long": "内容太长了。",
+    "this name is taken": "该用户名已被占用。", "unknown user": "没有这个用户。",
+    "invalid name": "用户名须为 2 到 20 个文字、数字、“_”或“-”。",
+    "wrong name or password": "用户名或密码错误。", "bad request": "操作没有成功。",
     "try again": "论坛暂时没有响应。您写的内容还在，请重试。",
   },
 };

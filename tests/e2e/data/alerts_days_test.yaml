@@ -15,5 +15,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: holdfast, instance: n1}
             exp_annotations:
-              summary: 'nobody has compacted the history for two days: the store grows'
+              summary: 'the history has not been compacted for two days: the store keeps growing'
               runbook: docs/runbook.md#holdfastnotcompacted

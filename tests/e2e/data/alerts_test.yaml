@@ -14,7 +14,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: holdfast, instance: n3}
             exp_annotations:
-              summary: n3 does not answer
+              summary: n3 is down or unreachable
               runbook: docs/runbook.md#holdfastmemberdown
       - {eval_time: 5m, alertname: HoldfastQuorumLost}
 
@@ -30,7 +30,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: holdfast}
             exp_annotations:
-              summary: 'only 1 members run: the cluster takes no writes'
+              summary: 'quorum is lost and writes are failing (members up: 1)'
               runbook: docs/runbook.md#holdfastquorumlost
 
   - name: a member falls behind
@@ -59,7 +59,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: holdfast, instance: n1}
             exp_annotations:
-              summary: n1 found damaged data on its disk
+              summary: n1 detected corrupt data on its disk and started a repair
               runbook: docs/runbook.md#holdfastdatarepaired
 
   - name: the store of one member fills up, and the other has no quota
@@ -75,7 +75,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: holdfast, instance: n1}
             exp_annotations:
-              summary: n1 uses 90% of its quota
+              summary: n1 is using 90% of its quota
               runbook: docs/runbook.md#holdfaststorefillsup
 
   - name: one of two standbys keeps lagging
@@ -89,5 +89,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: standby, instance: s1}
             exp_annotations:
-              summary: the standby s1 has not caught up for 300 seconds
+              summary: standby s1 has not caught up for 300 seconds
               runbook: docs/runbook.md#holdfaststandbybehind

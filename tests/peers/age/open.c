@@ -1,6 +1,6 @@
-/* open IDENTITY <FILE: decrypts an age file to standard output with the code of server/age.
+/* open IDENTITY <FILE: decrypts an age file to standard output using server/age.
  *
- * The exit code is the enum age_err, whose name goes to stderr. */
+ * Exits with the enum age_err value, and prints its name to stderr. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -8,7 +8,7 @@
 
 enum { FILE_BYTES_MAX = 64 << 20 };
 
-static int end(enum age_err err)
+static int report_result(enum age_err err)
 {
     static const char *const names[] = {
         [AGE_OK] = "AGE_OK",
@@ -48,7 +48,7 @@ int main(int count, char **arguments)
     size_t identity_count = 0;
     for (int i = 1; i < count && identity_count < sizeof identities / sizeof identities[0]; i++) {
         if (!age_identity_parse(arguments[i], &identities[identity_count++])) {
-            fprintf(stderr, "%s is no identity\n", arguments[i]);
+            fprintf(stderr, "invalid identity: %s\n", arguments[i]);
             return EXIT_FAILURE;
         }
     }
@@ -61,5 +61,5 @@ int main(int count, char **arguments)
     if (err == AGE_OK)
         err = payload_open(&key, slice_of(bytes + header_bytes, size - header_bytes));
     free(bytes);
-    return end(err);
+    return report_result(err);
 }

@@ -1,6 +1,6 @@
 //go:build tests
 
-// Package common keeps etcd's own tests in go.mod: tests/peers/common/run builds them.
+// Package common keeps etcd's tests in go.mod, so that tests/peers/build can compile them.
 package common
 
 import _ "go.etcd.io/etcd/tests/v3/common"

@@ -1,6 +1,5 @@
-// Command fuzz gives random sequences of requests, good and bad, to etcd and to Holdfast, and compares
-// what they answer field by field. A sequence with a difference is made as short as it can be, and
-// printed.
+// Command fuzz is a differential fuzzer. It sends random sequences of valid and invalid requests to etcd and
+// Holdfast, and compares the responses field by field. Sequences that differ are minimized and printed.
 package main
 
 import (
@@ -18,34 +17,34 @@ import (
 
 const progressEvery = 10_000
 
-// fuzzer hands out sequences to pairs of servers, which take them at the same time: most of a sequence
-// is waiting, for disks and for etcd's looks at history.
+// fuzzer distributes sequences over several pairs of servers in parallel, because a sequence spends most of
+// its time waiting for the disk or for etcd's periodic watch sync.
 type fuzzer struct {
 	sync.Mutex
-	makers []maker
-	next   uint64 // the seed of the next sequence
-	end    uint64
-	found  int
-	most   int // differences to stop after
-	show   bool
+	makers   []maker
+	next     uint64 // the seed of the next sequence
+	end      uint64
+	found    int
+	foundMax int // stop after this many differences
+	show     bool
 }
 
 func main() {
 	log.SetFlags(0)
-	reference := flag.String("etcd", "", "HOST:PORT of etcd; several with commas")
-	judged := flag.String("holdfast", "", "HOST:PORT of Holdfast; as many")
-	count := flag.Uint64("sequences", 1000, "how many sequences")
-	seed := flag.Uint64("seed", uint64(time.Now().UnixNano()), "of the first sequence; the next has the next")
-	most := flag.Int("differences", 10, "to stop after")
-	without := flag.String("without", "", "kinds of requests to leave out, with commas: lease,watch")
+	reference := flag.String("etcd", "", "comma-separated etcd endpoints (HOST:PORT)")
+	tested := flag.String("holdfast", "", "Holdfast endpoints, one for each etcd endpoint")
+	count := flag.Uint64("sequences", 1000, "number of sequences")
+	seed := flag.Uint64("seed", uint64(time.Now().UnixNano()), "seed of the first sequence, incremented for each later one")
+	foundMax := flag.Int("differences", 10, "stop after this many differences")
+	without := flag.String("without", "", "comma-separated request kinds to omit, such as lease,watch")
 	show := flag.Bool("show", false, "print every sequence before it runs")
 	flag.Parse()
 
-	f := &fuzzer{makers: makersWithout(*without), next: *seed, end: *seed + *count, most: *most, show: *show}
+	f := &fuzzer{makers: makersWithout(*without), next: *seed, end: *seed + *count, foundMax: *foundMax, show: *show}
 	var pairs sync.WaitGroup
-	judgedOnes := strings.Split(*judged, ",")
+	testedEndpoints := strings.Split(*tested, ",")
 	for i, endpoint := range strings.Split(*reference, ",") {
-		servers := [2]*server{connect("etcd", endpoint), connect("holdfast", judgedOnes[i])}
+		servers := [2]*server{connect("etcd", endpoint), connect("holdfast", testedEndpoints[i])}
 		pairs.Go(func() { f.run(servers) })
 	}
 	pairs.Wait()
@@ -55,11 +54,11 @@ func main() {
 	}
 }
 
-// take is the seed of the next sequence; false at the end.
+// take returns the seed of the next sequence, or false when the run is over.
 func (f *fuzzer) take() (uint64, bool) {
 	f.Lock()
 	defer f.Unlock()
-	if f.next == f.end || f.found >= f.most {
+	if f.next == f.end || f.found >= f.foundMax {
 		return 0, false
 	}
 	if f.next++; (f.end-f.next)%progressEvery == 0 {
@@ -75,18 +74,18 @@ func (f *fuzzer) run(servers [2]*server) {
 			fmt.Printf("SEED=%d:\n%s", number, print(sequence))
 		}
 		if first := difference(servers, sequence); first != "" {
-			f.tell(servers, number, sequence, first)
+			f.report(servers, number, sequence, first)
 		}
 	}
 }
 
-// tell prints a sequence with a difference, made as short as it can be. One that does not differ again
-// is printed as it is.
-func (f *fuzzer) tell(servers [2]*server, number uint64, sequence []request, first string) {
+// report minimizes and prints a sequence that differs. If the difference does not reproduce, it prints the
+// original sequence.
+func (f *fuzzer) report(servers [2]*server, number uint64, sequence []request, first string) {
 	shorter := shrink(sequence, func(shorter []request) bool { return difference(servers, shorter) != "" })
 	text := difference(servers, shorter)
 	if text == "" {
-		shorter, text = sequence, first+"\n  not so when it ran again"
+		shorter, text = sequence, first+"\n  not reproducible"
 	}
 	f.Lock()
 	defer f.Unlock()
@@ -94,14 +93,14 @@ func (f *fuzzer) tell(servers [2]*server, number uint64, sequence []request, fir
 	fmt.Printf("%s\n%s\n  make conformance SUITE=fuzz SEED=%d SEQUENCES=1\n\n", print(shorter), text, number)
 }
 
-// shortestLease is a little less than the time that a lease lives at least. A sequence that takes longer
-// depends on the clock, and on a busy machine some do.
+// shortestLease is slightly below the minimum lease lifetime. A sequence that runs longer, as some do on a
+// busy machine, is timing-dependent.
 const (
 	shortestLease = 1500 * time.Millisecond
 	attemptsMax   = 5
 )
 
-// difference runs the sequence on both, and says what the first difference is; "" when there is none.
+// difference runs the sequence on both servers and describes the first difference, or returns "".
 func difference(servers [2]*server, sequence []request) string {
 	for attempt := 1; ; attempt++ {
 		began := time.Now()
@@ -113,18 +112,18 @@ func difference(servers [2]*server, sequence []request) string {
 }
 
 func compare(servers [2]*server, sequence []request) string {
-	var answers [2][]string
+	var responses [2][]string
 	done := make(chan struct{})
 	go func() {
-		answers[0] = servers[0].run(sequence)
+		responses[0] = servers[0].run(sequence)
 		close(done)
 	}()
-	answers[1] = servers[1].run(sequence)
+	responses[1] = servers[1].run(sequence)
 	<-done
-	for i, theirs := range answers[0] {
-		if ours := answers[1][i]; ours != theirs {
+	for i, theirs := range responses[0] {
+		if ours := responses[1][i]; ours != theirs {
 			if i < len(sequence) && explained(sequence[i], ours) {
-				return "" // the stores are different from here on
+				return "" // the stores diverge from here on
 			}
 			name := "watches"
 			if i < len(sequence) {
@@ -136,8 +135,8 @@ func compare(servers [2]*server, sequence []request) string {
 	return ""
 }
 
-// explained is whether Holdfast differs on purpose. A transaction changes a key once, and Holdfast sees
-// more of those that do not than etcd: deletes up to the last key, and those of nested transactions.
+// explained reports whether the difference is intentional. A transaction may modify each key only once, and
+// Holdfast detects violations that etcd misses: open-ended deletes, and those in nested transactions.
 func explained(r request, ours string) bool {
 	txn, ok := r.message.(*pb.TxnRequest)
 	return ok && strings.HasSuffix(ours, "duplicate key given in txn request") && hidesDelete(txn)
@@ -152,7 +151,7 @@ func hidesDelete(txn *pb.TxnRequest) bool {
 	return false
 }
 
-// shrink leaves out what the difference does not need: halves first, then single requests.
+// shrink removes requests that are not needed to reproduce the difference, from halves down to single ones.
 func shrink(sequence []request, differs func([]request) bool) []request {
 	for size := max(len(sequence)/2, 1); ; size = max(size/2, 1) {
 		removed := false

@@ -11,8 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// A request's message holds revisions and lease ids that stand for others, because servers go on from
-// sequence to sequence: relative+3 is the third revision of the sequence, and lease 1 is its first.
+// A request's revisions and lease IDs are relative, because the servers are reused across sequences:
+// relative+3 is the sequence's third revision, and lease 1 is its first lease.
 type request struct{ message proto.Message }
 
 const (
@@ -83,11 +83,11 @@ func print(sequence []request) string {
 	return text.String()
 }
 
-// ---- parts ----
+// ---- generators ----
 
 func pick[T any](r *rand.Rand, values ...T) T { return values[r.IntN(len(values))] }
 
-// sometimes is a value once in n times, else the type's zero.
+// sometimes returns value with probability 1/n, and the zero value otherwise.
 func sometimes[T any](r *rand.Rand, n int, value T) T {
 	var zero T
 	if r.IntN(n) == 0 {
@@ -96,7 +96,7 @@ func sometimes[T any](r *rand.Rand, n int, value T) T {
 	return zero
 }
 
-// key is one of few, so that requests meet; fewer than Go's sort keeps in order when they are equal.
+// key picks from a set small enough that requests collide, and that Go's sort is stable on the results.
 func key(r *rand.Rand) []byte {
 	return []byte(pick(r, "a", "a", "b", "b", "c", "d", "a/1", "a/2", "\x00", "\xff", ""))
 }
@@ -194,7 +194,7 @@ func makeOp(r *rand.Rand, depth int) *pb.RequestOp {
 	switch r.IntN(10) {
 	case 0, 1, 2, 3:
 		put := makePut(r)
-		// etcd 3.7.1 panics when the transaction has deleted the key of such a put before.
+		// etcd 3.7.1 panics on these flags if the transaction has already deleted the key.
 		put.IgnoreValue, put.IgnoreLease = false, false
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
 	case 4, 5, 6:

@@ -18,17 +18,17 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// limit is for one sequence; only what hangs reaches it.
+// limit is the timeout for one sequence; it only catches hangs.
 const limit = 20 * time.Second
 
 type server struct {
-	name   string
-	kv     pb.KVClient
-	leases pb.LeaseClient
-	watch  pb.WatchClient
-	base   int64 // the revision before the sequence's first
-	run0   int64 // the first lease of the sequence has the id behind it
-	chosen []int64
+	name      string
+	kv        pb.KVClient
+	leases    pb.LeaseClient
+	watch     pb.WatchClient
+	base      int64 // the revision at the start of the sequence
+	leaseBase int64 // the sequence's lease IDs start after this
+	chosen    []int64
 }
 
 func connect(name, endpoint string) *server {
@@ -40,38 +40,38 @@ func connect(name, endpoint string) *server {
 		watch: pb.NewWatchClient(connection)}
 }
 
-// run gives the sequence to a store without keys, whose history ends here, and returns the answers as
-// texts: one a request, and one a watch behind them.
+// run executes the sequence on an empty, fully compacted store. It returns the responses as text: one for
+// each request, followed by one for each watch.
 func (s *server) run(sequence []request) []string {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	s.reset(ctx)
 	watches := &watches{server: s}
-	var answers []string
+	var responses []string
 	for _, each := range sequence {
 		message := proto.Clone(each.message)
 		s.translate(message.ProtoReflect(), true)
-		answer, err := s.send(ctx, message, watches)
+		response, err := s.send(ctx, message, watches)
 		switch {
 		case err != nil:
-			answers = append(answers, fmt.Sprintf("%s: %s", status.Code(err), status.Convert(err).Message()))
-		case answer == nil:
-			answers = append(answers, "")
+			responses = append(responses, fmt.Sprintf("%s: %s", status.Code(err), status.Convert(err).Message()))
+		case response == nil:
+			responses = append(responses, "")
 		default:
-			answers = append(answers, s.text(answer))
+			responses = append(responses, s.text(response))
 		}
 	}
-	return append(answers, watches.finish(ctx)...)
+	return append(responses, watches.finish(ctx)...)
 }
 
-// reset deletes all keys and leases, and compacts up to the deletion of one key more: a watch may begin
-// there, and must not see what an earlier sequence left.
+// reset deletes all keys and leases, then puts and deletes one more key and compacts to that revision. A
+// watch may start there, and must not see events from an earlier sequence.
 func (s *server) reset(ctx context.Context) {
 	all := []byte{0}
-	for id := s.run0 + 1; id <= s.run0+leasesMax; id++ {
+	for id := s.leaseBase + 1; id <= s.leaseBase+leasesMax; id++ {
 		s.leases.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: id})
 	}
-	s.run0 += leasesMax
+	s.leaseBase += leasesMax
 	if _, err := s.kv.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: all, RangeEnd: all}); err != nil {
 		log.Fatalf("%s: %v", s.name, err)
 	}
@@ -99,7 +99,7 @@ func (s *server) send(ctx context.Context, message proto.Message, w *watches) (p
 	case *pb.TxnRequest:
 		return s.kv.Txn(ctx, m)
 	case *pb.CompactionRequest:
-		if err := w.settle(ctx); err != nil { // or it depends on chance which watches it meets
+		if err := w.settle(ctx); err != nil { // otherwise the compaction races with the watches
 			return nil, err
 		}
 		return s.kv.Compact(ctx, m)
@@ -108,18 +108,18 @@ func (s *server) send(ctx context.Context, message proto.Message, w *watches) (p
 	case *pb.LeaseRevokeRequest:
 		return s.leases.LeaseRevoke(ctx, m)
 	case *pb.LeaseTimeToLiveRequest:
-		answer, err := s.leases.LeaseTimeToLive(ctx, m)
+		response, err := s.leases.LeaseTimeToLive(ctx, m)
 		if err == nil {
-			slices.SortFunc(answer.Keys, func(a, b []byte) int { return slices.Compare(a, b) })
-			answer.TTL = min(answer.TTL, 1) // that it lives, not how long
+			slices.SortFunc(response.Keys, func(a, b []byte) int { return slices.Compare(a, b) })
+			response.TTL = min(response.TTL, 1) // compare only whether the lease is alive
 		}
-		return answer, err
+		return response, err
 	case *pb.LeaseKeepAliveRequest:
 		return s.keepAlive(ctx, m)
 	case *pb.WatchRequest:
 		return nil, w.send(ctx, m)
 	}
-	panic("a request that nobody sends")
+	panic("unexpected request type")
 }
 
 func (s *server) keepAlive(ctx context.Context, m *pb.LeaseKeepAliveRequest) (proto.Message, error) {
@@ -135,11 +135,11 @@ func (s *server) keepAlive(ctx context.Context, m *pb.LeaseKeepAliveRequest) (pr
 	return stream.Recv()
 }
 
-// text is an answer without what names the server, its revisions counted from the sequence's start.
-func (s *server) text(answer proto.Message) string {
-	s.translate(answer.ProtoReflect(), false)
-	// A new options value prints without the spaces that prototext puts at random.
-	return string(must(prototext.MarshalOptions{Multiline: false}.Marshal(answer)))
+// text formats a response without server-specific fields, and with revisions relative to the sequence.
+func (s *server) text(response proto.Message) string {
+	s.translate(response.ProtoReflect(), false)
+	// A fresh options value omits the random spaces that prototext otherwise inserts.
+	return string(must(prototext.MarshalOptions{Multiline: false}.Marshal(response)))
 }
 
 func must[T any](value T, err error) T {
@@ -154,7 +154,7 @@ var revisionFields = map[protoreflect.Name]bool{
 	"min_mod_revision": true, "max_mod_revision": true, "min_create_revision": true, "max_create_revision": true,
 }
 
-// translate makes a sequence's revisions and leases this server's, or back.
+// translate converts revisions and lease IDs from relative to absolute (outward), or back.
 func (s *server) translate(m protoreflect.Message, outward bool) {
 	var cleared []protoreflect.FieldDescriptor
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
@@ -170,8 +170,8 @@ func (s *server) translate(m protoreflect.Message, outward bool) {
 			cleared = append(cleared, f)
 		case revisionFields[f.Name()]:
 			m.Set(f, protoreflect.ValueOfInt64(s.revision(v.Int(), outward)))
-		case f.Name() == "lease" && !outward && isKeyAlone(m):
-			cleared = append(cleared, f) // etcd 3.7 leaves it out; etcd 3.6 and Holdfast do not
+		case f.Name() == "lease" && !outward && isKeyOnly(m):
+			cleared = append(cleared, f) // etcd 3.7 omits it; etcd 3.6 and Holdfast do not
 		case f.Name() == "lease" || f.Name() == "ID":
 			m.Set(f, protoreflect.ValueOfInt64(s.lease(v.Int(), outward)))
 		}
@@ -182,8 +182,8 @@ func (s *server) translate(m protoreflect.Message, outward bool) {
 	}
 }
 
-// isKeyAlone is whether the answer has a key without its value.
-func isKeyAlone(m protoreflect.Message) bool {
+// isKeyOnly reports whether m is a KeyValue without a value.
+func isKeyOnly(m protoreflect.Message) bool {
 	kv, ok := m.Interface().(*mvccpb.KeyValue)
 	return ok && len(kv.Value) == 0
 }
@@ -200,10 +200,10 @@ func (s *server) revision(r int64, outward bool) int64 {
 
 func (s *server) lease(id int64, outward bool) int64 {
 	if outward && id > 0 && id <= leasesMax {
-		return id + s.run0
+		return id + s.leaseBase
 	}
-	if !outward && id > s.run0 && id <= s.run0+leasesMax {
-		return id - s.run0
+	if !outward && id > s.leaseBase && id <= s.leaseBase+leasesMax {
+		return id - s.leaseBase
 	}
 	return id
 }

@@ -13,16 +13,16 @@ import (
 
 const watchIDs = 16
 
-// watches is the one stream of a sequence, and all that came on it.
+// watches holds a sequence's single watch stream and everything received on it.
 type watches struct {
 	server   *server
 	stream   pb.Watch_WatchClient
 	cancel   context.CancelFunc
 	received chan *pb.WatchResponse
 	failed   error
-	horizon  int64          // the latest revision that a watch begins at
-	living   map[int64]bool // watches that were created and not canceled
-	forgot   map[int64]bool // compacted ones that were canceled here, too
+	horizon  int64          // the highest start revision of any watch
+	active   map[int64]bool // watches that were created and not canceled
+	forgot   map[int64]bool // compacted watches that the client has canceled too
 	logs     [watchIDs]strings.Builder
 }
 
@@ -33,7 +33,7 @@ func (w *watches) open(ctx context.Context) error {
 		return err
 	}
 	w.received = make(chan *pb.WatchResponse, 1024)
-	w.living = map[int64]bool{}
+	w.active = map[int64]bool{}
 	w.forgot = map[int64]bool{}
 	go func() {
 		defer close(w.received)
@@ -49,7 +49,7 @@ func (w *watches) open(ctx context.Context) error {
 	return nil
 }
 
-// send does not go on before a watch is there, or gone, so that it sees the same changes on both servers.
+// send waits until the watch is created or canceled, so that it sees the same changes on both servers.
 func (w *watches) send(ctx context.Context, request *pb.WatchRequest) error {
 	if w.stream == nil {
 		if err := w.open(ctx); err != nil {
@@ -64,11 +64,11 @@ func (w *watches) send(ctx context.Context, request *pb.WatchRequest) error {
 	} else {
 		w.horizon = max(w.horizon, request.GetCreateRequest().StartRevision)
 	}
-	if w.stream.Send(request) != nil || canceled != nil && !w.living[canceled.WatchId] {
-		return nil // the stream's end is in its log; what is not there is not answered
+	if w.stream.Send(request) != nil || canceled != nil && !w.active[canceled.WatchId] {
+		return nil // a stream error is logged later, and canceling an unknown watch gets no response
 	}
 	for response := range w.received {
-		w.note(response)
+		w.record(response)
 		if canceled != nil && response.Canceled || response.Created && response.Canceled {
 			return nil
 		}
@@ -79,15 +79,15 @@ func (w *watches) send(ctx context.Context, request *pb.WatchRequest) error {
 	if canceled != nil || request.GetCreateRequest().StartRevision == 0 {
 		return nil
 	}
-	// etcd looks at history now and then: a compacted start is refused then, and its id is free again.
+	// etcd syncs watchers periodically. Only then does it reject a compacted start revision and free the ID.
 	return w.settle(ctx)
 }
 
-// settle waits until everything sent and changed so far has been told: progress comes after that. A
-// server that is behind does not answer, so it is asked again. Nor does one with a watch of the future,
-// so that is made to come.
+// settle waits for a progress notification, which proves that all earlier events have been delivered. A
+// server ignores the request while a watch lags, so it is repeated. It is also ignored while a watch starts
+// at a future revision, so settle first writes until that revision is reached.
 func (w *watches) settle(ctx context.Context) error {
-	if len(w.living) == 0 {
+	if len(w.active) == 0 {
 		return nil
 	}
 	current, err := w.server.kv.Put(ctx, &pb.PutRequest{Key: []byte("settled")})
@@ -97,13 +97,13 @@ func (w *watches) settle(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ask := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}
-	for len(w.living) > 0 {
-		if w.stream.Send(ask) != nil {
+	progress := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}
+	for len(w.active) > 0 {
+		if w.stream.Send(progress) != nil {
 			return nil
 		}
 		again := time.After(20 * time.Millisecond)
-		for waits := true; waits && len(w.living) > 0; {
+		for waits := true; waits && len(w.active) > 0; {
 			select {
 			case response, open := <-w.received:
 				if !open {
@@ -114,7 +114,7 @@ func (w *watches) settle(ctx context.Context) error {
 					return nil
 				}
 				if !isProgress {
-					w.note(response)
+					w.record(response)
 				}
 			case <-again:
 				waits = false
@@ -124,17 +124,16 @@ func (w *watches) settle(ctx context.Context) error {
 	return nil
 }
 
-// note writes a response to its watch's log. How events are shared out among responses is the server's
-// business.
-func (w *watches) note(response *pb.WatchResponse) {
+// record appends a response to its watch's log. How events are batched into responses is not compared.
+func (w *watches) record(response *pb.WatchResponse) {
 	if response.Created {
-		w.living[response.WatchId] = !response.Canceled
+		w.active[response.WatchId] = !response.Canceled
 		delete(w.forgot, response.WatchId)
 	} else if w.forgot[response.WatchId] {
 		return
 	}
 	if response.Canceled {
-		delete(w.living, response.WatchId)
+		delete(w.active, response.WatchId)
 	}
 	if response.CompactRevision != 0 {
 		w.forget(response.WatchId)
@@ -150,8 +149,8 @@ func (w *watches) note(response *pb.WatchResponse) {
 	}
 }
 
-// forget cancels a watch that began before the last compaction. etcd has ended it already, but answers
-// no progress request as long as its client has not.
+// forget cancels a compacted watch. etcd has already stopped it, but ignores progress requests until the
+// client cancels it too.
 func (w *watches) forget(id int64) {
 	w.forgot[id] = true
 	w.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{

@@ -11,10 +11,10 @@ import (
 
 var adminSteps = []step{
 	{"maintenance: status, alarms, hash, defragmentation", maintenance},
-	{"maintenance: a snapshot", snapshot},
-	{"members: list, a learner added and removed", members},
+	{"maintenance: snapshot", snapshot},
+	{"members: list, add and remove a learner", members},
 	{"users and roles", users},
-	{"authentication: permissions hold", authentication},
+	{"authentication: permissions are enforced", authentication},
 }
 
 func maintenance(ctx context.Context, c *clientv3.Client) error {
@@ -60,7 +60,7 @@ func snapshot(ctx context.Context, c *clientv3.Client) error {
 	if err != nil {
 		return err
 	}
-	return expect(size%512 == 32, "%d bytes have no checksum at their end", size)
+	return expect(size%512 == 32, "a snapshot of %d bytes has no trailing checksum", size)
 }
 
 func members(ctx context.Context, c *clientv3.Client) error {
@@ -69,7 +69,7 @@ func members(ctx context.Context, c *clientv3.Client) error {
 		return err
 	}
 	if _, err = c.MemberPromote(ctx, added.Member.ID); !errors.Is(err, rpctypes.ErrMemberLearnerNotReady) {
-		return expect(false, "a learner that never ran: %v", err)
+		return expect(false, "promoting a learner that never started: %v", err)
 	}
 	if _, err = c.MemberUpdate(ctx, added.Member.ID, []string{"http://127.0.0.1:2"}); err != nil {
 		return err
@@ -139,13 +139,13 @@ func authentication(ctx context.Context, c *clientv3.Client) error {
 		return err
 	}
 	if _, err = reader.Put(ctx, "kv/a", "x"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		return expect(false, "a reader wrote: %v", err)
+		return expect(false, "a read-only user's put was not denied: %v", err)
 	}
 	if response := <-reader.Watch(ctx, "r/a"); response.Err() == nil {
-		return expect(false, "a reader watches what it may not read")
+		return expect(false, "a watch without read permission was not denied")
 	}
 	if _, err = c.Get(ctx, "kv/a"); !errors.Is(err, rpctypes.ErrUserEmpty) {
-		return expect(false, "nobody read: %v", err)
+		return expect(false, "an anonymous read was not denied: %v", err)
 	}
 	_, err = root.AuthDisable(ctx)
 	return err

@@ -12,9 +12,9 @@ import (
 )
 
 var concurrencySteps = []step{
-	{"mutexes of two sessions", mutexes},
+	{"a mutex shared by two sessions", mutexes},
 	{"an election: campaign, observe, proclaim, resign", election},
-	{"software transactional memory, from ten sides", transactionalMemory},
+	{"software transactional memory, with ten workers", transactionalMemory},
 	{"queues, barriers and read-write locks", recipes},
 }
 
@@ -34,11 +34,11 @@ func mutexes(ctx context.Context, c *clientv3.Client) error {
 		return err
 	}
 	if err = other.TryLock(ctx); !errors.Is(err, concurrency.ErrLocked) {
-		return expect(false, "a held lock was taken: %v", err)
+		return expect(false, "TryLock on a held lock: %v", err)
 	}
 	fenced, err := c.Txn(ctx).If(held.IsOwner()).Then(clientv3.OpPut("fenced", "1")).Commit()
 	if err != nil || !fenced.Succeeded {
-		return expect(false, "its owner does not hold it: %v", err)
+		return expect(false, "the owner does not hold the lock: %v", err)
 	}
 	taken := make(chan error)
 	go func() { taken <- other.Lock(ctx) }()
@@ -61,7 +61,7 @@ func election(ctx context.Context, c *clientv3.Client) error {
 	defer session.Close()
 	e := concurrency.NewElection(session, "election")
 	if _, err = e.Leader(ctx); !errors.Is(err, concurrency.ErrElectionNoLeader) {
-		return expect(false, "somebody leads already: %v", err)
+		return expect(false, "expected no leader yet: %v", err)
 	}
 	if err = e.Campaign(ctx, "first"); err != nil {
 		return err
@@ -80,10 +80,10 @@ func election(ctx context.Context, c *clientv3.Client) error {
 }
 
 func transactionalMemory(ctx context.Context, c *clientv3.Client) error {
-	const sides, rounds = 10, 5
+	const workers, rounds = 10, 5
 	var group sync.WaitGroup
-	failed := make(chan error, sides*rounds)
-	for range sides {
+	failed := make(chan error, workers*rounds)
+	for range workers {
 		group.Go(func() {
 			for range rounds {
 				_, err := concurrency.NewSTM(c, func(m concurrency.STM) error {
@@ -107,7 +107,7 @@ func transactionalMemory(ctx context.Context, c *clientv3.Client) error {
 	if err != nil {
 		return err
 	}
-	return expect(string(got.Kvs[0].Value) == strconv.Itoa(sides*rounds), "counted to %s", got.Kvs[0].Value)
+	return expect(string(got.Kvs[0].Value) == strconv.Itoa(workers*rounds), "the counter is %s", got.Kvs[0].Value)
 }
 
 func recipes(_ context.Context, c *clientv3.Client) error {
@@ -126,7 +126,7 @@ func recipes(_ context.Context, c *clientv3.Client) error {
 		}
 	}
 	if first, err := queue.Dequeue(); err != nil || first != "early" {
-		return expect(false, "%q came first: %v", first, err)
+		return expect(false, "dequeued %q first: %v", first, err)
 	}
 	barrier := recipe.NewBarrier(c, "barrier")
 	if err = barrier.Hold(); err != nil {

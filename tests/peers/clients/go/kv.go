@@ -12,9 +12,9 @@ import (
 var kvSteps = []step{
 	{"put, get, delete", putGetDelete},
 	{"ranges: prefix, from key, limit, sort, revision filters", ranges},
-	{"a range as a stream", rangeStream},
-	{"transactions, nested too", transactions},
-	{"refusals are etcd's", refusals},
+	{"streamed range", rangeStream},
+	{"transactions, including nested ones", transactions},
+	{"errors match etcd's", errorCodes},
 	{"compaction", compaction},
 }
 
@@ -87,7 +87,7 @@ func ranges(ctx context.Context, c *clientv3.Client) error {
 		for _, kv := range got.Kvs {
 			keys = append(keys, string(kv.Key))
 		}
-		if err := expect(strings.Join(keys, " ") == each.keys, "%q instead of %q", keys, each.keys); err != nil {
+		if err := expect(strings.Join(keys, " ") == each.keys, "got %q, want %q", keys, each.keys); err != nil {
 			return err
 		}
 	}
@@ -126,10 +126,10 @@ func transactions(ctx context.Context, c *clientv3.Client) error {
 	if err != nil {
 		return err
 	}
-	return expect(got.Count == 2 && got.Kvs[0].ModRevision == got.Kvs[1].ModRevision, "two revisions: %v", got)
+	return expect(got.Count == 2 && got.Kvs[0].ModRevision == got.Kvs[1].ModRevision, "the keys have different revisions: %v", got)
 }
 
-func refusals(ctx context.Context, c *clientv3.Client) error {
+func errorCodes(ctx context.Context, c *clientv3.Client) error {
 	for _, each := range []struct {
 		err error
 		try func() error
@@ -144,7 +144,7 @@ func refusals(ctx context.Context, c *clientv3.Client) error {
 		}},
 	} {
 		if err := each.try(); !errors.Is(err, each.err) {
-			return expect(false, "%v instead of %v", err, each.err)
+			return expect(false, "got %v, want %v", err, each.err)
 		}
 	}
 	return nil

@@ -9,12 +9,12 @@ import (
 )
 
 var leaseSteps = []step{
-	{"leases: grant, keys, time to live, list, revoke", leaseLife},
-	{"leases: kept alive", leaseKeepAlive},
-	{"leases: one that runs out takes its keys along", leaseExpiry},
+	{"leases: grant, keys, time to live, list, revoke", leaseLifecycle},
+	{"leases: keep-alive", leaseKeepAlive},
+	{"leases: expiry deletes the attached keys", leaseExpiry},
 }
 
-func leaseLife(ctx context.Context, c *clientv3.Client) error {
+func leaseLifecycle(ctx context.Context, c *clientv3.Client) error {
 	lease, err := c.Grant(ctx, 300)
 	if err != nil {
 		return err

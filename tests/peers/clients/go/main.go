@@ -1,6 +1,5 @@
-// Command go goes through all that etcd's Go client offers, on an empty cluster at the endpoint that
-// it is given. It prints a line for each thing that was done, and ends with 1 at the first that was
-// not.
+// Command go exercises the whole API of etcd's Go client against an empty cluster at the given endpoint. It
+// prints a line for each step that passes, and exits with status 1 at the first failure.
 package main
 
 import (
@@ -14,7 +13,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// limit is for each step; none waits for time to pass but for events, so it only ends what hangs.
+// limit is the timeout for each step. Steps wait for events and never sleep, so it only catches hangs.
 const limit = time.Minute
 
 type step struct {
@@ -22,7 +21,7 @@ type step struct {
 	run  func(context.Context, *clientv3.Client) error
 }
 
-// expect is an error when a thing is not as it should be.
+// expect returns a formatted error unless ok is true.
 func expect(ok bool, format string, arguments ...any) error {
 	if ok {
 		return nil

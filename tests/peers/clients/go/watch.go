@@ -11,20 +11,20 @@ import (
 )
 
 var watchSteps = []step{
-	{"watch: history, then what comes", watchPrefix},
+	{"watch: history, then live events", watchPrefix},
 	{"watch: filters and previous values", watchFilters},
 	{"watch: progress on request", watchProgress},
-	{"watch: a compacted start is refused", watchCompacted},
+	{"watch: a compacted start revision is rejected", watchCompacted},
 	{"watch: large revisions in fragments", watchFragments},
 }
 
-// events reads so many of them, as "PUT key=value" and "DELETE key".
+// events reads count events, formatted as "PUT key=value" or "DELETE key".
 func events(watched clientv3.WatchChan, count int) ([]string, error) {
 	var seen []string
 	for len(seen) < count {
 		response, open := <-watched
 		if !open {
-			return seen, errors.New("the watch has ended")
+			return seen, errors.New("the watch channel was closed")
 		}
 		if err := response.Err(); err != nil {
 			return seen, err
@@ -48,7 +48,7 @@ func expectEvents(watched clientv3.WatchChan, wanted ...string) error {
 	if err != nil {
 		return err
 	}
-	return expect(strings.Join(seen, ", ") == strings.Join(wanted, ", "), "%q instead of %q", seen, wanted)
+	return expect(strings.Join(seen, ", ") == strings.Join(wanted, ", "), "got %q, want %q", seen, wanted)
 }
 
 func watchPrefix(ctx context.Context, c *clientv3.Client) error {
@@ -114,7 +114,7 @@ func watchProgress(ctx context.Context, c *clientv3.Client) error {
 		}
 		response, open := <-watched
 		if !open || !response.IsProgressNotify() {
-			return expect(false, "no progress but %v", response)
+			return expect(false, "expected a progress notification, got %v", response)
 		}
 		if response.Header.Revision >= put.Header.Revision {
 			return nil

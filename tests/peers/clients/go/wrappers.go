@@ -12,11 +12,11 @@ import (
 )
 
 var wrapperSteps = []step{
-	{"namespace: keys, leases and watches behind a prefix", namespaces},
-	{"ordering: no older answer than before", orderings},
-	{"leasing: keys cached as long as they are leased", leasings},
+	{"namespace: keys, leases and watches under a prefix", namespaces},
+	{"ordering: responses never go back in revision", orderings},
+	{"leasing: keys are cached while leased", leasings},
 	{"mirror: all keys, then the changes", mirrors},
-	{"naming: endpoints that come and go", namings},
+	{"naming: add and remove endpoints", namings},
 }
 
 func namespaces(ctx context.Context, c *clientv3.Client) error {
@@ -68,7 +68,7 @@ func leasings(ctx context.Context, c *clientv3.Client) error {
 	if _, err = c.Put(ctx, "cached", "1"); err != nil {
 		return err
 	}
-	for range 2 { // the second time from the cache
+	for range 2 { // the second read is served from the cache
 		got, err := kv.Get(ctx, "cached")
 		if err != nil {
 			return err
@@ -82,7 +82,7 @@ func leasings(ctx context.Context, c *clientv3.Client) error {
 		return err
 	}
 	defer closeOther()
-	if _, err = other.Put(ctx, "cached", "2"); err != nil { // takes the lease away
+	if _, err = other.Put(ctx, "cached", "2"); err != nil { // invalidates the first cache
 		return err
 	}
 	got, err := kv.Get(ctx, "cached")
@@ -92,7 +92,7 @@ func leasings(ctx context.Context, c *clientv3.Client) error {
 	if _, err = other.Delete(ctx, "cached"); err != nil {
 		return err
 	}
-	return expect(string(got.Kvs[0].Value) == "2", "an old value: %v", got)
+	return expect(string(got.Kvs[0].Value) == "2", "stale value: %v", got)
 }
 
 func mirrors(ctx context.Context, c *clientv3.Client) error {

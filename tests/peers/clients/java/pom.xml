@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Goes through all that jetcd offers: mvn package, then java -jar target/peers-java.jar HOST:PORT -->
+<!-- Exercises the whole jetcd API: mvn package, then java -jar target/peers-java.jar HOST:PORT -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>holdfast.peers</groupId>

@@ -1,5 +1,5 @@
-// Goes through all that Node's etcd3 offers, on an empty cluster at HOST:PORT. Prints a line for each
-// thing that was done, and ends with 1 at the first that was not.
+// Exercises the whole API of Node's etcd3 against an empty cluster at HOST:PORT. Prints a line for each step
+// that passes, and exits with status 1 at the first failure.
 "use strict";
 
 const assert = require("assert/strict");
@@ -58,7 +58,7 @@ const steps = {
     await history.cancel();
   },
 
-  async "leases: kept alive, revoked"(c) {
+  async "leases: keep-alive, revoke"(c) {
     const lease = c.lease(3);
     await lease.put("l").value("1");
     await once(lease, "keepaliveSucceeded");

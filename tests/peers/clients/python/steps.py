@@ -1,10 +1,10 @@
-"""What both Python programs share: steps that run in order, each named by its docstring."""
+"""The step runner shared by both Python programs. Each step is named by its docstring."""
 
 import sys
 
 
 def run(steps, make_client):
-    """Prints a line for each thing that was done; ends with 1 at the first that was not."""
+    """Prints a line for each step that passes, and exits with status 1 at the first failure."""
     if len(sys.argv) != 2:
         sys.exit(f"usage: {sys.argv[0]} HOST:PORT")
     host, port = sys.argv[1].rsplit(":", 1)
@@ -12,6 +12,6 @@ def run(steps, make_client):
     for step in steps:
         try:
             step(client)
-        except Exception as error:  # whatever it was, it is the answer
+        except Exception as error:  # any exception fails the step
             sys.exit(f"{step.__doc__}: {type(error).__name__}: {error}")
         print(step.__doc__, flush=True)

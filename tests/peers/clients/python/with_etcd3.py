@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Goes through all that Python's etcd3 offers, on an empty cluster at HOST:PORT."""
+"""Exercises the whole API of Python's etcd3 against an empty cluster at HOST:PORT."""
 
 import io
 import sys
@@ -25,7 +25,7 @@ def keys(c):
 
 
 def ranges(c):
-    """ranges, sorted, and prefixes deleted"""
+    """ranges: prefix, sort, delete"""
     for key in ("r/a", "r/b", "r/c"):
         c.put(key, key[-1] * 3)
     assert [v for v, _ in c.get_prefix("r/")] == [b"aaa", b"bbb", b"ccc"]

@@ -1,6 +1,5 @@
 #!/usr/bin/python3
-"""Goes through all that Python's etcd3gw offers, which speaks JSON, on an empty cluster at
-HOST:PORT."""
+"""Exercises the whole API of Python's etcd3gw, a JSON client, against an empty cluster at HOST:PORT."""
 
 import sys
 
@@ -23,7 +22,7 @@ def keys(c):
 
 
 def ranges(c):
-    """ranges, sorted, and prefixes deleted"""
+    """ranges: prefix, sort, delete"""
     for key in ("r/a", "r/b"):
         c.put(key, key[-1] * 3)
     assert [v for v, _ in c.get_prefix("r/")] == [b"aaa", b"bbb"]

@@ -1,5 +1,5 @@
-//! Goes through all that etcd-client offers, on an empty cluster at HOST:PORT. Prints a line for each
-//! thing that was done, and ends with 1 at the first that was not.
+//! Exercises the whole etcd-client API against an empty cluster at HOST:PORT. Prints a line for each
+//! step that passes, and exits with status 1 at the first failure.
 
 use etcd_client::*;
 
@@ -51,7 +51,7 @@ async fn compaction(c: &mut Client) -> Done {
     let revision = put.header().ok_or("no header")?.revision();
     c.compact(revision, Some(CompactionOptions::new().with_physical())).await?;
     let refused = c.get("t", Some(GetOptions::new().with_revision(revision - 1))).await;
-    expect(refused.is_err_and(|e| e.to_string().contains("has been compacted")), "an old revision")
+    expect(refused.is_err_and(|e| e.to_string().contains("has been compacted")), "expected a compaction error")
 }
 
 async fn watches(c: &mut Client) -> Done {
@@ -60,15 +60,15 @@ async fn watches(c: &mut Client) -> Done {
     c.delete("w/a", None).await?;
     let mut seen = Vec::new();
     while seen.len() < 2 {
-        let response = watched.message().await?.ok_or("the watch has ended")?;
+        let response = watched.message().await?.ok_or("the watch stream closed")?;
         seen.extend(response.events().iter().map(|e| e.event_type()));
     }
     expect(seen == [EventType::Put, EventType::Delete], &seen)?;
     watcher.request_progress().await?;
-    let progress = watched.message().await?.ok_or("the watch has ended")?;
+    let progress = watched.message().await?.ok_or("the watch stream closed")?;
     expect(progress.events().is_empty(), &progress)?;
     watcher.cancel().await?;
-    let canceled = watched.message().await?.ok_or("no answer to the cancellation")?;
+    let canceled = watched.message().await?.ok_or("no response to the cancellation")?;
     expect(canceled.canceled(), &canceled)
 }
 
@@ -77,11 +77,11 @@ async fn leases(c: &mut Client) -> Done {
     c.put("l", "1", Some(PutOptions::new().with_lease(id))).await?;
     let (mut keeper, mut renewed) = c.lease_keep_alive(id).await?;
     keeper.keep_alive().await?;
-    let answer = renewed.message().await?.ok_or("the stream has ended")?;
-    expect(answer.ttl() == 300, &answer)?;
+    let response = renewed.message().await?.ok_or("the keep-alive stream closed")?;
+    expect(response.ttl() == 300, &response)?;
     let left = c.lease_time_to_live(id, Some(LeaseTimeToLiveOptions::new().with_keys())).await?;
     expect(left.granted_ttl() == 300 && left.keys().len() == 1, &left)?;
-    expect(c.leases().await?.leases().len() == 1, "one lease")?;
+    expect(c.leases().await?.leases().len() == 1, "expected one lease")?;
     c.lease_revoke(id).await?;
     expect(c.get("l", None).await?.count() == 0, "the key outlived its lease")
 }
@@ -100,13 +100,13 @@ async fn election(c: &mut Client) -> Done {
     let campaign = c.campaign("election", "first", lease).await?;
     let leader = campaign.leader().ok_or("no leader")?;
     let mut observed = c.observe("election").await?;
-    let first = observed.message().await?.ok_or("nobody leads")?;
+    let first = observed.message().await?.ok_or("no leader observed")?;
     expect(first.kv().is_some_and(|kv| kv.value() == b"first"), &first)?;
     c.proclaim("second", Some(ProclaimOptions::new().with_leader(leader.clone()))).await?;
-    let second = observed.message().await?.ok_or("nobody leads")?;
+    let second = observed.message().await?.ok_or("no leader observed")?;
     expect(second.kv().is_some_and(|kv| kv.value() == b"second"), &second)?;
     c.resign(Some(ResignOptions::new().with_leader(leader.clone()))).await?;
-    expect(c.leader("election").await.is_err(), "somebody still leads")
+    expect(c.leader("election").await.is_err(), "there is still a leader after resigning")
 }
 
 async fn maintenance(c: &mut Client) -> Done {
@@ -128,7 +128,7 @@ async fn maintenance(c: &mut Client) -> Done {
 async fn members(c: &mut Client) -> Done {
     let learner = MemberAddOptions::new().with_is_learner();
     let added = c.member_add(["http://127.0.0.1:1"], Some(learner)).await?;
-    expect(c.member_list().await?.members().len() == 2, "two members")?;
+    expect(c.member_list().await?.members().len() == 2, "expected two members")?;
     c.member_remove(added.member().ok_or("no member")?.id()).await?;
     Ok(())
 }

@@ -30,8 +30,8 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Goes through all that jetcd offers, on an empty cluster at HOST:PORT. Prints a line for each thing
- * that was done, and ends with 1 at the first that was not.
+ * Exercises the whole jetcd API against an empty cluster at HOST:PORT. Prints a line for each step
+ * that passes, and exits with status 1 at the first failure.
  */
 public final class Main {
     interface Step {
@@ -50,14 +50,14 @@ public final class Main {
         return ByteSequence.from(text, UTF_8);
     }
 
-    /** What must come, for at most a minute. */
+    /** Waits up to a minute for the result. */
     static <T> T wait(CompletableFuture<T> future) throws Exception {
         return future.get(1, TimeUnit.MINUTES);
     }
 
     static <T> T next(BlockingQueue<T> queue) throws Exception {
         T found = queue.poll(1, TimeUnit.MINUTES);
-        expect(found != null, "nothing came");
+        expect(found != null, "timed out waiting for a response");
         return found;
     }
 
@@ -153,10 +153,10 @@ public final class Main {
             public void onCompleted() {
             }
         });
-        expect(next(observed).getKv().getValue().equals(bytes("first")), "observed another");
+        expect(next(observed).getKv().getValue().equals(bytes("first")), "observed the wrong leader");
         wait(elections.proclaim(leader, bytes("second")));
-        expect(next(observed).getKv().getValue().equals(bytes("second")), "observed another");
-        expect(wait(elections.leader(bytes("election"))).getKv().getValue().equals(bytes("second")), "another leads");
+        expect(next(observed).getKv().getValue().equals(bytes("second")), "observed the wrong leader");
+        expect(wait(elections.leader(bytes("election"))).getKv().getValue().equals(bytes("second")), "wrong leader");
         wait(elections.resign(leader));
     }
 
@@ -167,13 +167,13 @@ public final class Main {
         int hash = wait(maintenance.hashKV(endpoint, 0)).getHash();
         wait(maintenance.defragmentMember(endpoint));
         expect(wait(maintenance.hashKV(endpoint, 0)).getHash() == hash, "defragmentation changed the hash");
-        expect(wait(maintenance.snapshot(OutputStream.nullOutputStream())) % 512 == 32, "no checksum at its end");
+        expect(wait(maintenance.snapshot(OutputStream.nullOutputStream())) % 512 == 32, "no trailing checksum");
     }
 
     void members() throws Exception {
         var cluster = client.getClusterClient();
         var added = wait(cluster.addMember(List.of(URI.create("http://127.0.0.1:1")), true));
-        expect(wait(cluster.listMember()).getMembers().size() == 2, "not two members");
+        expect(wait(cluster.listMember()).getMembers().size() == 2, "expected two members");
         wait(cluster.removeMember(added.getMember().getId()));
     }
 
