@@ -1,7 +1,8 @@
-/* clock: the clocks of one host, for LD_PRELOAD. The file that HOLDFAST_CLOCK names holds two
- * numbers, which may change at any moment: the difference of its time of day to the real one, in
- * milliseconds; CLOCK_STANDS: it shows the same time always how many times slower than a real one
- * its monotonic clock goes; 0: it is right */
+/* clock: an LD_PRELOAD library that skews the clocks of one host.
+ *
+ * HOLDFAST_CLOCK names a file with two numbers, which may change at any time:
+ *   - the offset of the wall clock in milliseconds, or CLOCK_FROZEN to stop it;
+ *   - the factor by which the monotonic clock is slowed down, or 0 for normal speed. */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -46,7 +47,7 @@ static void day_change(struct timespec *now)
     now->tv_nsec = (ns + NS_PER_S) % NS_PER_S;
 }
 
-/* It goes on from what it showed last, at the speed of this moment. */
+/* Advances the monotonic clock from its last reading, at the current rate. */
 static void monotonic_change(struct timespec *now)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;

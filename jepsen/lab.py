@@ -1,8 +1,8 @@
-"""Hosts of their own for real holdfastd processes: each has a network namespace with an address, and
-links to the others that can fail (jepsen/wire.c).
+"""Virtual hosts for real holdfastd processes. Each host is a network namespace with an address, connected to
+the others by links that can fail (jepsen/wire.c).
 
-Everything is below one process in namespaces of its own (enter): when that ends, by itself, by
-Ctrl-C or by kill -9, then the others, their mounts and their networks end with it.
+Everything descends from one process that runs in its own namespaces (see enter). When that process exits,
+even by Ctrl-C or kill -9, the kernel removes all other processes, mounts and networks.
 """
 
 import ctypes
@@ -20,24 +20,23 @@ import time
 from harness.certs import Authority
 from harness.cluster import BUILD, HOLDFASTCTL, HOLDFASTD, Node, wait_until
 from harness.faultfs import FaultFs
-from users import Nobody
+from users import NoAuth
 
 WIRE = os.path.join(BUILD, "jepsen", "wire")
 CLOCK = os.path.join(BUILD, "jepsen", "clock.so")
-CLOCK_STANDS = -2**63
+CLOCK_FROZEN = -2**63
 CLOCK_BYTES = 16
 INSIDE = "HOLDFAST_LAB"
-HELD_S = 60  # for an answer after everything has healed
-SPARES = 2  # two faults at once may need one each
+TIMEOUT_S = 60  # time allowed for a response after all faults have healed
+SPARES = 2  # two concurrent faults may need one each
 STANDBYS = 3
-END_S = 10  # then it is the disk that keeps a process
-# What holdfastd logs when it has another role, and what etcd does.
+EXIT_TIMEOUT_S = 10  # a process that takes longer to exit is blocked on its disk
 ROLE = re.compile(r'"role":"([\w-]+)","term":(\d+)|became ([\w-]+) at term (\d+)')
 CLONE_NEWNET = 0x40000000
 
 
 def why_not():
-    """None where a process may make such hosts."""
+    """Returns the reason why hosts cannot be created here, or None if they can."""
     try:
         os.close(os.open("/dev/net/tun", os.O_RDWR))
     except OSError as error:
@@ -51,13 +50,13 @@ def unshare():
             *([] if os.geteuid() == 0 else ["--user", "--map-root-user"])]
 
 
-def lasts(seconds):
-    """A fault, or the time without one, is that long. Nobody waits for an event here."""
+def hold_for(seconds):
+    """Lets a fault, or a quiet period, run its course. Never use this to wait for an event."""
     time.sleep(seconds)
 
 
 def enter():
-    """The program begins anew in namespaces of its own; returns there."""
+    """Re-executes the program in new namespaces. Returns only in the new process."""
     if INSIDE in os.environ:
         return
     os.environ[INSIDE] = "1"
@@ -65,34 +64,34 @@ def enter():
 
 
 class Network:
-    """Hosts 1 to count, and the links between them; links fail one way."""
+    """Hosts 1 to count and the links between them. Each direction of a link fails independently."""
 
     def __init__(self, count, seed):
         self.count = count
         self.process = subprocess.Popen([WIRE, str(count), str(seed)], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, text=True)
         self.spaces = self.process.stdout.readline().split()
-        assert len(self.spaces) == count, "wire has made no network"
+        assert len(self.spaces) == count, "wire did not create the network"
 
     def at(self, host):
-        """What a command begins with that is to run on this host."""
+        """Returns the prefix that makes a command run on this host."""
         return ["nsenter", f"--net={self.spaces[host - 1]}"]
 
     def join(self, host):
-        """This thread is on the host from now on, and so is what it starts."""
+        """Moves this thread, and the processes that it starts later, to the host."""
         with open(self.spaces[host - 1], "rb") as space:
             if ctypes.CDLL(None, use_errno=True).setns(space.fileno(), CLONE_NEWNET) != 0:
                 raise OSError(ctypes.get_errno(), "setns")
 
     def links(self, pairs, loss=0.0, delay_ms=0, jitter_ms=0, kbit=0):
-        """Each pair is (from, to). Done when this returns."""
+        """Configures the links, given as (from, to) pairs. The change is in effect on return."""
         pairs = [p for p in pairs if p[0] != p[1]]
         for a, b in pairs:
             self.process.stdin.write(
                 f"link {a} {b} {int(loss * 1000000)} {delay_ms} {jitter_ms} {kbit}\n")
         self.process.stdin.flush()
         for _ in pairs:
-            assert self.process.stdout.readline() == "ok\n", "wire has ended"
+            assert self.process.stdout.readline() == "ok\n", "wire has exited"
 
     def between(self, some, others, **how):
         self.links([(a, b) for a in some for b in others], **how)
@@ -124,12 +123,12 @@ class Tls:
                       "--peer-client-cert-auth"]
 
     def renew(self):
-        """All hosts have the new certificate at once, in the place of the old one."""
+        """Replaces the certificate of all hosts in place."""
         self.authority.sign("next", hosts=self.hosts, into=self.pair)
 
 
 class Span:
-    """From one moment to another of CLOCK_MONOTONIC; until now while it has no end."""
+    """An interval of CLOCK_MONOTONIC, open until end() is called."""
 
     def __init__(self, what):
         self.what = what
@@ -141,7 +140,7 @@ class Span:
 
 
 class Host(Node):
-    """A member on its host. Its log is also in a file, over all of its processes."""
+    """A member on its host. Its log is also appended to a file, which spans restarts."""
 
     def __init__(self, lab, number, zone="", directory=None):
         super().__init__(f"n{number}", directory or lab.data, 2379, 2380,
@@ -154,35 +153,36 @@ class Host(Node):
         self.address = f"10.0.0.{number}"
         self.log_path = os.path.join(lab.directory, f"{self.name}.log")
         self.clock_path = os.path.join(lab.directory, f"{self.name}.clock")
-        self.uptime_s = number * 100000  # what its monotonic clock begins with
+        self.uptime_s = number * 100000  # initial value of its monotonic clock
         self.is_ending = False
         self.runs = []  # a Span for each process
-        self.reigns = []  # a Span for each time that it led, with the term
-        self.line = ""  # the log's last one, as far as it has come
+        self.leaderships = []  # a Span for each term in which it was leader
+        self.line = ""  # the incomplete last line of the log
         lab.hosts.append(self)
         with open(self.clock_path, "wb") as file:
             file.write(bytes(CLOCK_BYTES))
 
-    def clock_set(self, difference_ms=0, slower=0):
-        """The host's time of day, beside the real one; None: it stands. And how many times slower than a
-        real one its monotonic clock goes."""
-        value = CLOCK_STANDS if difference_ms is None else difference_ms
+    def clock_set(self, offset_ms=0, slowdown=0):
+        """Sets the offset of the wall clock (None freezes it) and the factor by which the monotonic clock is
+        slowed down."""
+        value = CLOCK_FROZEN if offset_ms is None else offset_ms
         with open(self.clock_path, "r+b", buffering=0) as file:
-            file.write(struct.pack("=qq", value, slower))
+            file.write(struct.pack("=qq", value, slowdown))
 
     def command(self):
-        self.uptime_s = self.uptime_s * 7919 % 1000003  # the machine has started anew
+        self.uptime_s = self.uptime_s * 7919 % 1000003  # as if the machine had rebooted
         return [*self.network.at(self.number), "unshare", "--time", "--monotonic",
                 str(self.uptime_s), "env", f"LD_PRELOAD={CLOCK}",
                 f"HOLDFAST_CLOCK={self.clock_path}", *super().command()]
 
     def end(self, number):
-        """By a signal. A process whose disk stalls stays until that works again; revive waits for it."""
+        """Sends a signal and waits for the exit. A process that is blocked on a stalled disk lingers until
+        the disk recovers; Lab.revive reaps it."""
         if not self.process:
             return
         self.signal(number)
         try:
-            self.process.wait(END_S)
+            self.process.wait(EXIT_TIMEOUT_S)
             self.wait_exit()
         except subprocess.TimeoutExpired:
             self.is_ending = True
@@ -194,7 +194,7 @@ class Host(Node):
 
     def wait_exit(self, *arguments):
         code = super().wait_exit(*arguments)
-        for span in self.runs[-1:] + self.reigns[-1:]:
+        for span in self.runs[-1:] + self.leaderships[-1:]:
             span.end()
         return code
 
@@ -207,10 +207,10 @@ class Host(Node):
             file.write(more)
 
     def role_set(self, role, term):
-        if self.reigns:
-            self.reigns[-1].end()
+        if self.leaderships:
+            self.leaderships[-1].end()
         if role == "leader":
-            self.reigns.append(Span(term))
+            self.leaderships.append(Span(term))
 
 
 class Holdfast:
@@ -224,7 +224,7 @@ class Holdfast:
 
 
 class Etcd:
-    """As a control: the same hosts, clients and judges."""
+    """Runs etcd as a control, with the same hosts, clients and checkers."""
 
     def __init__(self, program):
         self.program = program
@@ -235,17 +235,17 @@ class Etcd:
 
 
 class Lab:
-    """Members on hosts 1 to size, spare hosts, then one for clients, some for standbys, and one for the
-    operator, where this process is. `flags` are of all members."""
+    """A cluster and its network. The hosts are, in order: the members (1 to size), the spares, the clients'
+    host, the standbys, and the operator's host, on which this process runs. `flags` apply to all members."""
 
     def __init__(self, directory, size, seed, zones=None, has_faulty_disk=False,
                  has_tls=False, kind=None, flags=()):
         self.directory = directory
         self.kind = kind or Holdfast()
         self.flags = flags
-        self.operator = Nobody()
-        self.copies = None  # copies.Copies, when there are any
-        self.hosts = []  # of all members that there ever were
+        self.operator = NoAuth()
+        self.recovery = None  # a DisasterRecovery, if the trial has an archive
+        self.hosts = []  # all nodes, past and present
         self.free = [size + 1 + i for i in range(SPARES)]  # hosts without a member
         self.client_host = size + SPARES + 1
         self.standby_hosts = [self.client_host + 1 + i for i in range(STANDBYS)]
@@ -256,8 +256,8 @@ class Lab:
         self.disk = FaultFs(directory) if has_faulty_disk else None
         self.data = self.disk.mount if self.disk else directory
         self.nodes = [Host(self, i + 1, zones[i] if zones else "") for i in range(size)]
-        self.leaving = []  # no longer in nodes, but perhaps still members
-        self.changes = []  # functions that change the membership; True: it is accepted
+        self.leaving = []  # dropped from nodes, but possibly still members
+        self.changes = []  # pending membership changes: functions that return True once accepted
         self.all_endpoints = ",".join(f"10.0.0.{i + 1}:2379" for i in range(size + SPARES))
         members = ",".join(f"{n.name}={n.peer_url}" for n in self.nodes)
         for n in self.nodes:
@@ -274,36 +274,37 @@ class Lab:
         return ",".join(n.endpoint for n in self.nodes)
 
     def ctl(self, endpoints, *arguments, timeout_s=5, stdin=""):
-        """What holdfastctl prints, or None when it fails. The directory has all of it in ctl.log."""
-        log_in = [] if endpoints.startswith("unix:") else self.operator.flags()
+        """Runs holdfastctl and logs it to ctl.log. Returns its output, or None if it fails."""
+        credentials = [] if endpoints.startswith("unix:") else self.operator.flags()
         done = subprocess.run(
             [HOLDFASTCTL, f"--endpoints={endpoints}", f"--cacert={self.tls.ca}",
-             f"--command-timeout={timeout_s}s", *log_in, *arguments], input=stdin,
+             f"--command-timeout={timeout_s}s", *credentials, *arguments], input=stdin,
             capture_output=True, text=True)
         with open(os.path.join(self.directory, "ctl.log"), "a", encoding="utf-8") as log:
             now = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
             log.write(f"{now} {endpoints} {' '.join(arguments)}: {done.returncode}\n{done.stderr}")
-        if done.returncode != 0 and self.operator.is_wrong(done.stderr):
+        if done.returncode != 0 and self.operator.try_next_password(done.stderr):
             return self.ctl(endpoints, *arguments, timeout_s=timeout_s, stdin=stdin)
         return done.stdout if done.returncode == 0 else None
 
     def hash_of(self, endpoint, revision):
-        """Of all keys and their history; None: the member does not say."""
+        """Returns the member's hash of all keys and their history, or None if the request fails."""
         out = self.ctl(endpoint, "endpoint", "hashkv", "--rev", str(revision), "-w", "json")
         return json.loads(out)[0]["HashKV"]["hash"] if out else None
 
     def hashes(self):
-        """A revision, and {name: hash} of all members at it. No revision: the cluster takes no write."""
-        put = self.ctl(self.endpoints, "put", "jepsen/last", "", "-w", "json", timeout_s=HELD_S)
+        """Returns a revision and {name: hash} of all members at it. The revision is 0 if the cluster accepts
+        no writes."""
+        put = self.ctl(self.endpoints, "put", "jepsen/last", "", "-w", "json", timeout_s=TIMEOUT_S)
         revision = json.loads(put)["header"]["revision"] if put else 0
         found = {}
         for n in self.nodes if put else []:
-            self.ctl(n.endpoint, "get", "jepsen/last", timeout_s=HELD_S)  # so it has come there
+            self.ctl(n.endpoint, "get", "jepsen/last", timeout_s=TIMEOUT_S)  # waits until it is applied
             found[n.name] = self.hash_of(n.endpoint, revision)
         return revision, found
 
     def leaders(self):
-        """Those that say they lead: none, one, or a deposed one beside the new one."""
+        """Returns the members that claim leadership: none, one, or a deposed leader and its successor."""
         found = []
         for n in self.nodes:
             out = n.process and self.ctl(n.endpoint, "endpoint", "status", "-w", "json",
@@ -313,44 +314,44 @@ class Lab:
                 found.append(n)
         return found
 
-    def rivals(self):
-        """{term: names}, where a term has more than one leader."""
+    def duplicate_leaders(self):
+        """Returns {term: names} for the terms that had more than one leader."""
         terms = {}
         for host in self.hosts:
-            for reign in host.reigns:
-                terms.setdefault(reign.what, set()).add(host.name)
+            for leadership in host.leaderships:
+                terms.setdefault(leadership.what, set()).add(host.name)
         return {term: sorted(names) for term, names in terms.items() if len(names) > 1}
 
     # ---- members ----
 
     def members(self):
-        """{name: member}, as the cluster has them."""
+        """Returns the cluster's member list as {name: member}."""
         out = self.ctl(self.endpoints, "member", "list", "-w", "json")
         return {m.get("name", ""): m for m in json.loads(out)["members"]} if out else {}
 
     def leave(self, old):
-        """It is a member for the cluster only; settle ends it when the cluster agrees."""
+        """Marks a member as departing. settle() kills it once the cluster has removed it."""
         self.nodes.remove(old)
         self.leaving.append(old)
 
     def join(self, zone=""):
-        """On a spare host, on a blank disk."""
+        """Starts a new member on a spare host with an empty disk."""
         new = Host(self, self.free.pop(0), zone)
         new.flags += ["--join", self.nodes[-1].peer_url]
         self.nodes.append(new.start())
 
     def replace(self, old):
-        """False: the cluster has not accepted it."""
+        """Replaces a member. Returns False if the cluster did not accept the change."""
         peer_url = f"{self.tls.scheme}://10.0.0.{self.free[0]}:2380"
         if self.ctl(self.endpoints, "member", "replace", old.name, peer_url) is None:
-            # Its answer may have been lost.
+            # The response may have been lost.
             if not any(peer_url in m["peerURLs"] for m in self.members().values()):
                 return False
         self.join(old.zone)
         return True
 
     def remove(self, old):
-        """False: the cluster has not accepted it."""
+        """Removes a member. Returns False if the cluster did not accept the change."""
         member = self.members().get(old.name)
         if not member:
             return False
@@ -362,7 +363,7 @@ class Lab:
         return True
 
     def revive(self):
-        """Who has ended starts again, as a service does."""
+        """Restarts the members that have exited, as a service manager would."""
         for n in self.nodes:
             if n.process and (n.is_ending or n.process.poll() is not None):
                 n.wait_exit()
@@ -370,7 +371,7 @@ class Lab:
                 n.start()
 
     def upgrade(self):
-        """All members have the new version: two versions may compute other hashes of the same keys."""
+        """Upgrades the remaining members, since two versions may hash the same keys differently."""
         for n in self.nodes:
             if n.program != self.kind.next_program:
                 n.end(signal.SIGTERM)
@@ -378,7 +379,7 @@ class Lab:
                 n.start().wait_ready()
 
     def has_settled(self):
-        """Changes that the cluster has not accepted are tried again."""
+        """Retries the pending membership changes, and returns whether all have completed."""
         self.revive()
         while self.changes and self.changes[0]():
             self.changes.pop(0)
@@ -388,8 +389,8 @@ class Lab:
             and not any(m.get("isLearner") for m in members.values())))
 
     def settle(self):
-        """All changes of the membership are through, and who has left is gone with its disk."""
-        wait_until(self.has_settled, "the members have not settled")
+        """Waits for all membership changes, then destroys the departed members and their data."""
+        wait_until(self.has_settled, "membership changes did not complete")
         for old in self.leaving:
             old.kill()
             shutil.rmtree(old.data_dir, ignore_errors=True)

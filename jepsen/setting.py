@@ -1,27 +1,27 @@
-"""What a seed makes of the options: which faults a trial must have, and what its cluster is like."""
+"""Derives a trial's configuration from the options and the seed: its required faults and cluster features."""
 
 import random
 
 from nemesis import NEEDS
 
-HAND = 8  # faults
+REQUIRED = 8  # faults per trial
 
 
 def needs_of(faults):
-    """Of one fault, or of some that come together: a+b."""
+    """Returns the features needed by a fault, or by a combination such as a+b."""
     return {NEEDS[name] for name in faults.split("+") if name in NEEDS}
 
 
-def hand_of(faults, seed):
-    """Consecutive seeds have all faults, in another order each time."""
-    turn, place = divmod(seed - 1, -(-len(faults) // HAND))
-    return random.Random(turn).sample(faults, len(faults))[place * HAND:][:HAND]
+def required_of(faults, seed):
+    """Returns this seed's required faults. Consecutive seeds cover all faults, reshuffled in each cycle."""
+    cycle, position = divmod(seed - 1, -(-len(faults) // REQUIRED))
+    return random.Random(cycle).sample(faults, len(faults))[position * REQUIRED:][:REQUIRED]
 
 
 class Setting:
     def __init__(self, options, seed):
-        hand = hand_of(options.faults, seed)
-        wants = set().union(*map(needs_of, hand))
+        required = required_of(options.faults, seed)
+        wants = set().union(*map(needs_of, required))
         if options.workloads == ["permission"]:
             wants.add("secrets")
         self.has_disk = any("disk" in needs_of(f) for f in options.faults)
@@ -31,7 +31,7 @@ class Setting:
         has = {"disk": self.has_disk, "secrets": self.has_secrets, "archive": self.has_archive,
                "next": options.next}
         self.faults = [f for f in options.faults if all(has[need] for need in needs_of(f))]
-        self.hand = [f for f in hand if f in self.faults]
-        # While permissions change, etcd refuses what others call ("revision of auth store is old").
+        self.required = [f for f in required if f in self.faults]
+        # While permissions change, etcd rejects other users' requests ("revision of auth store is old").
         has_permissions = self.has_secrets and not options.etcd
         self.workloads = [w for w in options.workloads if w != "permission" or has_permissions]

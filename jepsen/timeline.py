@@ -1,6 +1,6 @@
-"""A trial as a picture: faults, processes and leaders, and how the operations of each workload ended.
+"""Plots a trial: its faults, processes and leaders, and the outcomes of each workload's operations.
 
-Everything is below the same scale of time. A red line is where a judge refuses a history.
+All rows share one time axis. A red line marks a violation reported by a checker.
 """
 
 import collections
@@ -8,14 +8,14 @@ import os
 import re
 from html import escape
 
-LEFT, WIDTH, RIGHT = 120, 1200, 20  # of the names, of the time, and of what is behind it
+LEFT, WIDTH, RIGHT = 120, 1200, 20  # widths of the labels, the time axis and the right margin
 ROW, GAP, BARS = 16, 10, 400
 COLOURS = {"ok": "#3a9d5d", "fail": "#b8b8b8", "info": "#e08a1e"}  # info: of unknown outcome
 END = re.compile(r":type :(ok|fail|info)\b.*:time (\d+)")
 TIME = re.compile(r":time (\d+)")
-REFUSED = re.compile(r"\b(?:line|at) (\d+)")
+VIOLATION_LINE = re.compile(r"\b(?:line|at) (\d+)")
 STYLE = """text { font: 11px sans-serif } .run { fill: #d5dbe3 } .leads { fill: #2f6db5 }
-.fault { fill: #f0c3bd; stroke: #b5443a } .refused { stroke: #d0021b; stroke-width: 2 }"""
+.fault { fill: #f0c3bd; stroke: #b5443a } .violation { stroke: #d0021b; stroke-width: 2 }"""
 
 
 class Picture:
@@ -42,7 +42,7 @@ class Picture:
                            f'{escape(text)}</text>')
 
     def line(self, second, what):
-        self.shapes.append(f'<line class="refused" x1="{self.x(second):.1f}" x2="{self.x(second):.1f}" '
+        self.shapes.append(f'<line class="violation" x1="{self.x(second):.1f}" x2="{self.x(second):.1f}" '
                            f'y1="0" y2="{self.y}"><title>{escape(what)}</title></line>')
 
     def times(self):
@@ -59,7 +59,7 @@ class Picture:
 
 
 def faults_draw(picture, events):
-    """Those that overlap have rows of their own."""
+    """Draws the faults. Overlapping faults get separate rows."""
     picture.name("faults")
     rows = []
     for event in sorted(events):
@@ -74,7 +74,7 @@ def faults_draw(picture, events):
 
 
 def members_draw(picture, members):
-    """Dark: it leads."""
+    """Draws each member's uptime, in a dark colour while it is leader."""
     for name, spans in members.items():
         picture.name(name)
         for begin, end in spans["runs"]:
@@ -86,7 +86,7 @@ def members_draw(picture, members):
 
 
 def ends_count(path, seconds):
-    """{bar: {how it ended: operations}}"""
+    """Returns {bar: {outcome: number of operations}}."""
     bars = collections.defaultdict(collections.Counter)
     with open(path, encoding="utf-8") as history:
         for end in filter(None, map(END.search, history)):
@@ -111,9 +111,9 @@ def workload_draw(picture, name, path):
     picture.y += height + GAP
 
 
-def refused_draw(picture, judged, path):
-    """Where the judges point to."""
-    at = {int(line) - 1: j for j in judged if j.verdict.isupper() for line in REFUSED.findall(j.text)}
+def violations_draw(picture, checked, path):
+    """Marks the history lines that the checkers report."""
+    at = {int(line) - 1: j for j in checked if j.verdict.isupper() for line in VIOLATION_LINE.findall(j.text)}
     with open(path, encoding="utf-8") as history:
         for number, line in enumerate(history if at else []):
             time = TIME.search(line) if number in at else None
@@ -122,7 +122,7 @@ def refused_draw(picture, judged, path):
 
 
 def draw(directory, result):
-    """timeline.svg, beside the histories."""
+    """Writes timeline.svg next to the histories."""
     picture = Picture(result["seconds"])
     picture.times()
     faults_draw(picture, result["events"])
@@ -131,6 +131,6 @@ def draw(directory, result):
     for name, path in histories.items():
         workload_draw(picture, name, path)
     for name, path in histories.items():
-        refused_draw(picture, [j for j in result["judged"] if j.workload == name], path)
+        violations_draw(picture, [j for j in result["judged"] if j.workload == name], path)
     with open(os.path.join(directory, "timeline.svg"), "w", encoding="utf-8") as file:
         file.write(picture.svg())

@@ -1,9 +1,9 @@
-"""Clusters in which everybody has to log in. Each user's password is his name, but that of the operator
-changes (nemesis/upkeep.py)."""
+"""Users for trials with authentication. Each password is the user's name, except that the operator's is
+rotated (nemesis/maintenance.py)."""
 
-FLAGS = ["--bcrypt-cost", "4"]  # of the members: the clients log in often
+FLAGS = ["--bcrypt-cost", "4"]  # member flags; the clients log in often
 OPERATOR = "root"
-# `load` is most of the clients. `admin` changes what `guest` may do (load/permission.c).
+# Most clients run as `load`. `admin` changes the permissions of `guest` (load/permission.c).
 LINES = [
     *(f"user add {name}:{name}" for name in (OPERATOR, "admin", "load", "guest")),
     *(f"role add {name}" for name in (OPERATOR, "load", "guest")),
@@ -16,20 +16,20 @@ LINES = [
 ]
 
 
-class Nobody:
-    """No users at all."""
-    is_any = False
+class NoAuth:
+    """The operator of a cluster without authentication."""
+    has_auth = False
 
     def flags(self):
         return []
 
-    def is_wrong(self, _):
+    def try_next_password(self, _):
         return False
 
 
 class Operator:
-    """The passwords that may be his, the likely one first: an answer to a change may have been lost."""
-    is_any = True
+    """Tracks the candidate passwords, most likely first, since the response to a change may be lost."""
+    has_auth = True
 
     def __init__(self):
         self.passwords = [OPERATOR]
@@ -37,16 +37,16 @@ class Operator:
     def flags(self):
         return ["--user", f"{OPERATOR}:{self.passwords[0]}"]
 
-    def is_wrong(self, said):
-        """True: try again with another one."""
-        if "invalid user ID or password" not in said or len(self.passwords) < 2:
+    def try_next_password(self, output):
+        """If this error rejects the password, switches to the next candidate and returns True."""
+        if "invalid user ID or password" not in output or len(self.passwords) < 2:
             return False
         self.passwords.append(self.passwords.pop(0))
         return True
 
 
-def make(lab):
-    """From then on they log in."""
+def create(lab):
+    """Creates the users and enables authentication."""
     for line in LINES:
         assert lab.ctl(lab.endpoints, *line.split(" "), timeout_s=30) is not None, f"users: {line}"
     lab.operator = Operator()

@@ -2,16 +2,15 @@
  *
  *   wire HOSTS SEED
  *
- * Makes HOSTS network namespaces; host I has the address 10.0.0.I on a TUN device, and wire carries
- * the packets between these devices. So each link, one way, can lose, delay and slow down what it
- * carries, on every kernel with TUN. First it prints a line with the path of each namespace. Then
- * it takes commands on standard input and answers each with "ok":
+ * Creates HOSTS network namespaces. Host I has the address 10.0.0.I on a TUN device, and wire
+ * forwards packets between the devices. Each direction of each link can therefore drop, delay and
+ * throttle packets, on any kernel with TUN. wire first prints one line with the paths of the
+ * namespaces. It then reads commands from standard input and acknowledges each with "ok":
  *
  *   link FROM TO LOSS DELAY_MS JITTER_MS KBIT
  *
- * LOSS is of a million packets; a link that loses all is cut. KBIT 0: as fast as it goes. Packets
- * of one link stay in order. Everything ends with the process.
- */
+ * LOSS is in packets per million; 1000000 cuts the link. KBIT 0 means unlimited bandwidth. A link
+ * never reorders packets. The network disappears when the process exits. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -37,9 +36,9 @@
 enum {
     HOSTS_MAX = 32,
     MTU = 1500,
-    PACKET_BYTES_MAX = 1 << 17, /* the kernel hands over up to 64 KiB of TCP as one packet */
-    BURST = 64,                 /* packets of one host before the next one's turn */
-    QUEUE_BYTES_MAX = 1 << 20,  /* on one slow link; what comes then is lost, as on a real one */
+    PACKET_BYTES_MAX = 1 << 17, /* with TSO, a packet has up to 64 KiB of TCP data */
+    BURST = 64,                 /* packets read from one host at a time */
+    QUEUE_BYTES_MAX = 1 << 20,  /* per link; the excess is tail-dropped */
     PACKETS_MAX = 1 << 16,
     LOSS_ALL = 1000000,
     PRIORITY = -10,
@@ -49,24 +48,24 @@ struct link {
     uint64_t loss; /* of LOSS_ALL */
     uint64_t delay_us, jitter_us;
     uint64_t kbit;
-    uint64_t free_us; /* when the last packet has left */
+    uint64_t free_us; /* when the last queued packet has been transmitted */
     uint64_t last_us; /* when it arrives */
     size_t queued_bytes;
 };
 
 struct packet {
     uint64_t due_us;
-    uint64_t number; /* among equal times the first one first */
+    uint64_t number; /* breaks ties in FIFO order */
     struct link *link;
     uint32_t to;
     size_t size;
     uint8_t bytes[];
 };
 
-static int tuns[HOSTS_MAX + 1]; /* by number of the host, from 1 */
+static int tuns[HOSTS_MAX + 1]; /* indexed by host number, from 1 */
 static struct link links[HOSTS_MAX + 1][HOSTS_MAX + 1];
 static uint32_t host_count;
-static struct packet *heap[PACKETS_MAX]; /* the earliest one first */
+static struct packet *heap[PACKETS_MAX]; /* min-heap by due time */
 static size_t heap_count;
 static uint64_t packet_number;
 static struct prng chance;
@@ -97,17 +96,17 @@ static void address_set(int fd, struct ifreq *request, unsigned long what, uint3
 static void interface_up(int fd, struct ifreq *request)
 {
     if (ioctl(fd, SIOCGIFFLAGS, request) != 0)
-        fail("asking for an interface's flags");
+        fail("reading the interface flags");
     request->ifr_flags |= IFF_UP;
     if (ioctl(fd, SIOCSIFFLAGS, request) != 0)
         fail("bringing an interface up");
 }
 
-/* In a namespace of its own, which the descriptor that stays open keeps alive. */
+/* Creates a host in a new network namespace, which an open descriptor keeps alive. */
 static void host_open(uint32_t host)
 {
     if (unshare(CLONE_NEWNET) != 0)
-        fail("making a network namespace");
+        fail("creating a network namespace");
     int space = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
     int tun = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
     int control = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -129,7 +128,7 @@ static void host_open(uint32_t host)
     printf("%s/proc/%d/fd/%d", host == 1 ? "" : " ", getpid(), space);
 }
 
-/* ---- packets under way ---- */
+/* ---- packets in flight ---- */
 
 static bool is_earlier(const struct packet *a, const struct packet *b)
 {
@@ -161,7 +160,7 @@ static struct packet *heap_pop(void)
 
 static void deliver(uint32_t to, const uint8_t *bytes, size_t size)
 {
-    IGNORE(write(tuns[to], bytes, size) < 0, "a host whose queue is full loses the packet");
+    IGNORE(write(tuns[to], bytes, size) < 0, "the packet is dropped if the host's queue is full");
 }
 
 static void due_deliver(void)
@@ -243,7 +242,7 @@ static void command(const char *line)
     puts("ok");
 }
 
-/* False: the input has ended. */
+/* Runs the available commands. Returns false at the end of the input. */
 static bool commands_read(void)
 {
     static char text[4096];
@@ -300,8 +299,8 @@ int main(int argc, char **argv)
         host_open(i);
     putchar('\n');
     fflush(stdout);
-    /* A wire is not slower because the hosts are busy. Not everybody may have that. */
-    IGNORE(setpriority(PRIO_PROCESS, 0, PRIORITY) != 0, "then it has its share as others do");
+    /* Busy hosts should not slow down the network. Raising the priority needs privileges. */
+    IGNORE(setpriority(PRIO_PROCESS, 0, PRIORITY) != 0, "the default priority also works");
     run();
     return 0;
 }

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// What the workers did, in the form of jepsen/load/load.c: a line for each event, in their order.
+// history records the workers' operations in the format of jepsen/load/load.c, one line per event.
 type history struct {
 	lock    sync.Mutex
 	file    *os.File
@@ -32,7 +32,7 @@ func historyOpen(path string, epochNs int64) (*history, error) {
 	return &history{file: file, out: bufio.NewWriter(file), epochNs: epochNs, ends: map[string]int{}}, nil
 }
 
-// CLOCK_MONOTONIC, which the other programs of a trial count from, too.
+// nowNs reads CLOCK_MONOTONIC, which the other programs of a trial also use.
 func nowNs() int64 {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &now); err != nil {
@@ -58,10 +58,10 @@ func (h *history) close() error {
 	return errors.Join(h.out.Flush(), h.file.Close())
 }
 
-// ---- an operation of a worker ----
+// ---- recording operations ----
 
 func (w *worker) invoke(f, value string) {
-	w.f, w.asked = f, value
+	w.f, w.invoked = f, value
 	w.load.history.add(w, "invoke", value, 0)
 }
 
@@ -69,23 +69,23 @@ func (w *worker) ok(value string, revision int64) {
 	w.load.history.add(w, "ok", value, revision)
 }
 
-// It had no effect.
+// fail records that the operation had no effect.
 func (w *worker) fail() {
-	w.load.history.add(w, "fail", w.asked, 0)
+	w.load.history.add(w, "fail", w.invoked, 0)
 }
 
-// By the error of a call that writes. A process whose write has an unknown outcome does nothing more.
+// failed records a write that returned an error. After an unknown outcome, the worker becomes a new process.
 func (w *worker) failed(err error) {
 	if isRefusal(err) {
 		w.fail()
 	} else {
-		w.load.history.add(w, "info", w.asked, 0)
+		w.load.history.add(w, "info", w.invoked, 0)
 		w.process += int64(len(w.load.workers))
 	}
 	time.Sleep(pauseAfterError)
 }
 
-// Whether the server says with this error that it has done nothing.
+// isRefusal reports whether the error guarantees that the request had no effect.
 func isRefusal(err error) bool {
 	code := status.Code(err)
 	var known rpctypes.EtcdError

@@ -10,14 +10,14 @@ import (
 // ---- register: reads, writes and compare-and-set of single keys ----
 
 const (
-	registerKeys   = 4    // in use at a time
-	registerKeyOps = 1000 // then others take their place
+	registerKeys   = 4    // active at a time
+	registerKeyOps = 1000 // operations per key before the keys are rotated
 )
 
 func registerStep(w *worker) {
-	key := w.load.number()/(registerKeys*registerKeyOps)*registerKeys + w.chance.Int63n(registerKeys)
+	key := w.load.number()/(registerKeys*registerKeyOps)*registerKeys + w.rng.Int63n(registerKeys)
 	name := fmt.Sprintf("register/%d", key)
-	switch w.chance.Intn(4) {
+	switch w.rng.Intn(4) {
 	case 0, 1:
 		registerRead(w, key, name)
 	case 2:
@@ -36,7 +36,7 @@ func registerRead(w *worker, key int64, name string) {
 	case err != nil:
 		w.fail()
 	case len(r.Kvs) == 0:
-		w.ok(w.asked, r.Header.Revision)
+		w.ok(w.invoked, r.Header.Revision)
 	default:
 		w.ok(fmt.Sprintf("[%d %s]", key, r.Kvs[0].Value), r.Header.Revision)
 	}
@@ -45,11 +45,11 @@ func registerRead(w *worker, key int64, name string) {
 func registerWrite(w *worker, key int64, name string) {
 	value := fmt.Sprint(w.load.number())
 	if putAs(w, "write", fmt.Sprintf("[%d %s]", key, value), name, value) && w.oneIn(2) {
-		registerRead(w, key, name) // mostly from another member
+		registerRead(w, key, name) // usually from another member
 	}
 }
 
-// From the value that a read of its own, outside the history, has just found.
+// registerCas runs a compare-and-set whose expected value comes from an unrecorded read just before it.
 func registerCas(w *worker, key int64, name string) {
 	ctx, cancel := w.call()
 	defer cancel()
@@ -62,11 +62,11 @@ func registerCas(w *worker, key int64, name string) {
 		[]clientv3.Cmp{clientv3.Compare(clientv3.Value(name), "=", old)}, clientv3.OpPut(name, value))
 }
 
-// ---- set: each element is a key of its own ----
+// ---- set: one key per element ----
 
 const (
-	setElements  = 500 // then the next set begins
-	setTriesMost = 20  // at the end; each takes as long as a call may
+	setElements = 500 // per set
+	setTriesMax = 20  // for the final reads; each may take a full timeout
 )
 
 func setStep(w *worker) {
@@ -91,19 +91,19 @@ func setRead(w *worker, set int64) bool {
 	}
 	var elements strings.Builder
 	for _, kv := range r.Kvs {
-		// Its key is written once, so the version tells how often the write has taken effect.
+		// Each key is written once, so its version shows how many times the write was applied.
 		elements.WriteString(strings.Repeat(string(kv.Value)+" ", int(kv.Version)))
 	}
 	w.ok(fmt.Sprintf("[%d [%s]]", set, elements.String()), r.Header.Revision)
 	return true
 }
 
-// All sets, each by one worker.
+// setFinish reads each set once, dividing them among the workers.
 func setFinish(w *worker) {
 	last := 1 + w.load.numbers.Load()/setElements
 	tries := 0
 	for set := int64(1 + w.number); set <= last; set += int64(len(w.load.workers)) {
-		for !setRead(w, set) && tries < setTriesMost {
+		for !setRead(w, set) && tries < setTriesMax {
 			tries++
 		}
 	}
@@ -123,7 +123,7 @@ func uniqueStep(w *worker) {
 	w.ok(fmt.Sprint(r.Header.Revision), r.Header.Revision)
 }
 
-// ---- whole operations; false: not done, or nobody knows ----
+// ---- complete operations; they return false on failure or an unknown outcome ----
 
 func putAs(w *worker, f, what, key, value string) bool {
 	ctx, cancel := w.call()

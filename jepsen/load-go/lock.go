@@ -9,17 +9,18 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-// Locks and elections as the Go client builds them: a session renews its lease by itself. Who holds one
-// works for a while, each time with a write that holds only if the key is still there. Some sessions stop
-// renewing, as when their program hangs; then others have to get the lock, and nobody else may still work.
+// Locks and elections from the Go client's concurrency package, whose sessions keep their leases alive. The
+// holder performs a few fenced writes, each conditional on the lock's key still existing. Some sessions stop
+// renewing, as if the program had hung. Another client must then acquire the lock, and the old holder's
+// writes must fail.
 const (
-	locks       = 2
-	leaseS      = 2
-	workMost    = 8
-	pauseMost   = 50 * time.Millisecond
-	longPause   = 4 * time.Second // longer than the lease lives
-	hangOneIn   = 10
-	acquireMost = 5 * time.Second
+	locks      = 2
+	leaseS     = 2
+	workMax    = 8
+	pauseMax   = 50 * time.Millisecond
+	longPause  = 4 * time.Second // longer than the lease's TTL
+	hangOneIn  = 10
+	acquireMax = 5 * time.Second
 )
 
 func lockStep(w *worker) {
@@ -40,7 +41,7 @@ func electionStep(w *worker) {
 
 func hold(w *worker, service string,
 	acquire func(ctx context.Context, s *concurrency.Session, name string) (string, error)) {
-	ctx, cancel := context.WithTimeout(context.Background(), acquireMost)
+	ctx, cancel := context.WithTimeout(context.Background(), acquireMax)
 	defer cancel()
 	lease, err := w.client.Grant(ctx, leaseS)
 	if err != nil {
@@ -51,15 +52,15 @@ func hold(w *worker, service string,
 		return
 	}
 	defer session.Close()
-	lock := w.chance.Intn(locks)
+	lock := w.rng.Intn(locks)
 	name := fmt.Sprintf("%s/%d", service, lock)
 	w.invoke("acquire", fmt.Sprintf("[%d nil]", lock))
 	key, err := acquire(ctx, session, name)
 	if err != nil {
-		w.fail() // if it has the lock all the same, nobody works with it
+		w.fail() // even if it was acquired, no write will use it
 		return
 	}
-	// The key tells which turn this is, and its answer a revision at which the lock is held.
+	// The key's create revision is the fencing token, and the lock is held at the revision of this read.
 	held, err := w.client.Get(ctx, key)
 	if err != nil || len(held.Kvs) == 0 {
 		w.fail()
@@ -74,7 +75,7 @@ func hold(w *worker, service string,
 	}
 	is := []clientv3.Cmp{clientv3.Compare(clientv3.CreateRevision(key), "=", token)}
 	put := clientv3.OpPut("guarded/"+name, fmt.Sprint(token))
-	for left := 1 + w.chance.Intn(workMost); left > 0 && txnAs(w, "work", what, is, put); left-- {
-		time.Sleep(time.Duration(w.chance.Int63n(int64(pauseMost))))
+	for left := 1 + w.rng.Intn(workMax); left > 0 && txnAs(w, "work", what, is, put); left-- {
+		time.Sleep(time.Duration(w.rng.Int63n(int64(pauseMax))))
 	}
 }

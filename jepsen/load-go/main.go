@@ -1,9 +1,9 @@
-// load-go: the clients of one workload, as jepsen/load has them, but with etcd's own Go client: its
-// retries, its choice of members, its sessions and watches that go on by themselves are part of the trial.
+// load-go is jepsen/load implemented with etcd's Go client, so that the trial also covers that client's
+// retries, load balancing, sessions and automatic watch resumption.
 //
 //	load-go WORKLOAD ENDPOINT,... WORKERS TIMEOUT_MS PACE_MS SEED EPOCH_NS HISTORY CA_FILE HAS_USERS
 //
-// It runs until its standard input ends, then reads what is to be read at the end, and prints the counts.
+// It runs until standard input is closed, then performs the final reads and prints the operation counts.
 package main
 
 import (
@@ -28,12 +28,12 @@ import (
 const (
 	pauseAfterError = 20 * time.Millisecond
 	dialTimeout     = 10 * time.Second
-	user            = "load" // and his password
+	user            = "load" // also the password
 )
 
 type workload struct {
-	step   func(w *worker) // one operation, or a few that belong together
-	finish func(w *worker) // when all have stopped and the faults are over; nil: nothing
+	step   func(w *worker) // runs one operation, or a few related ones
+	finish func(w *worker) // performs the final reads after the faults have healed; may be nil
 }
 
 var workloads = map[string]workload{
@@ -52,24 +52,24 @@ type load struct {
 	numbers atomic.Int64
 }
 
-// A worker is a client with one operation at a time.
+// A worker is a client with one operation in flight.
 type worker struct {
-	load     *load
-	number   int
-	process  int64
-	client   *clientv3.Client
-	chance   *rand.Rand
-	f, asked string
-	watcher  *watcher
+	load       *load
+	number     int
+	process    int64
+	client     *clientv3.Client
+	rng        *rand.Rand
+	f, invoked string
+	watcher    *watcher
 }
 
-// A number that no other call has returned, from 1.
+// number returns a unique number, starting at 1.
 func (l *load) number() int64 {
 	return l.numbers.Add(1)
 }
 
 func (w *worker) oneIn(n int) bool {
-	return w.chance.Intn(n) == 0
+	return w.rng.Intn(n) == 0
 }
 
 func (w *worker) call() (context.Context, context.CancelFunc) {
@@ -129,7 +129,7 @@ func run(arguments []string) error {
 	}
 	known, isKnown := workloads[arguments[0]]
 	if !isKnown {
-		return fmt.Errorf("no workload %s", arguments[0])
+		return fmt.Errorf("unknown workload %s", arguments[0])
 	}
 	numbers, err := numbersOf(arguments[2:7])
 	if err != nil {
@@ -147,7 +147,7 @@ func run(arguments []string) error {
 		}
 		defer client.Close()
 		l.workers = append(l.workers, &worker{load: l, number: i, process: int64(i), client: client,
-			chance: rand.New(rand.NewSource(seed*1000 + int64(i)))})
+			rng: rand.New(rand.NewSource(seed*1000 + int64(i)))})
 	}
 	var stops atomic.Bool
 	go func() {
@@ -157,7 +157,7 @@ func run(arguments []string) error {
 	l.run(func(w *worker) {
 		for !stops.Load() {
 			known.step(w)
-			time.Sleep(time.Duration(w.chance.Int63n(2*paceMs+1)) * time.Millisecond)
+			time.Sleep(time.Duration(w.rng.Int63n(2*paceMs+1)) * time.Millisecond)
 		}
 	})
 	if known.finish != nil {

@@ -9,16 +9,16 @@ import (
 	"go.etcd.io/etcd/client/v3"
 )
 
-// Some workers write, and some watch all of it. The client goes on by itself on another member when it loses
-// one. Now and then a watcher ends its watch, and begins another one where that ended.
+// Some workers write while others watch all keys. The client resumes a watch on another member automatically.
+// From time to time, a watcher also cancels its watch and starts a new one where it left off.
 const (
 	watchers        = 2
 	watchKeys       = 10
 	watchWait       = 200 * time.Millisecond
 	watchMessages   = 200
-	watchRestOneIn  = 8
-	watchRestMost   = 2 * time.Second
-	watchFinishMost = 60 * time.Second
+	watchPauseOneIn = 8
+	watchPauseMax   = 2 * time.Second
+	watchFinishMax  = 60 * time.Second
 	watchPrefix     = "watch/"
 	watchEnd        = "watch/end"
 )
@@ -26,8 +26,8 @@ const (
 type watcher struct {
 	messages clientv3.WatchChan
 	cancel   context.CancelFunc
-	left     int   // messages, then the next watch
-	next     int64 // the revision that it has not seen
+	left     int   // messages until the watch is reopened
+	next     int64 // the first revision not yet seen
 }
 
 func watchStep(w *worker) {
@@ -38,18 +38,18 @@ func watchStep(w *worker) {
 	if w.watcher == nil {
 		w.watcher = &watcher{next: 1}
 	}
-	if w.watcher.messages == nil && w.oneIn(watchRestOneIn) {
-		time.Sleep(time.Duration(w.chance.Int63n(int64(watchRestMost))))
+	if w.watcher.messages == nil && w.oneIn(watchPauseOneIn) {
+		time.Sleep(time.Duration(w.rng.Int63n(int64(watchPauseMax))))
 	}
 	w.watcher.some(w)
 }
 
-// Writes a last key, and watches until it comes.
+// watchFinish writes a sentinel key, and watches until its event arrives.
 func watchFinish(w *worker) {
 	if w.watcher == nil {
 		return
 	}
-	until := time.Now().Add(watchFinishMost)
+	until := time.Now().Add(watchFinishMax)
 	var last int64
 	for last == 0 && time.Now().Before(until) {
 		ctx, cancel := w.call()
@@ -65,7 +65,7 @@ func watchFinish(w *worker) {
 }
 
 func watchWrite(w *worker) {
-	first, count := w.chance.Intn(watchKeys), 1+w.chance.Intn(2)
+	first, count := w.rng.Intn(watchKeys), 1+w.rng.Intn(2)
 	var ops []clientv3.Op
 	var compares []clientv3.Cmp
 	var pairs []string
@@ -94,7 +94,7 @@ func watchWrite(w *worker) {
 func (own *watcher) open(w *worker) {
 	ctx, cancel := context.WithCancel(context.Background())
 	own.cancel = cancel
-	own.left = 1 + w.chance.Intn(watchMessages)
+	own.left = 1 + w.rng.Intn(watchMessages)
 	own.messages = w.client.Watch(clientv3.WithRequireLeader(ctx), watchPrefix, clientv3.WithPrefix(),
 		clientv3.WithRev(own.next), clientv3.WithProgressNotify())
 }
@@ -124,11 +124,11 @@ func (own *watcher) some(w *worker) {
 func (own *watcher) take(w *worker, message *clientv3.WatchResponse) {
 	if message.CompactRevision > 0 {
 		w.invoke("skip", fmt.Sprint(message.CompactRevision))
-		w.ok(w.asked, 0)
+		w.ok(w.invoked, 0)
 		own.next = message.CompactRevision
 	}
 	if message.IsProgressNotify() && message.Header.Revision >= own.next {
-		own.next = message.Header.Revision + 1 // nothing up to there is still to come
+		own.next = message.Header.Revision + 1 // all earlier events have been delivered
 	}
 	var events []string
 	for _, event := range message.Events {
@@ -144,6 +144,6 @@ func (own *watcher) take(w *worker, message *clientv3.WatchResponse) {
 	}
 	if len(events) > 0 {
 		w.invoke("watch", "["+strings.Join(events, " ")+"]")
-		w.ok(w.asked, 0)
+		w.ok(w.invoked, 0)
 	}
 }

@@ -1,13 +1,13 @@
-/* Transactions that read lists and append to them, as Elle judges them. Each is a read of its keys,
- * then a transaction that holds only if none of them has changed. */
+/* Elle's list-append workload: transactions that read lists and append to them. Each one reads its
+ * keys, then commits a transaction that succeeds only if none of them has changed. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "jepsen/load/kv.h"
 
 enum {
-    KEYS = 5,      /* in use at a time; a transaction has only such ones */
-    KEY_OPS = 150, /* then others take their place */
+    KEYS = 5,      /* active at a time; transactions use only these */
+    KEY_OPS = 150, /* operations per key before the keys are rotated */
     PARTS_MAX = 3,
 };
 
@@ -15,8 +15,8 @@ struct part {
     char name[KEY_BYTES_MAX];
     uint64_t key;
     uint64_t element;     /* 0: a read */
-    int64_t mod;          /* as the read before found it; 0: absent */
-    struct buffer before; /* the list without its closing bracket; "[" when it is absent */
+    int64_t mod;          /* mod revision seen by the initial read; 0: absent */
+    struct buffer before; /* the list without its closing bracket; "[" if absent */
     struct buffer after;
 };
 
@@ -26,7 +26,7 @@ struct plan {
     bool writes;
 };
 
-/* A list is bounded by the size of a value. */
+/* Empties a list. Its size is bounded by that of a value. */
 static void list_reset(struct buffer *list)
 {
     buffer_done(list);
@@ -54,7 +54,7 @@ static void plan_make(struct worker *w, struct plan *plan)
     }
 }
 
-/* Returns the revision of all of it; 0: it failed. */
+/* Reads all keys of the plan. Returns the revision of the read, or 0 on failure. */
 static int64_t before_read(struct worker *w, struct plan *plan)
 {
     struct txn txn;
@@ -78,7 +78,7 @@ static int64_t before_read(struct worker *w, struct plan *plan)
     return revision;
 }
 
-/* The value of the operation; with the lists once they are known. */
+/* Formats the operation's :value, including the lists read once they are known. */
 static void value_make(struct worker *w, const struct plan *plan, bool is_answered)
 {
     buffer_truncate(&w->value, 0);

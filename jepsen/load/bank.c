@@ -1,5 +1,5 @@
-/* Money goes from one account to another, and now and then somebody counts all of it. A transfer is
- * a transaction of two reads and two writes; a balance is stored with a number that makes it
+/* Transfers between accounts, interleaved with reads of all balances. A transfer is a transaction
+ * with two reads and two writes. Each balance is stored with a suffix that makes the value
  * unique. */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -11,9 +11,9 @@ enum { ACCOUNTS = 8, BALANCE = 100, AMOUNT_MAX = 10, VALUE_BYTES_MAX = 64 };
 struct account {
     uint32_t number;
     char name[KEY_BYTES_MAX];
-    int64_t mod; /* 0: nobody has used it; it holds BALANCE */
+    int64_t mod; /* 0: never written, so it holds BALANCE */
     int64_t balance;
-    char value[VALUE_BYTES_MAX]; /* as it is stored, or "nil" */
+    char value[VALUE_BYTES_MAX]; /* as stored, or "nil" */
     char after[VALUE_BYTES_MAX];
 };
 
@@ -28,10 +28,10 @@ static void account_read(struct account *a, const Mvccpb__KeyValue *kv)
     a->mod = kv ? kv->mod_revision : 0;
     snprintf(a->value, sizeof a->value, "%.*s", kv ? (int)kv->value.len : 3,
              kv ? (const char *)kv->value.data : "nil");
-    a->balance = kv ? strtoll(a->value + 1, NULL, 10) : BALANCE; /* behind the quote */
+    a->balance = kv ? strtoll(a->value + 1, NULL, 10) : BALANCE; /* skips the quote */
 }
 
-/* In one transaction, so at one revision, which is returned; 0: it failed. */
+/* Reads the accounts in one transaction. Returns its revision, or 0 on failure. */
 static int64_t accounts_read(struct worker *w, struct account *accounts, uint32_t count)
 {
     struct txn txn;

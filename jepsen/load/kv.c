@@ -6,7 +6,7 @@
 
 static ProtobufCBinaryData bytes_of(const char *text)
 {
-    /* protobuf-c takes a pointer to what it will only read. */
+    /* protobuf-c takes a non-const pointer, but only reads through it. */
     return (ProtobufCBinaryData){ .len = strlen(text), .data = (uint8_t *)(uintptr_t)text };
 }
 
@@ -158,7 +158,7 @@ Etcdserverpb__RangeResponse *kv_oldest(struct worker *w, const char *key, const 
     return range_run(w, &request, key, end, ret_error);
 }
 
-/* ---- whole operations ---- */
+/* ---- complete operations ---- */
 
 bool op_txn(struct worker *w, const char *f, struct txn *t)
 {

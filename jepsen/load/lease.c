@@ -1,5 +1,5 @@
-/* Leases, each with a key. A worker has several at a time: it renews them a few times, looks at
- * their keys, and waits until they have ended. */
+/* Leases with one key each. A worker holds several at a time, renews each a few times, and polls
+ * its key until the lease expires. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -8,7 +8,7 @@
 #include "lease.pb-c.h"
 
 enum {
-    LEASES = 10, /* of one worker */
+    LEASES = 10, /* per worker */
     SECONDS_MIN = 2,
     SECONDS_MAX = 5,
     RENEWALS_MAX = 10,
@@ -18,7 +18,7 @@ enum {
 
 struct lease {
     bool is_granted;
-    uint64_t number; /* in the history and in the name of its key */
+    uint64_t number; /* identifies it in the history and in its key */
     int64_t id;
     uint32_t renewals_left;
     char key[KEY_BYTES_MAX];
@@ -52,7 +52,7 @@ static void grant(struct worker *w, struct lease *lease)
         lease->is_granted = put != NULL;
         response_free(put);
     }
-    /* A lease without its key shows nothing: nobody will ask for it. */
+    /* Without its key the lease cannot be observed, so it is recorded as failed and abandoned. */
     op_end(w, lease->is_granted ? OP_OK : OP_FAIL, 0);
 }
 
@@ -107,7 +107,7 @@ static void step(struct worker *w)
         look(w, lease);
 }
 
-/* Until all have ended. */
+/* Polls until all leases have expired. */
 static void finish(struct worker *w)
 {
     struct lease *leases = leases_of(w);

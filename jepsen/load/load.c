@@ -21,7 +21,7 @@ uint32_t below(struct worker *w, uint32_t bound)
 
 void pause_ms(uint32_t ms)
 {
-    IGNORE(poll(NULL, 0, (int)ms) < 0, "an interrupted pause is a shorter pause");
+    IGNORE(poll(NULL, 0, (int)ms) < 0, "an interrupted pause is merely shorter");
 }
 
 struct client *load_client(const struct load *l, size_t first, const char *user,
@@ -47,9 +47,9 @@ struct client *load_client(const struct load *l, size_t first, const char *user,
 }
 
 /* ---- the history ----
- * One map a line: {:type :ok, :f :write, :value [3 17], :process 4, :time 12000, :index 5,
- * :revision 99}. The order of the lines is that of the events: what ended before another began
- * stands before it. */
+ * One map per line: {:type :ok, :f :write, :value [3 17], :process 4, :time 12000, :index 5,
+ * :revision 99}. Lines are in real-time order: an operation that completed before another was
+ * invoked appears before it. */
 
 static uint64_t now_ns(void)
 {
@@ -96,7 +96,7 @@ void op_end(struct worker *w, enum op_end end, int64_t revision)
         w->process += w->load->worker_count;
 }
 
-/* Whether the server says with this code that it has done nothing. */
+/* Returns whether this status code guarantees that the request had no effect. */
 static bool is_refusal(enum grpc_status code)
 {
     return code == GRPC_INVALID_ARGUMENT || code == GRPC_NOT_FOUND ||

@@ -1,6 +1,7 @@
-/* Locks and elections of etcd's own services. Who holds one works for a while: each time a write
- * that holds only if the lock's key is still there. Some rest longer than their lease lives, some
- * leave without a word; then others have to get the lock, and nobody else may still work. */
+/* etcd's Lock and Election services. The holder performs a few fenced writes, each conditional on
+ * the lock's key still existing. Some holders pause for longer than their lease's TTL, and some
+ * never release the lock. Another client must then acquire it, and the old holder's writes must
+ * fail. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +26,7 @@ struct held {
     int64_t lease;
     char name[KEY_BYTES_MAX];
     char key[2 * KEY_BYTES_MAX]; /* exists while the lock is held */
-    int64_t token;               /* the revision that made the key */
+    int64_t token;               /* fencing token: the key's create revision */
     int64_t revision;
 };
 
@@ -88,8 +89,8 @@ static bool election_acquire(struct worker *w, struct held *held, struct client_
     return true;
 }
 
-/* The services answer with the revision at which the client got in line. A read tells a revision at
- * which it has the lock. False: it is gone already. */
+/* The services return the revision at which the client joined the queue, so read the key to get a
+ * revision at which the lock is held. Returns false if the lock is already lost. */
 static bool is_held(struct worker *w, struct held *held)
 {
     struct client_error error;
@@ -103,7 +104,7 @@ static bool is_held(struct worker *w, struct held *held)
     return is_there;
 }
 
-/* ---- what a holder does ---- */
+/* ---- holding the lock ---- */
 
 static bool work(struct worker *w, const struct held *held)
 {
@@ -129,7 +130,7 @@ static void hold(struct worker *w, struct held *held, const char *service,
     buffer_add_format(&w->value, "[%" PRIu32 " nil]", held->lock);
     op_invoke(w, "acquire");
     if (!acquire(w, held, &error) || !is_held(w, held)) {
-        op_end(w, OP_FAIL, 0); /* if it has the lock all the same, nobody works with it */
+        op_end(w, OP_FAIL, 0); /* even if it was acquired, no write will use it */
     } else {
         buffer_truncate(&w->value, 0);
         buffer_add_format(&w->value, "[%" PRIu32 " %" PRId64 "]", held->lock, held->token);

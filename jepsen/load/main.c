@@ -2,9 +2,8 @@
  *
  *   load WORKLOAD ENDPOINT,... WORKERS TIMEOUT_MS PACE_MS SEED EPOCH_NS HISTORY CA_FILE HAS_USERS
  *
- * It runs until its standard input ends. Then, with the faults over, the workers read what is to be
- * read at the end. Last it prints a line of JSON with the counts.
- */
+ * Runs until standard input is closed, which happens after the faults have healed. The workers then
+ * perform their final reads, and the program prints the operation counts as one line of JSON. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +12,7 @@
 #include "base/assert.h"
 #include "jepsen/load/load.h"
 
-enum { CLIENT_OPS = 500 }; /* of one client; the next one begins with another endpoint */
+enum { CLIENT_OPS = 500 }; /* operations before reconnecting to a random endpoint */
 
 static const struct workload *const workloads[] = {
     &workload_append, &workload_bank,   &workload_election,   &workload_lease,

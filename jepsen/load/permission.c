@@ -1,5 +1,5 @@
-/* Permissions of a user that are given and taken away, while the user tries them. Every second
- * worker changes one of its own; the others are the user, at any member. */
+/* Grants and revokes a user's permissions while that user exercises them. Each even-numbered worker
+ * toggles its own permission; the others act as the user, on any member. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -8,9 +8,9 @@
 
 enum { CHANGE_PAUSE_MS = 100 };
 
-static char guest[] = "guest"; /* the user and the role, which jepsen/lab.py has made */
+static char guest[] = "guest"; /* both the user and the role; see jepsen/users.py */
 
-/* What each worker changes; 0: nothing yet. */
+/* The permission that each worker is toggling; 0: none yet. */
 static atomic_uint_fast64_t permissions[WORKERS_MAX];
 
 static void key_name(char *name, uint64_t permission)
@@ -47,7 +47,7 @@ static bool revoke(struct worker *w, char *key, struct client_error *ret_error)
     return is_ok;
 }
 
-/* A permission comes, and then goes. Another one takes its place when the outcome is unknown. */
+/* Alternately grants and revokes a permission. Switches to a new one after an error. */
 static void change(struct worker *w)
 {
     char key[KEY_BYTES_MAX];
@@ -78,7 +78,7 @@ static bool is_denied(const struct client_error *error)
     return error->code == GRPC_PERMISSION_DENIED;
 }
 
-/* By a read or by a write. */
+/* Exercises a random permission with a read or a write. */
 static void try_one(struct worker *w)
 {
     char key[KEY_BYTES_MAX];

@@ -1,4 +1,4 @@
-/* A queue as clients build it: an element is a key, and whoever deletes the oldest one has it. */
+/* A client-side queue: each element is a key, and a client dequeues by deleting the oldest one. */
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -7,11 +7,11 @@
 #include "jepsen/load/kv.h"
 
 enum {
-    LENGTH_MAX = 100, /* then nobody adds any more, so that it is soon empty at the end */
+    LENGTH_MAX = 100, /* producers stop here, so that the final drain is short */
     DRAIN_TRIES_MAX = 100,
 };
 
-static atomic_int length; /* of what is known to be in it */
+static atomic_int length; /* elements known to be in the queue */
 
 static void enqueue(struct worker *w)
 {
@@ -55,10 +55,10 @@ static void step(struct worker *w)
     if (w->number % 2 == 0 && length < LENGTH_MAX)
         enqueue(w);
     else
-        IGNORE(dequeue(w) == TAKEN_FAILED, "the history has it");
+        IGNORE(dequeue(w) == TAKEN_FAILED, "recorded in the history");
 }
 
-/* Until it is empty. One alone is not in anybody's way. */
+/* Drains the queue. Only one worker does so, to avoid contention. */
 static void finish(struct worker *w)
 {
     if (w->number != 0)

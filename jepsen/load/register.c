@@ -1,11 +1,11 @@
-/* Reads, writes and compare-and-set of single keys, with the revisions of their answers. */
+/* Reads, writes and compare-and-set on single keys, recorded with their response revisions. */
 #include <inttypes.h>
 
 #include "jepsen/load/kv.h"
 
 enum {
-    KEYS = 4,       /* in use at a time */
-    KEY_OPS = 1000, /* then others take their place, so that the search for an order stays short */
+    KEYS = 4,       /* active at a time */
+    KEY_OPS = 1000, /* operations per key before rotation, to keep the search short */
     VALUE_BYTES_MAX = 24,
 };
 
@@ -42,7 +42,7 @@ static void read_step(struct worker *w, const struct key *key)
     response_free(r);
 }
 
-/* Right after a write. What that member has not heard of yet shows here. */
+/* Reads from another member right after a write, to expose stale reads. */
 static void read_elsewhere(struct worker *w, const struct key *key)
 {
     struct client *here = w->client;
@@ -61,7 +61,7 @@ static void write_step(struct worker *w, const struct key *key)
         read_elsewhere(w, key);
 }
 
-/* From the value that a read of its own, outside the history, has just found. */
+/* Runs a compare-and-set whose expected value comes from an unrecorded read just before it. */
 static void cas_step(struct worker *w, const struct key *key)
 {
     struct client_error error;

@@ -1,4 +1,4 @@
-/* Elements are added to a set, a key each, and the set is read as a whole. */
+/* Adds elements to a set, one key per element, and reads the whole set. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,9 +7,9 @@
 #include "jepsen/load/kv.h"
 
 enum {
-    SET_ELEMENTS = 500, /* then the next set begins */
+    SET_ELEMENTS = 500, /* per set */
     READ_ONE_IN = 20,
-    READ_TRIES_MAX = 20, /* at the end; each takes as long as a call may */
+    READ_TRIES_MAX = 20, /* for the final reads; each may take a full timeout */
 };
 
 static void name_set(char *name, uint64_t set, char separator)
@@ -17,14 +17,14 @@ static void name_set(char *name, uint64_t set, char separator)
     snprintf(name, KEY_BYTES_MAX, "set/%" PRIu64 "%c", set, separator);
 }
 
-/* Its key is written once, so the version tells how often the write has taken effect. */
+/* Each key is written once, so its version shows how many times the write was applied. */
 static void element_add(struct worker *w, const Mvccpb__KeyValue *kv)
 {
     for (int64_t i = 0; i < kv->version; i++)
         buffer_add_format(&w->value, "%.*s ", (int)kv->value.len, (const char *)kv->value.data);
 }
 
-/* False: it failed. */
+/* Reads a whole set. Returns false on failure. */
 static bool read_set(struct worker *w, uint64_t set)
 {
     char first[KEY_BYTES_MAX], end[KEY_BYTES_MAX];
@@ -64,12 +64,13 @@ static void step(struct worker *w)
 {
     uint64_t element = load_number(w->load), set = 1 + element / SET_ELEMENTS;
     if (below(w, READ_ONE_IN) == 0)
-        IGNORE(!read_set(w, set), "the history has it");
+        IGNORE(!read_set(w, set), "recorded in the history");
     else
         add(w, set, element);
 }
 
-/* All sets, each by one worker. Without its last read a history is undecided. */
+/* Reads each set once, dividing them among the workers. Without a final read, the check is
+ * inconclusive. */
 static void finish(struct worker *w)
 {
     uint64_t last = 1 + atomic_load(&w->load->numbers) / SET_ELEMENTS;

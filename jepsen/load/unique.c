@@ -1,4 +1,4 @@
-/* Numbers that nobody gets twice: the revisions of writes to one key. */
+/* Generates unique numbers from the revisions of writes to one key. */
 #include <inttypes.h>
 
 #include "jepsen/load/kv.h"

@@ -1,7 +1,6 @@
-/* Some workers write, and some watch all of it, on a stream for a while and then on the next one. A
- * watcher goes on where the one before ended, as etcd's clients do: behind the last event, or
- * behind the revision that a progress notification named. Some rest in between, and have to read
- * the history first; some begin at a revision that is yet to come. */
+/* Some workers write while others watch all keys, reopening their streams from time to time. Like
+ * etcd's clients, a watcher resumes after its last event or progress notification. Some pause
+ * before resuming and must catch up from history; some start at a future revision. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,8 +20,8 @@ enum {
     REST_MS_MAX = 2000,
     LATER_ONE_IN = 8,
     LATER_MAX = 20,     /* revisions */
-    LONG_ONE_IN = 4,    /* some values are long, so that what a watcher has missed is much */
-    LONG_BYTES = 12000, /* a number, and spaces behind it */
+    LONG_ONE_IN = 4,    /* some values are large, so that backlogs are large */
+    LONG_BYTES = 12000, /* a number padded with spaces */
     FINISH_MS = 60000,
 };
 
@@ -30,9 +29,9 @@ static const char prefix[] = "watch/", prefix_end[] = "watch0", end_mark[] = "wa
 
 struct watcher {
     struct client_stream *stream;
-    uint64_t until_count; /* of messages, then the next stream */
+    uint64_t until_count; /* reopen the stream when `count` reaches this */
     uint64_t count;
-    int64_t next; /* the revision that it has not seen */
+    int64_t next; /* the first revision not yet seen */
 };
 
 /* ---- writers ---- */
@@ -101,7 +100,8 @@ static void progress_ask(struct watcher *own)
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
     request.progress_request = &progress;
-    IGNORE(client_stream_send(own->stream, &request.base, false), "the next message says so");
+    IGNORE(client_stream_send(own->stream, &request.base, false),
+           "the next receive reports the error");
 }
 
 static int number_size(ProtobufCBinaryData value)
@@ -139,7 +139,7 @@ static void events_record(struct worker *w, struct watcher *own,
     op_end(w, OP_OK, 0);
 }
 
-/* It goes on there, and sees nothing from before. */
+/* Resumes the watcher at this revision, and records that earlier events are skipped. */
 static void skip_to(struct worker *w, struct watcher *own, int64_t revision)
 {
     buffer_truncate(&w->value, 0);
@@ -158,7 +158,7 @@ static void message_take(struct worker *w, struct watcher *own,
     } else if (r->compact_revision > 0) {
         skip_to(w, own, r->compact_revision);
     } else if (!r->created && !r->canceled && r->header->revision >= own->next) {
-        own->next = r->header->revision + 1; /* nothing up to there is still to come */
+        own->next = r->header->revision + 1; /* all earlier events have been delivered */
     }
     if (r->canceled || own->count >= own->until_count)
         stream_close(own);
@@ -181,7 +181,7 @@ static void watch_some(struct worker *w, struct watcher *own)
         return;
     case CLIENT_STREAM_QUIET:
         if (below(w, PROGRESS_ONE_IN) == 0)
-            stream_close(own); /* perhaps another member has more to say */
+            stream_close(own); /* this member may be lagging */
         return;
     case CLIENT_STREAM_ENDED:
         stream_close(own);
@@ -219,7 +219,7 @@ static void step(struct worker *w)
     watch_some(w, own);
 }
 
-/* Writes a last key, and watches until it comes. */
+/* Writes a sentinel key, and watches until its event arrives. */
 static void finish(struct worker *w)
 {
     if (w->number >= WATCHERS)

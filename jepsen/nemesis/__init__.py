@@ -1,34 +1,34 @@
-"""What goes wrong, and how it ends: each fault is a context manager that breaks something as it is
-entered, yields what it did in a few words, and mends it.
+"""The faults. Each is a context manager that breaks something on entry, yields a short description of what it
+did, and heals it on exit.
 
-At its end everything that a member needs is there again. Processes that have ended in the meantime
-are started by the lab (Lab.settle).
+After the exit, members again have everything that they need to run. The lab restarts any processes that died
+in the meantime (Lab.settle).
 """
 
 import contextlib
 import signal
 
 FAULTS = {}
-NEEDS = {}  # fault: what the lab must have for it, "disk"
-OURS = set()  # faults that are for holdfastd alone
+NEEDS = {}  # {fault: the feature that it requires, such as "disk"}
+HOLDFAST_ONLY = set()  # faults that do not apply to etcd
 
 
-def fault(function=None, *, needs=None, is_ours=False):
-    """Its name is the function's, with - for _."""
+def fault(function=None, *, needs=None, holdfast_only=False):
+    """Registers a fault under the function's name, with hyphens for underscores."""
     if function is None:
-        return lambda given: fault(given, needs=needs, is_ours=is_ours)
+        return lambda given: fault(given, needs=needs, holdfast_only=holdfast_only)
     name = function.__name__.replace("_", "-")
     FAULTS[name] = contextlib.contextmanager(function)
     if needs:
         NEEDS[name] = needs
-    if is_ours:
-        OURS.add(name)
+    if holdfast_only:
+        HOLDFAST_ONLY.add(name)
     return function
 
 
-def some(chance, nodes, count=None):
-    """`count` of them, or fewer than half."""
-    return chance.sample(nodes, count or chance.randint(1, max(1, (len(nodes) - 1) // 2)))
+def some(rng, nodes, count=None):
+    """Returns `count` random nodes, or by default a minority."""
+    return rng.sample(nodes, count or rng.randint(1, max(1, (len(nodes) - 1) // 2)))
 
 
 def names(nodes):
@@ -40,7 +40,8 @@ def hosts(nodes):
 
 
 def kill(nodes):
-    """All at once, and gone when this returns, but where the disk stalls (Host.end)."""
+    """Kills the nodes simultaneously and waits for them to exit, unless their disks are stalled
+    (Host.end)."""
     for n in nodes:
         if n.process:
             n.process.kill()
@@ -49,10 +50,10 @@ def kill(nodes):
 
 
 def start(nodes):
-    """What has ended."""
+    """Starts the nodes that are not running."""
     for n in nodes:
         if not n.process:
             n.start()
 
 
-from nemesis import clocks, disks, links, members, processes, upkeep  # noqa: E402,F401
+from nemesis import clocks, disks, links, members, processes, maintenance  # noqa: E402,F401

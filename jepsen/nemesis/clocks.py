@@ -1,25 +1,25 @@
-"""Clocks of hosts that jump (jepsen/clock.c). Each process also starts with a monotonic clock of its
-own, as after a restart of its machine (Host.command)."""
+"""Clock skew (jepsen/clock.c). In addition, every process starts with a different monotonic clock, as it
+would after a reboot (Host.command)."""
 
 from nemesis import fault, names, some
 
 STEPS_S = [-86400, -60, -1, 1, 60, 86400]
 
 
-@fault(is_ours=True)
-def clock_steps(lab, chance):
-    nodes = some(chance, lab.nodes, chance.randint(1, len(lab.nodes)))
+@fault(holdfast_only=True)
+def clock_steps(lab, rng):
+    nodes = some(rng, lab.nodes, rng.randint(1, len(lab.nodes)))
     for n in nodes:
-        n.clock_set(chance.choice(STEPS_S) * 1000)
+        n.clock_set(rng.choice(STEPS_S) * 1000)
     yield names(nodes)
     for n in nodes:
         n.clock_set()
 
 
-@fault(is_ours=True)
-def clock_stands(lab, chance):
-    """Long before now, and it does not move."""
-    nodes = some(chance, lab.nodes)
+@fault(holdfast_only=True)
+def clock_frozen(lab, rng):
+    """Freezes the wall clock at a time far in the past."""
+    nodes = some(rng, lab.nodes)
     for n in nodes:
         n.clock_set(None)
     yield names(nodes)
@@ -27,14 +27,14 @@ def clock_stands(lab, chance):
         n.clock_set()
 
 
-@fault(is_ours=True)
-def clock_slow(lab, chance):
-    """All that they wait for takes longer. A clock that is fast would end leases early, and no protocol
-    could prevent that."""
-    nodes = some(chance, lab.nodes)
-    slower = chance.choice([2, 10])
+@fault(holdfast_only=True)
+def clock_slow(lab, rng):
+    """Slows the monotonic clock, which stretches all timeouts. Fast clocks are not tested: they would expire
+    leases early, and no protocol could prevent that."""
+    nodes = some(rng, lab.nodes)
+    slowdown = rng.choice([2, 10])
     for n in nodes:
-        n.clock_set(slower=slower)
-    yield f"{names(nodes)}: {slower} times"
+        n.clock_set(slowdown=slowdown)
+    yield f"{names(nodes)}: {slowdown} times slower"
     for n in nodes:
         n.clock_set()

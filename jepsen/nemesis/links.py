@@ -1,12 +1,12 @@
-"""Partitions, and links that are bad."""
+"""Network partitions and degraded links."""
 
 from nemesis import fault, hosts, names, some
 
-# ---- partitions, between members alone: clients reach them all ----
+# ---- partitions between members; clients can still reach all of them ----
 
 @fault
-def partition_halves(lab, chance):
-    nodes = chance.sample(lab.nodes, len(lab.nodes))
+def partition_halves(lab, rng):
+    nodes = rng.sample(lab.nodes, len(lab.nodes))
     a, b = nodes[:len(nodes) // 2], nodes[len(nodes) // 2:]
     lab.network.cut(hosts(a), hosts(b))
     yield f"{names(a)} | {names(b)}"
@@ -14,27 +14,28 @@ def partition_halves(lab, chance):
 
 
 @fault
-def partition_one(lab, chance):
-    one = some(chance, lab.nodes, 1)
+def partition_one(lab, rng):
+    one = some(rng, lab.nodes, 1)
     lab.network.cut(hosts(one), hosts(lab.nodes))
     yield names(one)
     lab.network.heal()
 
 
 @fault
-def partition_leader(lab, chance):
-    one = lab.leaders() or some(chance, lab.nodes, 1)
+def partition_leader(lab, rng):
+    one = lab.leaders() or some(rng, lab.nodes, 1)
     lab.network.cut(hosts(one), hosts(lab.nodes))
     yield names(one)
     lab.network.heal()
 
 
-@fault(is_ours=True)
-def partition_slow_leader(lab, chance):
-    """Its clock is slow, too, so it still takes itself for the leader when others have elected one."""
-    one = lab.leaders() or some(chance, lab.nodes, 1)
+@fault(holdfast_only=True)
+def partition_slow_leader(lab, rng):
+    """Isolates the leader and slows its clock, so that it has not stepped down when its successor is
+    elected."""
+    one = lab.leaders() or some(rng, lab.nodes, 1)
     for n in one:
-        n.clock_set(slower=10)
+        n.clock_set(slowdown=10)
     lab.network.cut(hosts(one), hosts(lab.nodes))
     yield names(one)
     lab.network.heal()
@@ -43,9 +44,9 @@ def partition_slow_leader(lab, chance):
 
 
 @fault
-def partition_ring(lab, chance):
+def partition_ring(lab, rng):
     """Each member sees a majority, and no two see the same one."""
-    nodes = chance.sample(lab.nodes, len(lab.nodes))
+    nodes = rng.sample(lab.nodes, len(lab.nodes))
     reach = len(nodes) // 4 or 1
     for i, n in enumerate(nodes):
         for distance in range(reach + 1, len(nodes) // 2 + 1):
@@ -55,9 +56,9 @@ def partition_ring(lab, chance):
 
 
 @fault
-def partition_bridge(lab, chance):
-    """Two halves, and one member that sees both."""
-    bridge, *nodes = chance.sample(lab.nodes, len(lab.nodes))
+def partition_bridge(lab, rng):
+    """Splits the cluster in half, with one member connected to both sides."""
+    bridge, *nodes = rng.sample(lab.nodes, len(lab.nodes))
     a, b = nodes[:len(nodes) // 2], nodes[len(nodes) // 2:]
     lab.network.cut(hosts(a), hosts(b))
     yield f"{names(a)} | {bridge.name} | {names(b)}"
@@ -65,21 +66,21 @@ def partition_bridge(lab, chance):
 
 
 @fault
-def partition_one_way(lab, chance):
-    """It hears the others, and none of them hears it; or the other way round."""
-    one = some(chance, lab.nodes, 1)
+def partition_one_way(lab, rng):
+    """Drops either all outgoing or all incoming packets of one member."""
+    one = some(rng, lab.nodes, 1)
     pairs = [(one[0].number, n.number) for n in lab.nodes]
-    is_deaf = chance.random() < 0.5
+    is_deaf = rng.random() < 0.5
     lab.network.links([p[::-1] if is_deaf else p for p in pairs], loss=1.0)
-    yield f"{names(one)} {'hears' if is_deaf else 'reaches'} nobody"
+    yield f"{names(one)} cannot {'receive' if is_deaf else 'send'}"
     lab.network.heal()
 
 
-# ---- bad links, between members and to clients ----
+# ---- degraded links, between members and to clients ----
 
 @fault
-def loss(lab, chance):
-    share = chance.choice([0.02, 0.1, 0.25])
+def loss(lab, rng):
+    share = rng.choice([0.02, 0.1, 0.25])
     every = range(1, lab.network.count + 1)
     lab.network.between(hosts(lab.nodes), every, loss=share)
     yield f"{share:.0%}"
@@ -87,16 +88,16 @@ def loss(lab, chance):
 
 
 @fault
-def delay(lab, chance):
-    ms = chance.choice([5, 30, 100])
+def delay(lab, rng):
+    ms = rng.choice([5, 30, 100])
     lab.network.between(hosts(lab.nodes), hosts(lab.nodes), delay_ms=ms, jitter_ms=ms)
     yield f"{ms} to {2 * ms} ms"
     lab.network.heal()
 
 
 @fault
-def slow_links(lab, chance):
-    nodes = some(chance, lab.nodes)
+def slow_links(lab, rng):
+    nodes = some(rng, lab.nodes)
     lab.network.between(hosts(nodes), hosts(lab.nodes), kbit=10000)
     yield f"10 Mbit/s at {names(nodes)}"
     lab.network.heal()

@@ -1,4 +1,4 @@
-"""Processes that end, stand still, or have too little memory."""
+"""Process faults: crashes, pauses, restarts and memory pressure."""
 
 import os
 import signal
@@ -8,26 +8,26 @@ from nemesis import fault, kill, names, some, start
 
 SERVES_S = 5
 CGROUPS = "/sys/fs/cgroup/memory"
-MEMORY_SHARE = 0.6  # of what the process has
+MEMORY_SHARE = 0.6  # fraction of the process's resident set
 
 
 @fault
-def kill_one(lab, chance):
-    nodes = some(chance, lab.nodes, 1)
+def kill_one(lab, rng):
+    nodes = some(rng, lab.nodes, 1)
     kill(nodes)
     yield names(nodes)
 
 
 @fault
-def kill_some(lab, chance):
-    nodes = some(chance, lab.nodes)
+def kill_some(lab, rng):
+    nodes = some(rng, lab.nodes)
     kill(nodes)
     yield names(nodes)
 
 
 @fault
-def kill_leader(lab, chance):
-    nodes = lab.leaders() or some(chance, lab.nodes, 1)
+def kill_leader(lab, rng):
+    nodes = lab.leaders() or some(rng, lab.nodes, 1)
     kill(nodes)
     yield names(nodes)
 
@@ -39,25 +39,25 @@ def kill_all(lab, _):
 
 
 def wait_serving(node):
-    """Waits for it, but not for long: other faults may keep it from serving."""
+    """Waits until the node is serving, but only briefly, since other faults may prevent it."""
     with node.log_grew:
         node.log_grew.wait_for(lambda: READY in node.log or node.log_ended, SERVES_S)
 
 
 @fault
-def kill_again_and_again(lab, chance):
-    """Each process dies as soon as it serves, or before."""
-    nodes = some(chance, lab.nodes)
+def kill_repeatedly(lab, rng):
+    """Kills each process during startup, or as soon as it is serving."""
+    nodes = some(rng, lab.nodes)
     for _ in range(4):
         kill(nodes)
         start(nodes)
-        if chance.random() < 0.5:
+        if rng.random() < 0.5:
             wait_serving(nodes[0])
     yield names(nodes)
 
 
-def stand_still(nodes):
-    """SIGSTOP: to the others it is a member that says nothing, and it wakes up in the past."""
+def pause(nodes):
+    """Pauses the nodes with SIGSTOP. They appear unresponsive to their peers, and resume with stale state."""
     nodes = [n for n in nodes if n.process]
     for n in nodes:
         n.signal(signal.SIGSTOP)
@@ -68,24 +68,24 @@ def stand_still(nodes):
 
 
 @fault
-def pause_some(lab, chance):
-    yield from stand_still(some(chance, lab.nodes))
+def pause_some(lab, rng):
+    yield from pause(some(rng, lab.nodes))
 
 
 @fault
 def pause_leader(lab, _):
-    yield from stand_still(lab.leaders())
+    yield from pause(lab.leaders())
 
 
 @fault
 def pause_all(lab, _):
-    yield from stand_still(lab.nodes)
+    yield from pause(lab.nodes)
 
 
 @fault
-def rolling_restart(lab, chance):
-    """SIGTERM, one after the other, each when the one before serves again."""
-    nodes = chance.sample(lab.nodes, len(lab.nodes))
+def rolling_restart(lab, rng):
+    """Restarts the members one at a time with SIGTERM, waiting for each to serve again."""
+    nodes = rng.sample(lab.nodes, len(lab.nodes))
     for n in nodes:
         n.end(signal.SIGTERM)
         start([n])
@@ -93,13 +93,13 @@ def rolling_restart(lab, chance):
     yield names(nodes)
 
 
-@fault(needs="next", is_ours=True)
-def rolling_upgrade(lab, chance):
-    """One after the other; some to the new version, some back to the old one."""
-    nodes = chance.sample(lab.nodes, len(lab.nodes))
+@fault(needs="next", holdfast_only=True)
+def rolling_upgrade(lab, rng):
+    """Restarts the members one at a time, each with either the old or the new version."""
+    nodes = rng.sample(lab.nodes, len(lab.nodes))
     for n in nodes:
         n.end(signal.SIGTERM)
-        n.program = chance.choice([lab.kind.next_program, lab.kind.program])
+        n.program = rng.choice([lab.kind.next_program, lab.kind.program])
         start([n])
         wait_serving(n)
     yield f"new: {names([n for n in nodes if n.program == lab.kind.next_program])}"
@@ -111,7 +111,7 @@ def group_enter(group, pid):
 
 
 def limit_memory(group, node):
-    """The process alone is in the group, and has to give back some of its pages."""
+    """Moves the process into its own cgroup, with a memory limit below its current usage."""
     os.mkdir(group)
     with open(f"/proc/{node.process.pid}/statm", encoding="ascii") as statm:
         used = int(statm.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
@@ -123,9 +123,9 @@ def limit_memory(group, node):
 
 if os.access(f"{CGROUPS}/cgroup.procs", os.W_OK):
     @fault
-    def little_memory(lab, chance):
-        """What it allocates makes the kernel take other pages away, or kill it."""
-        node, = some(chance, [n for n in lab.nodes if n.process], 1)
+    def low_memory(lab, rng):
+        """Limits a member's memory, so that allocations cause page reclaim or an OOM kill."""
+        node, = some(rng, [n for n in lab.nodes if n.process], 1)
         group = f"{CGROUPS}/hfj-{os.path.basename(lab.directory)}"
         try:
             used = limit_memory(group, node)

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// What a history holds of EDN. A value is nil, an int64, a string, a keyword, a []any (vector or
+// The subset of EDN that histories use. A value is nil, an int64, a string, a keyword, a []any (vector or
 // list) or a map[keyword]any.
 type keyword string
 
@@ -31,7 +31,7 @@ func (r *reader) word() string {
 func (r *reader) value() (any, error) {
 	r.skip()
 	if r.at == len(r.text) {
-		return nil, fmt.Errorf("a value is missing")
+		return nil, fmt.Errorf("missing value")
 	}
 	switch c := r.text[r.at]; c {
 	case '[', '(':
@@ -43,7 +43,7 @@ func (r *reader) value() (any, error) {
 	case '"':
 		length := strings.IndexByte(r.text[r.at+1:], '"')
 		if length < 0 {
-			return nil, fmt.Errorf("a string without an end")
+			return nil, fmt.Errorf("unterminated string")
 		}
 		from := r.at + 1
 		r.at = from + length + 1
@@ -85,13 +85,13 @@ func (r *reader) mapping() (map[keyword]any, error) {
 		return nil, err
 	}
 	if len(row)%2 != 0 {
-		return nil, fmt.Errorf("a key without a value")
+		return nil, fmt.Errorf("map key without a value")
 	}
 	m := map[keyword]any{}
 	for i := 0; i < len(row); i += 2 {
 		key, ok := row[i].(keyword)
 		if !ok {
-			return nil, fmt.Errorf("%v is no keyword", row[i])
+			return nil, fmt.Errorf("%v is not a keyword", row[i])
 		}
 		m[key] = row[i+1]
 	}

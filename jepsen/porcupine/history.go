@@ -10,12 +10,12 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// One key's part of an operation. Values are their EDN texts; "nil" is an absent key.
+// A part is an operation's effect on one key. Values are EDN text; "nil" means that the key is absent.
 type part struct {
 	f     string // read, write, append or cas
 	key   int64
-	value string // what is written; of a read what was found
-	old   string // of a cas
+	value string // the value written or read
+	old   string // the expected value of a cas
 }
 
 type input struct {
@@ -23,7 +23,7 @@ type input struct {
 }
 
 type output struct {
-	known    bool // else nobody has seen an answer
+	known    bool // false if no response was received
 	revision int64
 	parts    []part
 }
@@ -42,8 +42,8 @@ func text(value any) string {
 	return fmt.Sprint(value)
 }
 
-// The operations of `register` have [key value], and [key [old new]] for a cas; those of `txn`
-// have [[f key value] ...].
+// partsOf parses an operation's :value. In `register` it is [key value], or [key [old new]] for a cas. In
+// `txn` it is [[f key value] ...].
 func partsOf(f keyword, value any) ([]part, error) {
 	names := map[keyword]string{"r": "read", "w": "write", "append": "append"}
 	row, ok := value.([]any)
@@ -55,7 +55,7 @@ func partsOf(f keyword, value any) ([]part, error) {
 	for _, element := range row {
 		words, isRow := element.([]any)
 		if !isRow || len(words) != 3 {
-			return nil, fmt.Errorf("%s is no operation on a key", text(element))
+			return nil, fmt.Errorf("%s is not an operation on a key", text(element))
 		}
 		name, _ := words[0].(keyword)
 		key, isNumber := words[1].(int64)
@@ -64,15 +64,15 @@ func partsOf(f keyword, value any) ([]part, error) {
 			p.old, p.value = text(both[0]), text(both[1])
 		}
 		if !ok || p.f == "" || !isNumber {
-			return nil, fmt.Errorf("%s is no operation on a key", text(element))
+			return nil, fmt.Errorf("%s is not an operation on a key", text(element))
 		}
 		parts = append(parts, p)
 	}
 	return parts, nil
 }
 
-// The position in the history is the time. What has failed is left out, and so are reads that
-// nobody has seen the answer of; a write of unknown outcome may happen at any later time.
+// historyRead parses a history, using line numbers as time. It drops failed operations and reads without a
+// response. A write of unknown outcome may take effect at any later time.
 func historyRead(from io.Reader) ([]porcupine.Operation, error) {
 	var all []porcupine.Operation
 	open := map[int64]int{}
@@ -113,8 +113,8 @@ func historyRead(from io.Reader) ([]porcupine.Operation, error) {
 	return withEffect(all), lines.Err()
 }
 
-// Written values are unique. So a write of unknown outcome whose values nobody has seen could be
-// anywhere or nowhere, and the search is shorter without it.
+// withEffect drops the writes of unknown outcome whose values were never observed. Written values are unique,
+// so such a write may never have happened, and the search is shorter without it.
 func withEffect(all []porcupine.Operation) []porcupine.Operation {
 	seen := map[string]bool{}
 	for _, op := range all {

@@ -1,5 +1,5 @@
-// porcupine HISTORY: a second judge of the histories of `register`, `append` and `bank`, whose search
-// nobody here wrote. Exit codes are holdfast-check's: 0 linearizable, 1 not, 2 unreadable, 3 undecided.
+// porcupine HISTORY is a second checker for the `register`, `append` and `bank` histories, built on a
+// third-party search. Exit codes match holdfast-check's: 0 linearizable, 1 not, 2 unreadable, 3 inconclusive.
 package main
 
 import (
@@ -29,12 +29,12 @@ func main() {
 	}
 	switch porcupine.CheckOperationsTimeout(model, all, timeMax) {
 	case porcupine.Ok:
-		fmt.Printf("%d operations, linearizable by Porcupine\n", len(all))
+		fmt.Printf("%d operations, linearizable according to Porcupine\n", len(all))
 	case porcupine.Illegal:
-		fmt.Printf("%d operations, not linearizable by Porcupine\n", len(all))
+		fmt.Printf("%d operations, not linearizable according to Porcupine\n", len(all))
 		os.Exit(1)
 	case porcupine.Unknown:
-		fmt.Printf("%d operations, Porcupine has not decided within %v\n", len(all), timeMax)
+		fmt.Printf("%d operations, Porcupine timed out after %v\n", len(all), timeMax)
 		os.Exit(3)
 	}
 }

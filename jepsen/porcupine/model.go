@@ -7,8 +7,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// etcd as its clients see it: keys with values, and one revision that each write makes higher. The
-// state is the text of all keys that are there and the newest revision, so that == compares it.
+// state models etcd as its clients see it: keys with values, and a revision that every write increases. The
+// keys are serialized into a string so that states can be compared with ==.
 type state struct {
 	keys     string // "1=[3 4]\n2=5\n", in order
 	revision int64
@@ -40,13 +40,13 @@ func appended(list, element string) string {
 	return strings.TrimSuffix(list, "]") + " " + element + "]"
 }
 
-// The parts of an operation in turn. False: it cannot have had this answer here. Where nobody has
-// seen the answer, a read of nil says nothing.
+// apply executes the parts of an operation in order. ok is false if the response is impossible in this state.
+// If the operation got no response, a read of nil matches any value.
 func apply(keys map[string]string, parts []part, isKnown bool) (ok, wrote bool) {
 	for _, p := range parts {
 		key := text(p.key)
-		now, isThere := keys[key]
-		if !isThere {
+		now, exists := keys[key]
+		if !exists {
 			now = "nil"
 		}
 		switch p.f {
@@ -71,13 +71,13 @@ func apply(keys map[string]string, parts []part, isKnown bool) (ok, wrote bool) 
 }
 
 func step(from, in, out any) (bool, any) {
-	s, answer := from.(state), out.(output)
+	s, response := from.(state), out.(output)
 	parts := in.(input).parts
-	if answer.known {
-		parts = answer.parts
+	if response.known {
+		parts = response.parts
 	}
 	keys := keysOf(s.keys)
-	ok, wrote := apply(keys, parts, answer.known)
+	ok, wrote := apply(keys, parts, response.known)
 	if !ok {
 		return false, s
 	}
@@ -85,11 +85,11 @@ func step(from, in, out any) (bool, any) {
 	if wrote {
 		newest++
 	}
-	if answer.known {
-		if answer.revision < newest {
+	if response.known {
+		if response.revision < newest {
 			return false, s
 		}
-		newest = answer.revision
+		newest = response.revision
 	}
 	if wrote {
 		return true, state{textOf(keys), newest}
@@ -97,7 +97,7 @@ func step(from, in, out any) (bool, any) {
 	return true, state{s.keys, newest}
 }
 
-// Keys that no operation has in common are judged apart.
+// partition splits the history into groups of operations that share no keys, which are checked separately.
 func partition(all []porcupine.Operation) [][]porcupine.Operation {
 	parent := map[int64]int64{}
 	var find func(key int64) int64

@@ -28,7 +28,7 @@ func TestModel(t *testing.T) {
 		rule, lines string
 		want        porcupine.CheckResult
 	}{
-		{"a read after a write finds it", `
+		{"a read sees the preceding write", `
 			invoke 1 write [1 5]
 			ok 1 write [1 5] @2
 			invoke 2 read [1 nil]
@@ -45,24 +45,24 @@ func TestModel(t *testing.T) {
 			ok 2 read [1 nil] @1
 			invoke 2 read [1 nil]
 			ok 2 read [1 5] @2`, porcupine.Ok},
-		{"but it does not go away", `
+		{"but once seen it cannot disappear", `
 			invoke 1 write [1 5]
 			info 1 write [1 5]
 			invoke 2 read [1 nil]
 			ok 2 read [1 5] @2
 			invoke 2 read [1 nil]
 			ok 2 read [1 nil] @2`, porcupine.Illegal},
-		{"what has failed has no effect", `
+		{"a failed write has no effect", `
 			invoke 1 write [1 5]
 			fail 1 write [1 5]
 			invoke 2 read [1 nil]
 			ok 2 read [1 5] @2`, porcupine.Illegal},
-		{"a cas from another value", `
+		{"a cas succeeds with the wrong expected value", `
 			invoke 1 write [1 5]
 			ok 1 write [1 5] @2
 			invoke 1 cas [1 [4 6]]
 			ok 1 cas [1 [4 6]] @3`, porcupine.Illegal},
-		{"a revision goes back", `
+		{"two writes share a revision", `
 			invoke 1 write [1 5]
 			ok 1 write [1 5] @3
 			invoke 1 write [1 6]
@@ -74,7 +74,7 @@ func TestModel(t *testing.T) {
 			ok 1 txn [[:append 1 7] [:r 2 [6]]] @3
 			invoke 1 txn [[:r 1 nil]]
 			ok 1 txn [[:r 1 [5 7]]] @3`, porcupine.Ok},
-		{"half of a transaction", `
+		{"a partly applied transaction", `
 			invoke 1 txn [[:append 1 5] [:append 2 6]]
 			info 1 txn [[:append 1 5] [:append 2 6]]
 			invoke 2 txn [[:r 1 nil] [:r 2 nil]]

@@ -13,11 +13,11 @@
 
 enum {
     PUMP_BYTES_MAX = 256 << 10,
-    OUT_BYTES_MAX = 1 << 20, /* drop a server that demands more ping answers than this */
+    OUT_BYTES_MAX = 1 << 20, /* drop a server that causes more unsent PING acks than this */
     BUFFER_BYTES = 256 << 10,
 };
 
-/* ---- what connections share ---- */
+/* ---- shared state ---- */
 
 bool bench_conn_env_open(struct bench_conn_env *env)
 {
@@ -101,7 +101,8 @@ void bench_conn_fail(struct bench_conn *c, const char *why)
 static void fail_errno(struct bench_conn *c, const char *what, int error)
 {
     char why[BENCH_CALL_TEXT_BYTES];
-    IGNORE(snprintf(why, sizeof why, "%s: %s", what, strerror(error)) < 0, "it cannot");
+    IGNORE(snprintf(why, sizeof why, "%s: %s", what, strerror(error)) < 0,
+           "formatting cannot fail");
     bench_conn_fail(c, why);
 }
 
@@ -182,7 +183,7 @@ uint8_t *bench_conn_out_room(struct bench_conn *c, size_t size)
     return buffer_extend(&c->out, size);
 }
 
-/* False: the connection is broken. */
+/* Sends the output buffer. Returns false if the connection is broken. */
 static bool send_out(struct bench_conn *c)
 {
     while (c->out_sent < c->out.size) {
@@ -227,7 +228,7 @@ void bench_conn_flush(struct bench_conn *c)
 
 /* ---- receiving ---- */
 
-/* Keeps the start of an incomplete frame. The next receive puts it in front of the new bytes. */
+/* Saves an incomplete frame. The next receive prepends it to the new bytes. */
 static bool keep_rest(struct bench_conn *c, const uint8_t *rest, size_t size)
 {
     c->in_size = size;
@@ -256,7 +257,7 @@ static void on_bytes(struct bench_conn *c, size_t size)
     }
 }
 
-/* False: nothing was received, or the connection is gone. */
+/* Receives once. Returns false if nothing was received or the connection is closed. */
 static bool receive(struct bench_conn *c)
 {
     struct bench_conn_env *env = c->env;
@@ -312,5 +313,5 @@ void bench_conn_cancel(struct bench_conn *c, struct bench_call *call, const char
     mark(c);
     c->env->on_end(c->env->owner, call, error);
     if (!ok)
-        bench_conn_fail(c, "connection lost: it does not take what is sent");
+        bench_conn_fail(c, "connection lost: the server is not reading");
 }

@@ -1,15 +1,16 @@
-/* conn.h: one HTTP/2 connection with its calls in flight.
+/* conn.h: one HTTP/2 connection and its in-flight calls.
  *
- * Non-blocking, for an epoll loop: the loop passes readiness in, and the handler gets the calls
- * that have ended. The calls begun in one turn leave with one send (bench_conn_flush).
+ * The connection is non-blocking and driven by an epoll loop: the loop reports readiness, and the
+ * handler is notified of completed calls. Calls started in the same turn are sent with one system
+ * call (bench_conn_flush).
  *
- * Owner:    the run owns connections and calls. A call always belongs to the same connection. The
- *           bytes of its request are borrowed from bench_conn_begin until the call has ended.
+ * Owner:    the run owns connections and calls. A call always belongs to the same connection. Its
+ *           request bytes are borrowed from bench_conn_begin until the call completes.
  * Thread:   one.
- * Bounds:   bytes that the socket does not take wait in a buffer; the requests of the calls in
- *           flight bound its size.
- * Errors:   a call ends with a text. A connection that breaks ends all its calls and tells the
- *           handler. Nothing else in this header fails. */
+ * Bounds:   bytes that the socket does not accept are buffered; the in-flight requests bound the
+ *           size of the buffer.
+ * Errors:   a failed call completes with an error message. A broken connection fails all its calls
+ *           and notifies the handler. Nothing else in this header fails. */
 #ifndef TOOLS_BENCH_CONN_H
 #define TOOLS_BENCH_CONN_H
 
@@ -34,24 +35,25 @@ struct bench_call {
     struct bench_conn *conn;
     uint32_t slot;
     bool in_flight;
-    uint64_t start_ns; /* when the call was meant to start */
+    uint64_t start_ns; /* the scheduled start time */
     uint64_t begun_ns;
-    uint64_t rests_until_ns; /* after an error: begin no new request before this */
+    uint64_t rests_until_ns; /* after an error, no new request before this */
     bool counts;             /* for the run: whether the call is measured */
 
     struct slice path;
     struct slice request;
     size_t sent;
     struct list unsent; /* for the session, until the whole request is written */
-    uint32_t stream_id; /* 0: not begun yet, or not in flight */
-    int64_t window;     /* the stream's: bytes that the server still accepts */
+    uint32_t stream_id; /* 0: not started yet, or not in flight */
+    int64_t window;     /* the stream's flow-control window, in bytes */
 
-    /* NULL: a unary call. Otherwise a stream that stays open, whose answers are counted. */
+    /* NULL for a unary call. Otherwise the call is a long-lived stream whose responses are
+     * counted. */
     struct bench_watch *watch;
 
-    uint8_t *head; /* start of the answer's frame (prefix and message), up to head_capacity bytes */
+    uint8_t *head; /* the first head_capacity bytes of the response (prefix and message) */
     size_t head_capacity;
-    size_t received; /* bytes of the frame, kept or not */
+    size_t received; /* bytes of the response, including those discarded */
     int http_status;
     int grpc_status; /* -1: none received */
     char text[BENCH_CALL_TEXT_BYTES];
@@ -64,10 +66,10 @@ struct bench_endpoint {
     char authority[BENCH_AUTHORITY_BYTES_MAX];
 };
 
-/* What the connections of a run share. */
+/* State shared by all connections of a run. */
 struct bench_conn_env {
     struct wire_filter *filter; /* for endpoints with TLS */
-    struct slice token;         /* of the user; empty: none */
+    struct slice token;         /* auth token; empty: none */
     int epoll_fd;
     struct http2_memory memory;
     nghttp2_mem mem;
@@ -78,8 +80,8 @@ struct bench_conn_env {
     uint64_t received_bytes;
     struct list dirty; /* connections with something to flush */
 
-    /* error NULL: the server answered with status 0 and a whole message. The handler must not begin
-     * calls. */
+    /* `error` is NULL if the server returned status 0 and a complete message. The handler must not
+     * start calls. */
     void (*on_end)(void *owner, struct bench_call *call, const char *error);
     void (*on_up)(void *owner, struct bench_conn *conn);
     void (*on_down)(void *owner, struct bench_conn *conn, bool was_up);
@@ -105,7 +107,7 @@ struct bench_conn {
     enum bench_conn_state state;
     struct client_socket socket;
     struct bench_session session;
-    bool is_leaving;                 /* a GOAWAY came: begin no new calls */
+    bool is_leaving;                 /* GOAWAY received: start no new calls */
     bool wants_out;                  /* the socket is full */
     char why[BENCH_CALL_TEXT_BYTES]; /* why the connection is down */
 
@@ -115,36 +117,36 @@ struct bench_conn {
     size_t out_sent;
 };
 
-/* Allocates the buffers. False: out of memory. */
+/* Allocates the buffers. Returns false if out of memory. */
 bool bench_conn_env_open(struct bench_conn_env *env);
 void bench_conn_env_close(struct bench_conn_env *env);
 
 /* All fields must be zero except env, calls and call_count. */
 void bench_conn_init(struct bench_conn *c);
 
-/* Begins to connect. on_up or on_down follows, perhaps before this returns. */
+/* Starts connecting. on_up or on_down follows, possibly before this returns. */
 void bench_conn_dial(struct bench_conn *c, const struct bench_endpoint *endpoint);
 
 /* Handles the events that epoll reported. */
 void bench_conn_on_events(struct bench_conn *c, uint32_t events);
 
-/* Sends the call's request to its path with the next flush. The path is static and has at most
- * BENCH_PATH_BYTES_MAX bytes. The connection must be up and not leaving. */
+/* Queues the call's request for the next flush. The path must be static and at most
+ * BENCH_PATH_BYTES_MAX bytes long. The connection must be up and not draining. */
 void bench_conn_begin(struct bench_conn *c, struct bench_call *call);
 
-/* Cancels a call in flight, which ends with this error. */
+/* Cancels an in-flight call, which fails with this error. */
 void bench_conn_cancel(struct bench_conn *c, struct bench_call *call, const char *error);
 
-/* Sends the bytes that have gathered. */
+/* Sends the buffered output. */
 void bench_conn_flush(struct bench_conn *c);
 
-/* Closes the connection; its calls end with this error. */
+/* Closes the connection and fails its calls with this error. */
 void bench_conn_fail(struct bench_conn *c, const char *why);
 
-/* For the session: room at the end of the bytes to be sent. NULL: out of memory. */
+/* Appends `size` bytes to the output, for the session to fill. Returns NULL if out of memory. */
 uint8_t *bench_conn_out_room(struct bench_conn *c, size_t size);
 
-/* Closes the connection without telling the handler. Its memory is kept for the next dial. */
+/* Closes the connection without notifying the handler. Its memory is kept for the next dial. */
 void bench_conn_hang_up(struct bench_conn *c);
 
 void bench_conn_done(struct bench_conn *c);

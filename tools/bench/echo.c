@@ -66,7 +66,7 @@ static const char *serve(int port_fd)
         .call_count_max = 100000,
         .header_bytes_max = 64 << 20,
         .request_bytes_max = BYTES_MAX,
-        .request_bytes_full = "too much",
+        .request_bytes_full = "too many request bytes",
         .response_bytes_max = BYTES_MAX,
         .connection_out_bytes_max = BYTES_MAX,
         .write_stall_ms = 10000,
@@ -86,7 +86,7 @@ static const char *serve(int port_fd)
         return "cannot listen";
     uint16_t port = addr_port(&bound);
     if (write(port_fd, &port, sizeof port) != sizeof port)
-        return "cannot tell the port";
+        return "cannot report the port";
     loop_err = loop_run(loop); /* runs until the process is killed */
     return loop_strerror(loop_err);
 }
@@ -136,7 +136,7 @@ bool bench_echo_run(const struct bench_options *options, struct bench_hist *ret_
     if (ok)
         ok = measure(options, port, ret_times, error);
     else
-        error_set(error, "its server did not start");
+        error_set(error, "the server did not start");
     close(port_fds[0]);
     kill(child, SIGKILL);
     while (waitpid(child, NULL, 0) < 0 && errno == EINTR) {

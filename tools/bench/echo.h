@@ -1,8 +1,7 @@
-/* echo.h: the echo workload: one call in flight, against a server of ours that does nothing but
- * answer. The server is rpc/loop/loop and rpc/http/grpc in a child process, which ends with the
- * measurement.
+/* echo.h: measures one in-flight call against a minimal server, which only responds. The server is
+ * rpc/loop/loop and rpc/http/grpc in a child process that lives as long as the measurement.
  *
- * Thread: the process must have no other thread, since this forks. */
+ * Thread: the process must be single-threaded, since this forks. */
 #ifndef TOOLS_BENCH_ECHO_H
 #define TOOLS_BENCH_ECHO_H
 
@@ -10,7 +9,8 @@
 #include "tools/bench/flags.h"
 #include "tools/bench/hist.h"
 
-/* Uses options' rounds and call_timeout_ms. False: `error` says what failed. */
+/* Runs options->rounds calls, each limited by call_timeout_ms. On failure, returns false and sets
+ * `error`. */
 bool bench_echo_run(const struct bench_options *options, struct bench_hist *ret_times,
                     struct error *error) MUST_USE;
 

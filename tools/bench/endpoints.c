@@ -48,13 +48,13 @@ size_t bench_endpoints_resolve(const char *text, bool is_tls, struct bench_endpo
         size_t size = strcspn(at, ",");
         struct slice word = slice_of(at, size);
         if (count == BENCH_ENDPOINTS_MAX)
-            return (size_t)fail(error, word, "one too many");
+            return (size_t)fail(error, word, "too many endpoints");
         if (!resolve(word, is_tls, &endpoints[count], error))
             return 0;
         count++;
         at += size + (at[size] == ',');
     }
     if (count == 0)
-        return (size_t)fail(error, slice_of_text(text), "none is there");
+        return (size_t)fail(error, slice_of_text(text), "no endpoint given");
     return count;
 }

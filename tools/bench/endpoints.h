@@ -1,4 +1,4 @@
-/* endpoints.h: resolves --endpoints. It blocks on name servers, so it is called before a run. */
+/* endpoints.h: resolves --endpoints. This blocks on DNS, so it is done before a run. */
 #ifndef TOOLS_BENCH_ENDPOINTS_H
 #define TOOLS_BENCH_ENDPOINTS_H
 
@@ -6,8 +6,8 @@
 #include "tools/bench/conn.h"
 #include "tools/bench/flags.h"
 
-/* is_tls: whether endpoints without a scheme use TLS. Returns the number of endpoints; 0: `error`
- * says what is wrong. */
+/* Returns the number of endpoints, or 0 with `error` set. is_tls says whether endpoints without a
+ * scheme use TLS. */
 size_t bench_endpoints_resolve(const char *text, bool is_tls, struct bench_endpoint endpoints[],
                                struct error *error);
 

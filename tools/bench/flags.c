@@ -16,56 +16,58 @@ const struct bench_workload_name bench_workloads[BENCH_WORKLOAD_COUNT] = {
 static const struct flag *const flags[] = {
     OPTION(endpoints, "endpoints", FLAG_TEXT, "127.0.0.1:2379",
            "HOST:PORT,...; connections are spread over them"),
-    OPTION(cacert, "cacert", FLAG_TEXT, "", "TLS: file of the authorities that sign servers"),
-    OPTION(cert, "cert", FLAG_TEXT, "", "TLS: file of the certificate to show"),
-    OPTION(key, "key", FLAG_TEXT, "", "TLS: file of its key"),
-    OPTION(skips_verify, "insecure-skip-tls-verify", FLAG_BOOL, "false", "TLS: believe any server"),
-    OPTION(user, "user", FLAG_TEXT, "", "name:password to call as"),
-    OPTION(password, "password", FLAG_TEXT, "", "password of --user, instead"),
+    OPTION(cacert, "cacert", FLAG_TEXT, "", "TLS: CA bundle for verifying the servers"),
+    OPTION(cert, "cert", FLAG_TEXT, "", "TLS: client certificate file"),
+    OPTION(key, "key", FLAG_TEXT, "", "TLS: client key file"),
+    OPTION(skips_verify, "insecure-skip-tls-verify", FLAG_BOOL, "false",
+           "TLS: do not verify server certificates"),
+    OPTION(user, "user", FLAG_TEXT, "", "name:password for authentication"),
+    OPTION(password, "password", FLAG_TEXT, "", "password, if not given in --user"),
     OPTION(connections, "connections", FLAG_UINT, "16", "HTTP/2 connections", .min = 1,
            .max = 10000),
-    OPTION(in_flight, "in-flight", FLAG_UINT, "4", "calls under way on each of them, at most",
+    OPTION(in_flight, "in-flight", FLAG_UINT, "4", "maximum concurrent requests per connection",
            .min = 1, .max = 10000),
     OPTION(rate, "rate", FLAG_UINT, "0",
-           "open loop: so many a second in all, latency from the intended start; 0: closed loop",
+           "open loop: total requests/s, with latency measured from the scheduled start; 0: closed "
+           "loop",
            .max = 10000000),
-    OPTION(seconds, "seconds", FLAG_UINT, "10", "how long to measure", .min = 1, .max = 86400),
-    OPTION(total, "total", FLAG_UINT, "0", "so many operations instead of --seconds",
+    OPTION(seconds, "seconds", FLAG_UINT, "10", "duration of the measurement", .min = 1,
+           .max = 86400),
+    OPTION(total, "total", FLAG_UINT, "0", "number of operations to run, instead of --seconds",
            .max = INT64_MAX),
-    OPTION(warm_up_s, "warm-up", FLAG_UINT, "1", "seconds before that which do not count",
-           .max = 3600),
-    OPTION(keys, "keys", FLAG_UINT, "100000", "different keys", .min = 1, .max = 1000000000),
-    OPTION(key_bytes, "key-bytes", FLAG_UINT, "8", "decimal digits of a key, behind its prefix",
+    OPTION(warm_up_s, "warm-up", FLAG_UINT, "1",
+           "seconds of unmeasured load before the measurement", .max = 3600),
+    OPTION(keys, "keys", FLAG_UINT, "100000", "number of distinct keys", .min = 1,
+           .max = 1000000000),
+    OPTION(key_bytes, "key-bytes", FLAG_UINT, "8", "number of decimal digits after the key prefix",
            .min = 1, .max = BENCH_KEY_BYTES_MAX),
-    OPTION(key_prefix, "key-prefix", FLAG_TEXT, "", "what all keys begin with"),
-    OPTION(value_bytes, "value-bytes", FLAG_UINT, "256", "bytes of a value",
+    OPTION(key_prefix, "key-prefix", FLAG_TEXT, "", "prefix of all keys"),
+    OPTION(value_bytes, "value-bytes", FLAG_UINT, "256", "value size in bytes",
            .max = BENCH_VALUE_BYTES_MAX),
-    OPTION(limit, "limit", FLAG_UINT, "100", "keys in a page of range", .min = 1,
-           .max = 1000000000),
+    OPTION(limit, "limit", FLAG_UINT, "100", "keys per range read", .min = 1, .max = 1000000000),
     OPTION(first, "first", FLAG_BOOL, "false",
-           "range begins at the first key, not at one at random"),
+           "range: start at the first key instead of a random one"),
     OPTION(serializable, "serializable", FLAG_BOOL, "false",
-           "range and count are serializable reads"),
-    OPTION(ttl_s, "ttl", FLAG_UINT, "3600", "lease: seconds that they live", .min = 1,
-           .max = 1000000000),
+           "range, count: use serializable reads"),
+    OPTION(ttl_s, "ttl", FLAG_UINT, "3600", "lease: TTL in seconds", .min = 1, .max = 1000000000),
     OPTION(watches, "watches", FLAG_UINT, "0",
-           "watches that are open meanwhile, each of all keys (put-one: of the one)",
+           "number of watches to keep open, each on all keys (put-one: on its key)",
            .max = 10000000),
-    OPTION(watch_keys, "watch-keys", FLAG_BOOL, "false", "each watch is of one key, not of all"),
-    OPTION(watch_from, "watch-from", FLAG_UINT, "0", "the revision at which these begin; 0: now",
+    OPTION(watch_keys, "watch-keys", FLAG_BOOL, "false", "make each watch cover a single key"),
+    OPTION(watch_from, "watch-from", FLAG_UINT, "0", "start revision of the watches; 0: now",
            .max = INT64_MAX),
-    OPTION(seed, "seed", FLAG_UINT, "1", "of the choice of keys", .max = INT64_MAX),
-    OPTION(call_timeout_ms, "call-timeout", FLAG_UINT, "10000",
-           "milliseconds after which a call is given up", .min = 1, .max = 3600000),
+    OPTION(seed, "seed", FLAG_UINT, "1", "random seed for choosing keys", .max = INT64_MAX),
+    OPTION(call_timeout_ms, "call-timeout", FLAG_UINT, "10000", "request timeout in milliseconds",
+           .min = 1, .max = 3600000),
     OPTION(server_pids, "server-pids", FLAG_TEXT, "",
-           "PID,...: tell the servers' CPU and bytes written an operation"),
+           "PID,...: report the servers' CPU time and bytes written per operation"),
     OPTION(json, "json", FLAG_TEXT, "", "write the result to this file; -: to stdout"),
-    OPTION(plot, "plot", FLAG_TEXT, "", "draw the latencies into this SVG file, with gnuplot"),
-    OPTION(quiet, "quiet", FLAG_BOOL, "false", "no progress line"),
-    OPTION(dir, "dir", FLAG_TEXT, ".", "limit: a directory on the disk to write to"),
-    OPTION(rounds, "rounds", FLAG_UINT, "2000", "limit: how often each is measured", .min = 1,
+    OPTION(plot, "plot", FLAG_TEXT, "", "plot the latencies to this SVG file; needs gnuplot"),
+    OPTION(quiet, "quiet", FLAG_BOOL, "false", "do not show progress"),
+    OPTION(dir, "dir", FLAG_TEXT, ".", "limit: directory on the disk to measure"),
+    OPTION(rounds, "rounds", FLAG_UINT, "2000", "limit: samples per measurement", .min = 1,
            .max = 1000000),
-    OPTION(help, "help", FLAG_BOOL, "false", "this text"),
+    OPTION(help, "help", FLAG_BOOL, "false", "show this help"),
 };
 
 static const struct flag_set flag_set = { .flags = flags, .count = sizeof flags / sizeof flags[0] };
@@ -94,7 +96,8 @@ static bool pids_parse(struct bench_options *options, struct error *error)
         int64_t pid;
         const char *why;
         if (options->pid_count == BENCH_PIDS_MAX)
-            return error_set(error, "--server-pids: %d at most", BENCH_PIDS_MAX);
+            return error_set(error, "--server-pids: at most %d processes are allowed",
+                             BENCH_PIDS_MAX);
         if (size >= sizeof digits)
             return error_set(error, "--server-pids \"%s\": process ids are wanted", at);
         memcpy(digits, at, size);
@@ -117,7 +120,8 @@ static bool user_parse(struct bench_options *options, struct error *error)
     }
     options->user_name = slice_of(options->user, size);
     if (size > BENCH_USER_BYTES_MAX || strlen(options->password) > BENCH_USER_BYTES_MAX)
-        return error_set(error, "--user, --password: %d bytes at most", BENCH_USER_BYTES_MAX);
+        return error_set(error, "--user, --password: at most %d bytes are allowed",
+                         BENCH_USER_BYTES_MAX);
     if (size > 0 && options->password[0] == '\0')
         return error_set(error, "--user needs a password: --user name:password");
     return true;
@@ -133,7 +137,7 @@ static bool check(const struct bench_options *o, struct error *error)
         return error_set(error, "--keys %llu do not fit in --key-bytes %llu digits",
                          (unsigned long long)o->keys, (unsigned long long)o->key_bytes);
     if (strlen(o->key_prefix) > BENCH_KEY_BYTES_MAX)
-        return error_set(error, "--key-prefix: %d bytes at most", BENCH_KEY_BYTES_MAX);
+        return error_set(error, "--key-prefix: at most %d bytes are allowed", BENCH_KEY_BYTES_MAX);
     if (o->connections * o->in_flight > BENCH_CALLS_MAX)
         return error_set(error, "--connections times --in-flight: %d calls at most",
                          BENCH_CALLS_MAX);
@@ -165,7 +169,7 @@ bool bench_flags_parse(struct bench_options *ret_options, char *const *argv, int
 
 void bench_flags_help(FILE *out)
 {
-    fprintf(out, "holdfast-bench [FLAGS] WORKLOAD: loads an etcd v3 server and measures it.\n\n"
+    fprintf(out, "holdfast-bench [FLAGS] WORKLOAD: benchmarks an etcd v3 server.\n\n"
                  "Workloads:\n");
     for (size_t i = 0; i < BENCH_WORKLOAD_COUNT; i++)
         fprintf(out, "  %-17s %s\n", bench_workloads[i].name, bench_workloads[i].help);
@@ -177,8 +181,9 @@ void bench_flags_help(FILE *out)
         fputc('\n', out);
     }
     fprintf(out,
-            "\nReads find what put or load wrote before with the same --keys, --key-bytes and\n"
-            "--key-prefix. Ctrl-C ends a run and tells what there is. A connection that breaks "
-            "is\ndialled again, at the next endpoint; a call that failed rests for 10 ms. Ends "
-            "with 0,\n1 when nothing succeeded, 2 for a bad flag.\n");
+            "\n"
+            "Before a read workload, run put or load with the same --keys, --key-bytes and\n"
+            "--key-prefix. Ctrl-C stops a run and reports the results so far. A broken\n"
+            "connection is reopened at the next endpoint; a failed request backs off for 10 ms.\n"
+            "Exit codes: 0 success, 1 no request succeeded, 2 usage error.\n");
 }

@@ -1,8 +1,8 @@
-/* flags.h: holdfast-bench's flags, all from one table, and the options that they set.
+/* flags.h: holdfast-bench's flag table, and the options that it sets.
  *
- * Owner:  parsed texts are views of the arguments.
- * Thread: any. Nothing global changes.
- * Errors: one line for the user; the program then ends with BENCH_EXIT_USAGE. */
+ * Owner:  parsed strings point into the arguments.
+ * Thread: any. No global state is modified.
+ * Errors: a one-line message for the user; the program then exits with BENCH_EXIT_USAGE. */
 #ifndef TOOLS_BENCH_FLAGS_H
 #define TOOLS_BENCH_FLAGS_H
 
@@ -18,25 +18,25 @@
 
 enum { BENCH_EXIT_OK = 0, BENCH_EXIT_FAILED = 1, BENCH_EXIT_USAGE = 2 };
 
-#define BENCH_WORKLOADS(X)                                                               \
-    X(PUT, "put", "puts, keys in order")                                                 \
-    X(PUT_RANDOM, "put-random", "puts, keys at random")                                  \
-    X(PUT_ONE, "put-one", "puts of one key")                                             \
-    X(TXN, "txn", "transactions: if the key has the mod_revision last seen, put it")     \
-    X(GET, "get", "linearizable reads of one key, at random")                            \
-    X(GET_SERIALIZABLE, "get-serializable", "the same, serializable")                    \
-    X(RANGE, "range", "a page of --limit keys of all from a key at random on (--first)") \
-    X(COUNT, "count", "the number of all keys")                                          \
-    X(MIXED, "mixed", "nine of ten a linearizable read, one a put, both at random")      \
-    X(LOAD, "load", "puts each of --keys once, in random order, and ends")               \
-    X(KUBERNETES, "kubernetes",                                                          \
-      "objects created, updated and deleted by their mod_revision, lists by --limit")    \
-    X(LEASE, "lease", "grants the leases 1 to --keys, each once, and ends")              \
-    X(KEEP_ALIVE, "keep-alive", "keeps one of these leases alive, at random")            \
-    X(LOCK, "lock", "locks one of --keys names, at random, and unlocks it; needs lease") \
-    X(LOG_IN, "log-in", "log-ins as --user")                                             \
-    X(ECHO, "echo", "grpc.health.v1.Health/Check: what an answer costs without a store") \
-    X(LIMIT, "limit", "no server: durable writes and round trips alone, as a put needs them")
+#define BENCH_WORKLOADS(X)                                                           \
+    X(PUT, "put", "puts of sequential keys")                                         \
+    X(PUT_RANDOM, "put-random", "puts of random keys")                               \
+    X(PUT_ONE, "put-one", "puts of a single key")                                    \
+    X(TXN, "txn", "transactions that put a key if its mod_revision is unchanged")    \
+    X(GET, "get", "linearizable reads of random keys")                               \
+    X(GET_SERIALIZABLE, "get-serializable", "serializable reads of random keys")     \
+    X(RANGE, "range", "range reads of --limit keys from a random key (see --first)") \
+    X(COUNT, "count", "count-only reads of all keys")                                \
+    X(MIXED, "mixed", "90% linearizable reads and 10% puts, of random keys")         \
+    X(LOAD, "load", "puts each of --keys keys once, in random order, then exits")    \
+    X(KUBERNETES, "kubernetes",                                                      \
+      "conditional creates, updates and deletes, and lists of --limit keys")         \
+    X(LEASE, "lease", "grants leases 1 to --keys, then exits")                       \
+    X(KEEP_ALIVE, "keep-alive", "renews random leases; run lease first")             \
+    X(LOCK, "lock", "acquires and releases one of --keys locks; run lease first")    \
+    X(LOG_IN, "log-in", "logins as --user")                                          \
+    X(ECHO, "echo", "grpc.health.v1.Health/Check: RPC overhead without the store")   \
+    X(LIMIT, "limit", "no server: the disk and network latency that a put cannot avoid")
 
 enum bench_workload {
 #define X(id, name, help) BENCH_##id,
@@ -55,10 +55,10 @@ extern const struct bench_workload_name bench_workloads[BENCH_WORKLOAD_COUNT];
 enum {
     BENCH_ENDPOINTS_MAX = 16,
     BENCH_PIDS_MAX = 16,
-    BENCH_CALLS_MAX = 1 << 20, /* in flight on all connections together */
+    BENCH_CALLS_MAX = 1 << 20, /* in flight, over all connections */
     BENCH_KEY_BYTES_MAX = 1024,
     BENCH_VALUE_BYTES_MAX = 16 << 20,
-    BENCH_USER_BYTES_MAX = 256, /* of a name, and of a password */
+    BENCH_USER_BYTES_MAX = 256, /* for each of the name and the password */
 };
 
 struct bench_options {
@@ -89,20 +89,20 @@ struct bench_options {
     uint64_t call_timeout_ms;
     uint64_t rounds;
     uint64_t ttl_s;      /* of leases */
-    uint64_t watches;    /* open during the run, on all connections together */
-    uint64_t watch_from; /* the revision at which they begin; 0: now */
-    bool watch_keys;     /* each watch is of one key */
+    uint64_t watches;    /* kept open during the run, over all connections */
+    uint64_t watch_from; /* their start revision; 0: now */
+    bool watch_keys;     /* each watch covers a single key */
     bool serializable;
     bool first; /* range: always the first page of all keys */
     bool quiet;
     bool help;
     pid_t pids[BENCH_PIDS_MAX]; /* parsed from server_pids */
     size_t pid_count;
-    struct slice user_name; /* parsed from user, like the password behind its colon */
+    struct slice user_name; /* parsed from `user`, as is a password after its colon */
 };
 
-/* argv does not include the program's name. False: error says what is wrong. With --help the other
- * flags are not checked. */
+/* Parses argv, which excludes the program name. On failure, returns false and sets `error`. With
+ * --help, the other flags are not validated. */
 bool bench_flags_parse(struct bench_options *ret_options, char *const *argv, int argc,
                        struct error *error) MUST_USE;
 

@@ -1,8 +1,8 @@
-/* hist.h: a log-linear histogram of times, from a nanosecond to 137 s. Every value is kept to one
- * part in 1024, which is three digits. A longer time counts as the largest value; min, max and sum
- * are exact.
+/* hist.h: a log-linear latency histogram, from 1 ns to 137 s. Values are accurate to one part in
+ * 1024, or three significant digits. Longer times fall into the last bucket; min, max and sum are
+ * exact.
  *
- * A plain value of a fixed size: zeroed is empty. Thread: the owner's. */
+ * A fixed-size plain value; a zeroed histogram is empty. Thread: the owner's. */
 #ifndef TOOLS_BENCH_HIST_H
 #define TOOLS_BENCH_HIST_H
 
@@ -25,8 +25,8 @@ struct bench_hist {
 
 void bench_hist_add(struct bench_hist *h, uint64_t ns);
 
-/* The smallest value that at least `fraction` of all values do not exceed, rounded up to the end of
- * its bucket but at most the largest value seen. 0 when empty. */
+/* Returns the quantile at `fraction`, rounded up to the end of its bucket but capped at the
+ * maximum. Returns 0 if the histogram is empty. */
 uint64_t bench_hist_at(const struct bench_hist *h, double fraction);
 
 double bench_hist_mean(const struct bench_hist *h); /* 0 when empty */

@@ -61,7 +61,7 @@ static uint8_t *put_path(struct bench_session *s, uint8_t *to, struct slice path
     return put_string(to, path);
 }
 
-/* A field whose name is not in the static table. */
+/* Writes a field whose name is not in the static table. */
 static uint8_t *put_named(uint8_t *to, const char *name, struct slice value)
 {
     to = put_integer(to, LITERAL_INDEXED, 6, 0);

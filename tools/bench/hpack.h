@@ -12,8 +12,9 @@ struct bench_common {
     struct slice token; /* empty: none */
 };
 
-/* path: static, at most BENCH_PATH_BYTES_MAX. Returns the block's size. The session records which
- * fields the server's table holds afterwards. */
+/* Encodes the header block and returns its size. `path` must be static and at most
+ * BENCH_PATH_BYTES_MAX bytes long. The session tracks which fields are in the server's dynamic
+ * table. */
 size_t bench_hpack_request(struct bench_session *s, struct slice path,
                            const struct bench_common *common, uint8_t to[BENCH_BLOCK_BYTES_MAX]);
 

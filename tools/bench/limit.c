@@ -75,7 +75,7 @@ static void disk_close(struct disk *d)
 
 struct follower {
     pthread_t thread;
-    const char *dir; /* NULL: answers without writing */
+    const char *dir; /* NULL: responds without writing */
     int node;
     uint16_t port;
 };
@@ -157,8 +157,8 @@ static void followers_ask(const struct followers *f)
     }
 }
 
-/* Waits until one of the followers has answered `rounds` times. The slower one's answers are read
- * as they come. */
+/* Waits until one of the followers has responded `rounds` times. The slower one's responses are
+ * read as they arrive. */
 static void followers_await_one(struct followers *f, uint64_t rounds)
 {
     for (;;) {
@@ -184,7 +184,7 @@ static void followers_stop(struct followers *f)
         pthread_join(f->items[i].thread, NULL);
 }
 
-/* ---- what is measured ---- */
+/* ---- measurements ---- */
 
 static void measure_write(uint64_t rounds, const char *dir, struct bench_hist *times)
 {
@@ -228,7 +228,7 @@ static void measure_total(uint64_t rounds, const char *dir, struct bench_hist *t
 
 void bench_limit_run(const struct bench_options *options, struct bench_limit *limit)
 {
-    signal(SIGPIPE, SIG_IGN); /* a follower may still answer after the leader is done */
+    signal(SIGPIPE, SIG_IGN); /* a follower may still respond after the leader is done */
     measure_write(options->rounds, options->dir, &limit->own_write);
     measure_round(options->rounds, &limit->round);
     measure_total(options->rounds, options->dir, &limit->total);

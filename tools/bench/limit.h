@@ -1,13 +1,16 @@
-/* limit.h: measures the least time that a replicated put can take on this machine.
+/* limit.h: measures the lower bound on the latency of a replicated put on this machine.
  *
- * Three threads stand for three nodes. Each has its own pre-written file and writes to it in blocks
- * of 4 KiB, past the page cache, with RWF_DSYNC. The round trips go over TCP on loopback.
+ * Three threads stand in for three nodes. Each writes 4 KiB blocks to its own preallocated file,
+ * with O_DIRECT and RWF_DSYNC. Round trips use TCP over loopback. The measurements are:
  *
- * own_write: one node's write alone. round: a round trip alone. total: the leader's write, and at
- * the same time a round trip with a write on the faster of two followers. echo: a small unary call,
- * one in flight, through our own loop and gRPC server in another process.
+ *   - own_write: one node's write.
+ *   - round: one round trip.
+ *   - total: the leader's write, in parallel with a round trip and a write on the faster of two
+ *     followers.
+ *   - echo: a small unary call, one at a time, to our event loop and gRPC server in another
+ *     process.
  *
- * Thread: no other thread may run when it starts, since it forks. */
+ * Thread: the process must be single-threaded at the start, since this forks. */
 #ifndef TOOLS_BENCH_LIMIT_H
 #define TOOLS_BENCH_LIMIT_H
 
@@ -21,7 +24,7 @@ struct bench_limit {
     struct bench_hist echo;
 };
 
-/* *limit must be zeroed. When the disk or a socket fails, the program ends with a message. */
+/* Runs all measurements. *limit must be zeroed. Exits with a message on a disk or socket error. */
 void bench_limit_run(const struct bench_options *options, struct bench_limit *limit);
 
 #endif

@@ -7,11 +7,11 @@
 
 enum {
     HEAD_BYTES = 64,      /* enough to show whether a key follows the header */
-    TXN_HEAD_BYTES = 256, /* a txn's answer without its key */
+    TXN_HEAD_BYTES = 256, /* a txn response, excluding its key */
     MIXED_READS_OF_TEN = 9,
     LISTS_OF_THOUSAND = 20, /* kubernetes */
     DELETES_OF_TEN = 1,
-    VALUE_PARTS = 10, /* kubernetes: an object has one to ten tenths of --value-bytes */
+    VALUE_PARTS = 10, /* kubernetes: objects are 1 to 10 tenths of --value-bytes */
 };
 
 #define PATH(text)                                \
@@ -121,14 +121,14 @@ static uint64_t any_key(struct bench_load *l)
     return prng_below(&l->prng, l->options->keys);
 }
 
-/* A random one of the slot's own keys, which are every slot_count-th key. */
+/* Picks one of the slot's own keys at random. A slot owns every slot_count-th key. */
 static uint64_t own_key(struct bench_load *l, size_t slot)
 {
     uint64_t count = (l->options->keys - slot + l->slot_count - 1) / l->slot_count;
     return slot + prng_below(&l->prng, count) * l->slot_count;
 }
 
-/* A random first key for a page. It leaves room for a full page when all keys exist. */
+/* Picks the first key of a page at random, such that the page is full if all keys exist. */
 static uint64_t any_page(struct bench_load *l)
 {
     uint64_t keys = l->options->keys;
@@ -191,7 +191,7 @@ static bool txn_next(struct bench_load *l, struct bench_slot *s, uint64_t key, s
     return true;
 }
 
-/* As Kubernetes' API server does it: an object that is not there is created. */
+/* Mimics the Kubernetes API server: lists objects, or creates, updates or deletes one. */
 static bool object_next(struct bench_load *l, size_t slot, struct bench_load_request *r)
 {
     struct bench_slot *s = &l->slots[slot];
@@ -305,7 +305,7 @@ bool bench_load_next(struct bench_load *l, size_t slot, struct bench_load_reques
     return false;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static enum bench_outcome txn_answer(struct bench_load *l, const struct bench_slot *s,
                                      struct slice message)

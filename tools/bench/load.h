@@ -1,11 +1,11 @@
-/* load.h: which requests a workload makes, and what the answers mean.
+/* load.h: generates a workload's requests and interprets the responses.
  *
- * Each call in flight has a slot with its own request buffers, so nothing is allocated once every
- * slot has been used.
+ * Each in-flight call has a slot with its own request buffers, so nothing is allocated once every
+ * slot has been used. The generator is seeded: the same options produce the same sequence of
+ * requests.
  *
  * Owner:  the run. Thread: the run's.
- * Chance: a seeded generator; the same options make the same requests, in the order of the calls.
- * Errors: false: out of memory. */
+ * Errors: functions return false if out of memory. */
 #ifndef TOOLS_BENCH_LOAD_H
 #define TOOLS_BENCH_LOAD_H
 
@@ -19,7 +19,7 @@ struct bench_slot {
     uint64_t key;
     bool is_read;
     bool deletes;  /* kubernetes */
-    bool has_lock; /* lock: the next request gives it back */
+    bool has_lock; /* lock: the next request releases it */
 };
 
 struct bench_load {
@@ -41,23 +41,23 @@ struct bench_load_request {
 
 bool bench_load_open(struct bench_load *l, const struct bench_options *options, size_t slot_count)
     MUST_USE;
-void bench_load_close(struct bench_load *l); /* zeroed or half-open is fine */
+void bench_load_close(struct bench_load *l); /* accepts a zeroed or partly opened load */
 
-/* Whether the workload does each of its operations once. Then there is no warm-up. */
+/* Returns whether the workload performs each operation exactly once, and so has no warm-up. */
 bool bench_load_is_once(const struct bench_load *l);
 
-/* Number of operations to run; 0: run until the time is over. */
+/* Returns the number of operations to run, or 0 to run until the time is up. */
 uint64_t bench_load_total(const struct bench_load *l);
 
 bool bench_load_next(struct bench_load *l, size_t slot, struct bench_load_request *ret_request)
     MUST_USE;
 
-/* The request that opens so many watches after the first ones; *ret_request belongs to the
- * caller. */
+/* Builds the request that creates `count` watches, numbered from `first`. The caller owns
+ * *ret_request. */
 bool bench_load_watches(const struct bench_load *l, uint64_t first, uint64_t count,
                         struct bench_request *ret_request) MUST_USE;
 
-/* How many bytes from the start of an answer's message bench_load_answer needs. */
+/* Returns how many leading bytes of a response bench_load_answer needs. */
 size_t bench_load_head_bytes(const struct bench_load *l);
 
 enum bench_outcome {
@@ -67,7 +67,7 @@ enum bench_outcome {
     BENCH_NOT_UNDERSTOOD,
 };
 
-/* Interprets the answer to the slot's last request. The call must have succeeded. */
+/* Interprets the response to the slot's last request. The call must have succeeded. */
 enum bench_outcome bench_load_answer(struct bench_load *l, size_t slot, struct slice message);
 
 #endif

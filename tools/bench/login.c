@@ -15,7 +15,8 @@ static bool fail(struct error *error, const char *reason)
     return error_set(error, "--user: %.600s", reason);
 }
 
-/* text: the endpoints as given. It is split, and has to outlive the client. */
+/* Opens a client. `text` is the endpoint list, which is split in place and must outlive the
+ * client. */
 static bool open_client(struct client **ret_client, const struct bench_options *o, char *text,
                         struct client_error *error)
 {

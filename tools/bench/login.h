@@ -1,4 +1,4 @@
-/* login.h: the token with which the calls of --user are made. */
+/* login.h: obtains the auth token for --user. */
 #ifndef TOOLS_BENCH_LOGIN_H
 #define TOOLS_BENCH_LOGIN_H
 
@@ -6,8 +6,8 @@
 #include "tools/bench/flags.h"
 #include "tools/bench/session.h"
 
-/* Logs in at one of the endpoints. Only for options with a user. False: `error` says what is wrong.
- */
+/* Logs in at one of the endpoints; the options must name a user. On failure, returns false and sets
+ * `error`. */
 bool bench_log_in(const struct bench_options *options, char ret_token[BENCH_TOKEN_BYTES_MAX + 1],
                   struct error *error) MUST_USE;
 

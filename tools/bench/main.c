@@ -1,4 +1,4 @@
-/* holdfast-bench: puts load on any etcd v3 server and measures it. */
+/* holdfast-bench: a load generator and benchmark for any etcd v3 server. */
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -18,7 +18,7 @@ static int failed(const char *why)
     return BENCH_EXIT_FAILED;
 }
 
-/* The file of --json, or stdout. NULL: it could not be opened, and the user was told why. */
+/* Opens the --json file, or returns stdout. On failure, prints an error and returns NULL. */
 static FILE *json_open(const char *path)
 {
     if (strcmp(path, "-") == 0)
@@ -91,7 +91,7 @@ static int load(const struct bench_options *options)
 
 int main(int argc, char **argv)
 {
-    static struct bench_options options; /* has the copy of the password until the end */
+    static struct bench_options options; /* keeps the copy of the password reachable until exit */
     struct error error;
     signal(SIGPIPE, SIG_IGN); /* gnuplot may be missing */
     if (!bench_flags_parse(&options, argv + 1, argc - 1, &error)) {

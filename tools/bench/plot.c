@@ -9,7 +9,7 @@ static const double ns_per_us = 1e3;
 
 enum { STEPS_PER_DECADE = 20, DECADES = 4, MS_PER_S = 1000 };
 
-/* x means that one in x operations is slower. */
+/* Writes the latency at each x, where one in x operations is slower. */
 static void plot_percentiles(FILE *out, const struct bench_hist *h)
 {
     fprintf(out, "$latency << END\n");
@@ -52,18 +52,19 @@ bool bench_plot(const char *path, const struct bench_options *options,
         plot_percentiles(out, &result->tally.latency);
         plot_intervals(out, &result->tally);
         fprintf(out,
-                "set multiplot layout 2,1 title '%s: %.0f operations a second'\n"
-                "set grid\nset logscale xy\nset xlabel 'one in so many is slower'\n"
+                "set multiplot layout 2,1 title '%s: %.0f operations per second'\n"
+                "set grid\nset logscale xy\nset xlabel '1 / (1 - quantile)'\n"
                 "set ylabel 'latency, us'\nplot $latency with lines linewidth 2 notitle\n"
-                "unset logscale x\nset xlabel 'seconds'\nset ylabel 'operations a second'\n"
-                "set y2label 'longest latency, us'\nset logscale y2\nset ytics nomirror\n"
+                "unset logscale x\nset xlabel 'seconds'\nset ylabel 'operations per second'\n"
+                "set y2label 'maximum latency, us'\nset logscale y2\nset ytics nomirror\n"
                 "set y2tics\nunset logscale y\nset yrange [0:*]\n"
-                "plot $time using 1:2 with lines linewidth 2 title 'operations a second', "
-                "$time using 1:3 axes x1y2 with lines title 'longest latency'\n",
+                "plot $time using 1:2 with lines linewidth 2 title 'operations per second', "
+                "$time using 1:3 axes x1y2 with lines title 'maximum latency'\n",
                 bench_workloads[options->workload].name,
                 (double)result->tally.latency.count / result->seconds);
         if (pclose(out) == 0)
             return true;
     }
-    return error_set(error, "%s: gnuplot did not draw it (apt-get install gnuplot-nox)", path);
+    return error_set(error, "%s: gnuplot failed; is it installed? (apt-get install gnuplot-nox)",
+                     path);
 }

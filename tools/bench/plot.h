@@ -1,6 +1,6 @@
-/* plot.h: draws latency by percentile, and operations over time, with gnuplot.
+/* plot.h: plots latency by percentile, and throughput over time, with gnuplot.
  *
- * Errors: false, with `error`: gnuplot is missing, or cannot write the file. */
+ * Errors: returns false and sets `error` if gnuplot is missing or cannot write the file. */
 #ifndef TOOLS_BENCH_PLOT_H
 #define TOOLS_BENCH_PLOT_H
 

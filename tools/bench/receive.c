@@ -1,4 +1,4 @@
-/* Handles what the server sends, frame by frame. A frame is handled once it is complete. */
+/* Processes the frames from the server, each once it is complete. */
 #include <stdio.h>
 
 #include "base/assert.h"
@@ -24,9 +24,9 @@ struct frame {
 };
 
 static const char no_memory[] = "out of memory";
-static const char bad_frame[] = "a frame that HTTP/2 does not allow";
+static const char bad_frame[] = "invalid HTTP/2 frame";
 
-/* ---- the end of a call ---- */
+/* ---- call completion ---- */
 
 static const char *status_name(int status)
 {
@@ -58,12 +58,12 @@ static bool message_is_whole(const struct bench_call *call)
            get_be32(call->head + 1) == call->received - GRPC_PREFIX_BYTES;
 }
 
-/* NULL: the call succeeded. Otherwise the error's text. */
+/* Returns the call's error message, or NULL if it succeeded. */
 static const char *verdict(const struct bench_call *call, uint32_t reset, char *text, size_t size)
 {
     int written = 0;
     if (call->grpc_status == GRPC_OK)
-        return message_is_whole(call) ? NULL : "an answer that is not one whole message";
+        return message_is_whole(call) ? NULL : "response is not exactly one complete message";
     if (call->grpc_status > 0 && call->text[0] != '\0')
         written = snprintf(text, size, "%s: %s", status_name(call->grpc_status), call->text);
     else if (call->grpc_status > 0)
@@ -71,7 +71,7 @@ static const char *verdict(const struct bench_call *call, uint32_t reset, char *
     else if (reset != NGHTTP2_NO_ERROR)
         written = snprintf(text, size, "stream reset: %s", nghttp2_http2_strerror(reset));
     else
-        written = snprintf(text, size, "HTTP status %d without a gRPC one", call->http_status);
+        written = snprintf(text, size, "HTTP status %d without a gRPC status", call->http_status);
     IGNORE(written < 0, "a cut text still says enough");
     return text;
 }
@@ -84,7 +84,7 @@ static void call_end(struct bench_session *s, struct bench_call *call, uint32_t 
     env->on_end(env->owner, call, verdict(call, reset, text, sizeof text));
 }
 
-/* Handles END_STREAM. When the request is not fully sent yet, the server does not want the rest. */
+/* Handles END_STREAM. If the request is not fully sent yet, the remainder is cancelled. */
 static const char *stream_end(struct bench_session *s, uint32_t id)
 {
     struct bench_call *call = bench_session_call(s, id);
@@ -99,7 +99,7 @@ static const char *stream_end(struct bench_session *s, uint32_t id)
 
 /* ---- frames ---- */
 
-/* Removes the padding. False: the padding is longer than the payload. */
+/* Removes the padding. Returns false if it is longer than the payload. */
 static bool unpad(struct frame *f)
 {
     if (!(f->flags & NGHTTP2_FLAG_PADDED))
@@ -110,7 +110,8 @@ static bool unpad(struct frame *f)
     return true;
 }
 
-/* A stream of watches may receive more than a window in a run. False: out of memory. */
+/* Handles watch data, which can exceed the stream's flow-control window during a run. Returns false
+ * if out of memory. */
 static bool on_watched(struct bench_session *s, struct bench_call *call, struct slice bytes)
 {
     bench_watch_read(call->watch, bytes);
@@ -176,8 +177,8 @@ static void on_field(struct bench_call *call, const nghttp2_nv *field)
         client_h2_message_decode(value, call->text, sizeof call->text);
 }
 
-/* Handles a part of a header block; END_HEADERS marks the last part. Blocks of cancelled calls are
- * inflated too, since they change the table. */
+/* Handles a header block fragment; END_HEADERS marks the last one. Blocks of cancelled calls are
+ * decoded too, since they update the dynamic table. */
 static const char *on_block(struct bench_session *s, const struct frame *f)
 {
     struct bench_call *call = bench_session_call(s, f->id);
@@ -189,7 +190,7 @@ static const char *on_block(struct bench_session *s, const struct frame *f)
         int flags = 0;
         ssize_t size = nghttp2_hd_inflate_hd2(s->inflater, &field, &flags, at, left, is_last);
         if (size < 0)
-            return "a header block that HPACK does not allow";
+            return "invalid HPACK header block";
         at += size;
         left -= (size_t)size;
         if ((flags & NGHTTP2_HD_INFLATE_EMIT) && call)
@@ -223,7 +224,7 @@ static const char *on_setting(struct bench_session *s, uint16_t id, uint32_t val
 {
     switch (id) {
     case NGHTTP2_SETTINGS_HEADER_TABLE_SIZE:
-        return value < TABLE_BYTES_MIN ? "a header table smaller than usual" : NULL;
+        return value < TABLE_BYTES_MIN ? "header table is smaller than the default" : NULL;
     case NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS:
         s->open_max = value;
         return NULL;
@@ -270,7 +271,7 @@ static const char *on_ping(struct bench_session *s, const struct frame *f)
     return bench_session_control(s, &ack) ? NULL : no_memory;
 }
 
-/* Ends the calls that the server has not begun, and will not begin. */
+/* Fails the calls that the server has not started and never will. */
 static const char *on_goaway(struct bench_session *s, const struct frame *f)
 {
     if (f->payload.size < 8)
@@ -344,7 +345,7 @@ const char *bench_session_receive(struct bench_session *s, struct slice bytes, s
         const uint8_t *head = bytes.data + at;
         size_t size = get_be32(head) >> 8;
         if (size > BENCH_FRAME_BYTES_MAX - BENCH_FRAME_HEAD_BYTES)
-            return "a frame larger than 16 KiB, or no HTTP/2";
+            return "frame is larger than 16 KiB, or the server does not speak HTTP/2";
         if (bytes.size - at - BENCH_FRAME_HEAD_BYTES < size)
             break;
         struct frame frame = { .type = head[3],

@@ -53,7 +53,7 @@ void bench_progress_clear(struct bench_progress *p)
     p->is_there = false;
 }
 
-/* ---- for people ---- */
+/* ---- text ---- */
 
 static void text_latencies(FILE *out, const struct bench_hist *h)
 {
@@ -73,7 +73,8 @@ static void text_errors(FILE *out, const struct bench_result *result)
         fprintf(out, "             %llu  %s\n", (unsigned long long)t->errors[i].count,
                 t->errors[i].text);
     if (t->empty_count > 0)
-        fprintf(out, "             %llu reads found no key: was it loaded with the same flags?\n",
+        fprintf(out,
+                "             %llu reads found no key: was the data loaded with the same flags?\n",
                 (unsigned long long)t->empty_count);
 }
 
@@ -87,34 +88,34 @@ void bench_report_text(FILE *out, const struct bench_options *options,
             result->seconds, result->is_interrupted ? " (interrupted)" : "",
             ratio(count, result->seconds));
     text_latencies(out, &t->latency);
-    fprintf(out, "longest gap  %.1f ms, from %.3f s on\n", (double)t->gap_ns / ns_per_ms,
+    fprintf(out, "longest gap  %.1f ms, starting at %.3f s\n", (double)t->gap_ns / ns_per_ms,
             (double)(t->gap_from_ns - t->begin_ns) / ns_per_s);
     if (options->rate > 0 && result->unfinished > 0)
-        fprintf(out, "unfinished   %llu, the oldest for %.1f ms\n",
+        fprintf(out, "unfinished   %llu, the oldest waiting for %.1f ms\n",
                 (unsigned long long)result->unfinished,
                 (double)result->unfinished_oldest_ns / ns_per_ms);
-    fprintf(out, "client CPU   %.2f us an operation\n",
+    fprintf(out, "client CPU   %.2f us per operation\n",
             ratio((double)result->client_cpu_us, count + (double)t->error_count));
     if (result->servers.is_known)
-        fprintf(out, "servers      %.2f us of CPU, %.0f bytes written an operation\n",
+        fprintf(out, "servers      %.2f us of CPU, %.0f bytes written per operation\n",
                 ratio((double)result->servers.cpu_us, count),
                 ratio((double)result->servers.written_bytes, count));
     else if (options->pid_count > 0)
-        fprintf(out, "servers      not known: a process has ended, or is not ours to look at\n");
+        fprintf(out, "servers      unknown: a process has exited, or permission was denied\n");
     if (options->watches > 0)
         fprintf(out, "watches      %llu open, %.0f events/s\n", (unsigned long long)result->watches,
                 ratio((double)result->events, result->seconds));
     if (options->watches > 0 && result->servers.is_known)
-        fprintf(out, "servers      %.2f us of CPU an event\n",
+        fprintf(out, "servers      %.2f us of CPU per event\n",
                 ratio((double)result->servers.cpu_us, (double)result->events));
     if (result->missing > 0)
-        fprintf(out, "connections  %llu of %llu are not up: %s\n",
+        fprintf(out, "connections  %llu of %llu are down: %s\n",
                 (unsigned long long)result->missing, (unsigned long long)options->connections,
                 result->missing_why.message);
     text_errors(out, result);
 }
 
-/* ---- for programs ---- */
+/* ---- JSON ---- */
 
 static void json_latencies(FILE *out, const struct bench_hist *h)
 {
@@ -176,11 +177,11 @@ void bench_report_json(FILE *out, const struct bench_options *options,
 
 /* ---- limit ---- */
 
-#define LIMIT_PARTS(X)                                                \
-    X(own_write, "a durable write")                                   \
-    X(round, "a TCP round trip")                                      \
-    X(total, "a write beside a round trip and a write on one of two") \
-    X(echo, "a unary call through our own stack")
+#define LIMIT_PARTS(X)                                     \
+    X(own_write, "a durable write")                        \
+    X(round, "a TCP round trip")                           \
+    X(total, "a write replicated to one of two followers") \
+    X(echo, "a unary call through Holdfast's gRPC stack")
 
 void bench_report_limit_text(FILE *out, const struct bench_limit *limit)
 {

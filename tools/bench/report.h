@@ -1,6 +1,6 @@
-/* report.h: writes the results of a run, for people and for programs.
+/* report.h: prints the results of a run, as text or JSON.
  *
- * Thread: the owner's. The caller that closes a stream checks it for errors. */
+ * Thread: the owner's. The caller checks the stream for errors when closing it. */
 #ifndef TOOLS_BENCH_REPORT_H
 #define TOOLS_BENCH_REPORT_H
 
@@ -15,7 +15,7 @@ struct bench_progress {
     bool is_there; /* a progress line is shown and will be overwritten */
 };
 
-/* Shows one line on stderr, once a second, when stderr is a terminal. */
+/* Updates a progress line on stderr once a second, if stderr is a terminal. */
 void bench_progress_show(struct bench_progress *p, const struct bench_tally *t, uint64_t now_ns);
 void bench_progress_clear(struct bench_progress *p);
 

@@ -79,8 +79,8 @@ static size_t put_key_field(struct bench_request *r, uint8_t field, const struct
     return at;
 }
 
-/* Starts an empty request. It has room for gRPC's prefix (written at the end), for the fields'
- * heads and small numbers, and for payload_bytes bytes of keys and values. */
+/* Starts an empty request, reserving space for the gRPC prefix (written last), the field headers
+ * and small numbers, and payload_bytes of keys and values. */
 static bool request_begin(struct bench_request *r, size_t payload_bytes)
 {
     size_t capacity = GRPC_PREFIX_BYTES + FIELDS_MAX * FIELD_HEAD_BYTES_MAX + payload_bytes;
@@ -242,7 +242,7 @@ bool bench_request_log_in(struct bench_request *r, struct slice user, struct sli
     return request_end(r);
 }
 
-/* Appends copies of the one message that the request has. */
+/* Repeats the request's single message until there are `count` copies. */
 static bool repeat(struct bench_request *r, uint64_t count)
 {
     size_t size = r->bytes.size;

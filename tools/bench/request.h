@@ -1,10 +1,11 @@
-/* request.h: requests as they stand in a DATA frame: gRPC's prefix and the message.
+/* request.h: encodes requests as DATA frame payloads: the gRPC prefix followed by the message.
  *
- * Puts and ranges are templates: encoded once, and for each call only the digits of the key change.
- * The others are encoded anew for each call. The encoding must
- * match proto/rpc.proto; tests unpack the requests to check that.
+ * Puts and ranges are templates: they are encoded once, and only the key's digits change between
+ * calls. Other requests are encoded for each call. The encoding must match proto/rpc.proto, which
+ * the tests verify by unpacking the requests.
+ *
  * Owner:  the caller frees with bench_request_done. Thread: the owner's.
- * Errors: false or NULL: out of memory. */
+ * Errors: functions return false or NULL if out of memory. */
 #ifndef TOOLS_BENCH_REQUEST_H
 #define TOOLS_BENCH_REQUEST_H
 
@@ -24,7 +25,7 @@ struct bench_request {
 
 struct bench_range {
     uint64_t first; /* the key's number */
-    bool to_end;    /* to the end of all keys with the prefix; false: one key */
+    bool to_end;    /* read to the end of the prefix; false: one key */
     uint64_t limit; /* 0: no limit */
     bool serializable;
     bool count_only;
@@ -45,9 +46,9 @@ struct bench_lock {
 struct bench_watches {
     uint64_t count;
     uint64_t from_revision; /* 0: from now on */
-    bool of_one_key;        /* each; false: of all keys with the prefix */
-    uint64_t first_key;     /* the one of the first watch; the next one has the next key */
-    uint64_t keys;          /* after so many, key 0 comes again; > 0 */
+    bool of_one_key;        /* each watch covers one key; false: the whole prefix */
+    uint64_t first_key;     /* key of the first watch; later watches take successive keys */
+    uint64_t keys;          /* key numbers wrap around at this value; > 0 */
 };
 
 void bench_request_done(struct bench_request *r);
@@ -57,7 +58,8 @@ bool bench_request_put(struct bench_request *r, const struct bench_keys *keys, s
 bool bench_request_range(struct bench_request *r, const struct bench_keys *keys,
                          const struct bench_range *range);
 
-/* If the key has this mod_revision, puts or deletes it; otherwise reads it without its value. */
+/* Builds a txn that puts or deletes the key if it has this mod_revision, and otherwise reads it
+ * without its value. */
 bool bench_request_txn(struct bench_request *r, const struct bench_keys *keys,
                        const struct bench_txn *txn);
 
@@ -70,7 +72,7 @@ bool bench_request_unlock(struct bench_request *r, const struct bench_keys *keys
 
 bool bench_request_log_in(struct bench_request *r, struct slice user, struct slice password);
 
-/* A message for each watch, one after the other. */
+/* Builds one create request per watch, concatenated. */
 bool bench_request_watches(struct bench_request *r, const struct bench_keys *keys,
                            const struct bench_watches *watches);
 

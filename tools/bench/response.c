@@ -3,7 +3,7 @@
 struct field {
     uint32_t number;
     uint64_t value;     /* a varint's value */
-    struct slice bytes; /* a length-delimited field's bytes, as far as the message holds them */
+    struct slice bytes; /* a length-delimited field's bytes, possibly truncated */
 };
 
 static bool take_varint(struct slice *from, uint64_t *ret_value)

@@ -1,15 +1,15 @@
-/* response.h: reads the few fields of an answer that the load needs, without unpacking the message.
+/* response.h: extracts the few response fields that workloads need, without unpacking the message.
  *
- * Pure; any bytes are valid input. A message may be cut off after the field that is read. */
+ * Pure functions that accept arbitrary bytes. A message may be truncated after the field read. */
 #ifndef TOOLS_BENCH_RESPONSE_H
 #define TOOLS_BENCH_RESPONSE_H
 
 #include "base/slice.h"
 
-/* Whether a RangeResponse holds a key. */
+/* Returns whether a RangeResponse contains a key. */
 bool bench_answer_has_key(struct slice message);
 
-/* Whether a LeaseKeepAliveResponse is about a lease that there is. */
+/* Returns whether a LeaseKeepAliveResponse refers to a live lease. */
 bool bench_answer_is_alive(struct slice message);
 
 struct bench_answer_txn {
@@ -18,7 +18,7 @@ struct bench_answer_txn {
     uint64_t mod_revision; /* of the first key that the failure branch read; 0: no key */
 };
 
-/* Reads the TxnResponse to a request of bench_request_txn. False: the message is not one. */
+/* Parses the TxnResponse to a bench_request_txn request. Returns false if it is malformed. */
 bool bench_answer_txn(struct slice message, struct bench_answer_txn *ret_txn);
 
 #endif

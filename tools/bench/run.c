@@ -1,6 +1,6 @@
-/* The run is one epoll loop. A turn handles the readable connections one after the other. The
- * answers of a connection free its calls; the free calls begin again, and their requests leave with
- * one send before the next connection is handled. */
+/* The run is a single epoll loop. Each turn handles the readable connections one at a time. A
+ * connection's responses free its calls, which are restarted and sent with one system call before
+ * the next connection is handled. */
 #include "tools/bench/run.h"
 
 #include <errno.h>
@@ -26,10 +26,10 @@ enum { EVENTS_PER_TURN = 64 };
 
 static const uint64_t ns_per_ms = 1000000;
 static const uint64_t ns_per_s = 1000000000;
-static const uint64_t tick_ns = 100000000;       /* interval of the checks for time-outs */
-static const uint64_t start_ns_max = 5000000000; /* time until the next connection comes up */
+static const uint64_t tick_ns = 100000000;       /* interval between timeout checks */
+static const uint64_t start_ns_max = 5000000000; /* longest wait for the next connection */
 static const uint64_t dial_ns_max = 1000000000;
-static const uint64_t redial_rest_ns = 50000000; /* pause after a failed dial */
+static const uint64_t redial_rest_ns = 50000000; /* backoff after a failed dial */
 static const uint64_t error_rest_ns = 10000000;
 static const uint64_t alone_ns_max =
     60000000000; /* longest wait without a server when the number of operations is fixed */
@@ -59,8 +59,8 @@ struct run {
     size_t call_count;
     uint8_t *heads;
     struct watched_conn *watched; /* an entry for each connection, or NULL */
-    struct list free;             /* calls that may begin; the one free for longest comes first */
-    struct list resting; /* calls that pause after an error, in the order in which the pauses end */
+    struct list free;             /* calls that may start, longest idle first */
+    struct list resting;          /* calls backing off after an error, ordered by deadline */
 
     enum phase phase;
     uint64_t phase_end_ns; /* UINT64_MAX: the phase ends when all operations are done */
@@ -109,20 +109,19 @@ static const char *outcome_text(struct run *r, struct bench_call *call)
     case BENCH_NOT_UNDERSTOOD:
         break;
     }
-    return "an answer that is not understood";
+    return "malformed response";
 }
 
 static void on_end(void *owner, struct bench_call *call, const char *error)
 {
     struct run *r = owner;
     if (call->watch) {
-        bench_tally_error(&r->result->tally,
-                          error ? error : "the server ended a stream of watches");
+        bench_tally_error(&r->result->tally, error ? error : "the server closed a watch stream");
         return;
     }
     bool rests = error != NULL;
-    /* When the number of operations is given, those that began in the measured part count.
-     * Otherwise those that end in it count. */
+    /* With a fixed number of operations, count those that started during the measurement.
+     * Otherwise, count those that complete during it. */
     if (r->total == 0)
         call->counts = r->phase == PHASE_MEASURE;
     if (!error)
@@ -146,7 +145,7 @@ static void on_up(void *owner, struct bench_conn *conn)
 {
     struct run *r = owner;
     r->up_count++;
-    if (r->phase == PHASE_DIAL) /* a thousand TLS handshakes take a server with one core seconds */
+    if (r->phase == PHASE_DIAL) /* 1,000 TLS handshakes take seconds on a single-core server */
         r->phase_end_ns = r->env.now_ns + start_ns_max;
     for (size_t i = 0; i < conn->call_count; i++) {
         if (conn->calls[i].watch) {
@@ -186,7 +185,7 @@ static struct bench_call *free_call(struct run *r)
     return NULL;
 }
 
-/* Begins all calls that may begin; then each connection sends once. */
+/* Starts every call that is ready, then flushes each connection once. */
 static void begin_calls(struct run *r)
 {
     struct bench_call *call;
@@ -268,11 +267,11 @@ static void count_unfinished(struct run *r)
 static const char *missing_text(const struct bench_conn *c)
 {
     if (c->state == BENCH_CONN_GREETING)
-        return "cannot connect: the TLS handshake takes too long";
-    return c->why[0] != '\0' ? c->why : "cannot connect: no answer";
+        return "cannot connect: the TLS handshake timed out";
+    return c->why[0] != '\0' ? c->why : "cannot connect: timed out";
 }
 
-/* Says why a connection is not up, if any is not. */
+/* Counts the connections that are down, and records the error of the first. */
 static void count_missing(struct run *r)
 {
     struct bench_result *result = r->result;
@@ -341,7 +340,7 @@ static void redial(struct run *r)
         if (c->state == BENCH_CONN_DOWN && c->redial_ns <= r->env.now_ns)
             bench_conn_dial(c, &r->endpoints[c->endpoint_index]);
         else if (c->state == BENCH_CONN_CONNECTING && r->env.now_ns - c->dialled_ns > dial_ns_max)
-            bench_conn_fail(c, "cannot connect: no answer");
+            bench_conn_fail(c, "cannot connect: timed out");
     }
 }
 
@@ -354,7 +353,8 @@ static bool has_calls(const struct bench_conn *c)
     return false;
 }
 
-/* At once, as gRPC's clients do. Otherwise the wait would count as a pause of the server. */
+/* Closes a drained connection immediately, as gRPC clients do. Otherwise the delay would be
+ * measured as a server stall. */
 static void leave_if_drained(struct bench_conn *c)
 {
     if (c->state == BENCH_CONN_UP && c->is_leaving && !has_calls(c))
@@ -389,7 +389,7 @@ static void wake_rested(struct run *r)
     }
 }
 
-/* How long the loop may sleep: until the next time at which it must act without an event. */
+/* Returns how long the loop may sleep before its next deadline. */
 static struct timespec wait_time(const struct run *r)
 {
     uint64_t until_ns = r->tick_due_ns;
@@ -546,7 +546,7 @@ static bool run_until_over(struct run *r, struct error *error)
     struct sigaction action = { .sa_handler = on_interrupt };
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
-    IGNORE(prctl(PR_SET_TIMERSLACK, 1UL) != 0, "an open loop starts some 50 us late then");
+    IGNORE(prctl(PR_SET_TIMERSLACK, 1UL) != 0, "open-loop requests just start about 50 us late");
     r->env.now_ns = bench_now_ns();
     r->last_up_ns = r->env.now_ns;
     r->phase_end_ns = r->env.now_ns + start_ns_max;
@@ -560,9 +560,9 @@ static bool run_until_over(struct run *r, struct error *error)
         return true;
     if (!is_interrupted)
         count_missing(r);
-    int size =
-        error_set(error, "%s",
-                  is_interrupted ? "interrupted in the warm-up" : r->result->missing_why.message);
+    int size = error_set(error, "%s",
+                         is_interrupted ? "interrupted during the warm-up"
+                                        : r->result->missing_why.message);
     IGNORE(size < 0, "a cut text still says enough");
     return false;
 }

@@ -1,8 +1,8 @@
-/* run.h: one run: connections and calls in one loop, first a warm-up, then the measured part.
+/* run.h: one benchmark run, a warm-up followed by the measurement, on a single event loop.
  *
  * Owner:  the caller owns the result, which holds no pointers to other memory.
- * Thread: one run at a time in a process, since SIGINT and SIGTERM end it.
- * Errors: false: `error` says what kept it from running at all. */
+ * Thread: one run at a time per process, since it handles SIGINT and SIGTERM.
+ * Errors: returns false and sets `error` if the benchmark could not run at all. */
 #ifndef TOOLS_BENCH_RUN_H
 #define TOOLS_BENCH_RUN_H
 
@@ -15,15 +15,15 @@ struct bench_result {
     struct bench_tally tally;
     double seconds;
     uint64_t client_cpu_us;
-    struct bench_usage servers; /* during the measured part */
+    struct bench_usage servers; /* during the measurement */
     uint64_t sent_bytes;
     uint64_t received_bytes;
     uint64_t unfinished; /* calls in flight at the end; in an open loop also those not sent yet */
     uint64_t unfinished_oldest_ns; /* how long the oldest unfinished one has waited */
-    uint64_t watches;              /* that the server has open */
-    uint64_t events;               /* that they received in the measured part */
-    uint64_t missing;              /* connections that were not up at the end */
-    struct error missing_why;      /* of one of them */
+    uint64_t watches;              /* open on the server */
+    uint64_t events;               /* watch events received during the measurement */
+    uint64_t missing;              /* connections that were down at the end */
+    struct error missing_why;      /* the error of one of them */
     bool is_interrupted;
 };
 

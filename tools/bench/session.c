@@ -1,4 +1,4 @@
-/* The session's state, and sending. receive.c handles what is received. */
+/* Session state and the send path. The receive path is in receive.c. */
 #include "tools/bench/session.h"
 
 #include <stdlib.h>
@@ -112,8 +112,8 @@ struct bench_call *bench_session_call(struct bench_session *s, uint32_t id)
     return call && call->stream_id == id ? call : NULL;
 }
 
-/* Gives the call the next stream id. An id is skipped when an older call still occupies its place;
- * half of the places are always free. */
+/* Assigns the next stream id to the call. An id is skipped if an older call still occupies its
+ * slot; at least half of the slots are always free. */
 static bool stream_open(struct bench_session *s, struct bench_call *call)
 {
     while (*stream_at(s, s->next_id))
@@ -164,7 +164,7 @@ static bool write_headers(struct bench_session *s, struct bench_call *call)
 {
     struct bench_conn *c = s->conn;
     if (!stream_open(s, call)) {
-        c->is_leaving = true; /* out of stream ids: only a new connection has more */
+        c->is_leaving = true; /* stream ids are exhausted, so reconnect */
         return true;
     }
     uint8_t *room = bench_conn_out_room(c, BENCH_FRAME_HEAD_BYTES + BENCH_BLOCK_BYTES_MAX);
@@ -184,7 +184,7 @@ static size_t least(size_t a, int64_t b)
     return a < (size_t)b ? a : (size_t)b;
 }
 
-/* Writes one frame. *ret_size 0: the server accepts no more for now. */
+/* Writes one DATA frame. *ret_size is 0 if the flow-control window is exhausted. */
 static bool write_data(struct bench_session *s, struct bench_call *call, size_t *ret_size)
 {
     size_t left = call->request.size - call->sent;
@@ -206,8 +206,8 @@ static bool write_data(struct bench_session *s, struct bench_call *call, size_t 
     return true;
 }
 
-/* Writes until the request is complete, the server accepts no more, or enough bytes wait to be
- * sent. */
+/* Writes until the request is complete, the window is exhausted, or bytes_max bytes are
+ * buffered. */
 static bool write_call(struct bench_session *s, struct bench_call *call, size_t bytes_max)
 {
     size_t size = 1;

@@ -1,17 +1,17 @@
-/* session.h: the client's half of HTTP/2, as far as unary gRPC calls and watches need it.
+/* session.h: a minimal HTTP/2 client, sufficient for unary gRPC calls and watches.
  *
- * nghttp2's session costs 8,000 instructions per call, which is most of what a load generator
- * spends. This one costs a tenth of that. It reads and writes frames itself, and uses nghttp2's
- * inflater for the header blocks of answers. Header blocks of requests consist of indices: the
- * first request of a connection puts its fields into the server's table (RFC 7541 §6.2.1), and
- * later requests refer to them.
+ * An nghttp2 session costs 8,000 instructions per call, which would dominate a load generator's CPU
+ * time. This one costs a tenth of that. It reads and writes frames itself, and uses nghttp2 only to
+ * decode response headers. Request headers consist of indices: the first request on a connection
+ * adds its fields to the server's dynamic table (RFC 7541 §6.2.1), and later requests refer to
+ * them.
  *
- * Sources:  RFC 9113, RFC 7541; the gRPC project's PROTOCOL-HTTP2 text.
- * Owner:    the connection. Calls in flight are borrowed.
+ * Sources:  RFC 9113, RFC 7541; the gRPC project's PROTOCOL-HTTP2 document.
+ * Owner:    the connection. In-flight calls are borrowed.
  * Lifetime: open .. close, one connection. Thread: the connection's.
- * Bounds:   a frame is at most 16 KiB, HTTP/2's default; an incomplete frame waits for the rest.
- *           Windows are as large as possible, so that WINDOW_UPDATE is rare.
- * Errors:   a text; the connection must be closed then. */
+ * Bounds:   a frame is at most 16 KiB, the HTTP/2 default; incomplete frames are buffered. Windows
+ *           are as large as possible, so that WINDOW_UPDATE is rare.
+ * Errors:   reported as a message, after which the connection must be closed. */
 #ifndef TOOLS_BENCH_SESSION_H
 #define TOOLS_BENCH_SESSION_H
 
@@ -24,7 +24,7 @@
 enum {
     BENCH_FRAME_HEAD_BYTES = 9,
     BENCH_FRAME_BYTES_MAX = 16384 + BENCH_FRAME_HEAD_BYTES,
-    BENCH_PATHS_MAX = 8, /* paths in the server's table; others are written out each time */
+    BENCH_PATHS_MAX = 8, /* paths kept in the server's table; others are sent as literals */
     BENCH_TOKEN_BYTES_MAX = 2048, /* half of that table */
 };
 
@@ -47,7 +47,7 @@ struct bench_session {
     size_t open_count;
 
     struct list unsent; /* calls whose request is not fully written, in order */
-    int64_t window;     /* bytes that the server still accepts */
+    int64_t window;     /* the connection's flow-control window, in bytes */
     int64_t stream_window;
     uint32_t open_max;
     bool has_settings;
@@ -63,22 +63,22 @@ struct bench_session {
     uint64_t unacknowledged; /* bytes received since the last WINDOW_UPDATE */
 };
 
-/* Writes the connection preface. False: out of memory. */
+/* Writes the connection preface. Returns false if out of memory. */
 bool bench_session_open(struct bench_session *s, struct bench_conn *conn) MUST_USE;
-void bench_session_close(struct bench_session *s); /* zeroed is fine */
+void bench_session_close(struct bench_session *s); /* accepts a zeroed session */
 
 /* Queues the call's request for the next pump. */
 void bench_session_submit(struct bench_session *s, struct bench_call *call);
 
-/* Takes the call back and tells the server. */
+/* Cancels the call, and resets its stream if it has one. */
 bool bench_session_cancel(struct bench_session *s, struct bench_call *call) MUST_USE;
 
-/* Writes the requests of the calls until bytes_max bytes wait to be sent. False: out of memory.
- * *ret_more: there is more to write. */
+/* Writes queued requests until bytes_max bytes are buffered, and sets *ret_more if any remain.
+ * Returns false if out of memory. */
 bool bench_session_pump(struct bench_session *s, size_t bytes_max, bool *ret_more) MUST_USE;
 
-/* Handles the complete frames in bytes; *ret_taken is their size. Returns NULL, or a text that says
- * what is wrong. */
+/* Processes the complete frames in `bytes`, and sets *ret_taken to their size. Returns NULL on
+ * success, or an error message. */
 const char *bench_session_receive(struct bench_session *s, struct slice bytes, size_t *ret_taken)
     MUST_USE;
 

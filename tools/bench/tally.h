@@ -1,8 +1,8 @@
-/* tally.h: the counts of the measured part of a run.
+/* tally.h: statistics for the measured part of a run.
  *
- * Owner:  the run; nothing is allocated. Thread: the owner's.
- * Bounds: BENCH_ERROR_KINDS different errors, the rest counts as "other"; BENCH_INTERVALS intervals
- *         of time, and later operations count in the last one. */
+ * Owner:    the run; nothing is allocated. Thread: the owner's.
+ * Bounds:   BENCH_ERROR_KINDS distinct errors, beyond which errors count as "other";
+ *           BENCH_INTERVALS time intervals, beyond which operations count in the last one. */
 #ifndef TOOLS_BENCH_TALLY_H
 #define TOOLS_BENCH_TALLY_H
 
@@ -19,7 +19,7 @@ enum {
 };
 
 struct bench_error_kind {
-    char text[BENCH_ERROR_KIND_BYTES]; /* cut when longer */
+    char text[BENCH_ERROR_KIND_BYTES]; /* truncated if longer */
     uint64_t count;
 };
 
@@ -47,7 +47,7 @@ void bench_tally_begin(struct bench_tally *t, uint64_t now_ns);
 void bench_tally_success(struct bench_tally *t, uint64_t start_ns, uint64_t now_ns);
 void bench_tally_error(struct bench_tally *t, const char *text);
 
-/* Ends the count. The time since the last success counts as a gap, too. */
+/* Ends the measurement. The time since the last success also counts as a gap. */
 void bench_tally_end(struct bench_tally *t, uint64_t now_ns);
 
 #endif

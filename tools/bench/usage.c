@@ -32,8 +32,8 @@ static bool file_read(pid_t pid, const char *name, char *text, size_t size)
     return count > 0;
 }
 
-/* Reads the 14th and 15th value of `stat`. The second value is a name in brackets that may contain
- * any character. */
+/* Reads fields 14 and 15 (utime, stime) of /proc/PID/stat. Field 2 is a name in parentheses that
+ * may contain any character. */
 static bool cpu_read(pid_t pid, uint64_t *ret_us)
 {
     char text[1024];

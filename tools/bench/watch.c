@@ -3,7 +3,7 @@
 #include "base/bytes.h"
 
 enum {
-    /* Fields of WatchResponse with their wire types, as they stand in the message. */
+    /* Tags of WatchResponse fields: the field number and the wire type. */
     TAG_CREATED = 3 << 3 | 0,
     TAG_CANCELED = 4 << 3 | 0,
     TAG_EVENT = 11 << 3 | 2,

@@ -1,7 +1,9 @@
-/* watch.h: counts what arrives on a stream of watches, without unpacking it.
+/* watch.h: counts the responses and events on a watch stream, without unpacking them.
  *
- * The bytes may come in pieces of any size. Any bytes are valid input; what is no WatchResponse
- * only makes the counts wrong. Owner: the caller; a zeroed reader is ready. Thread: the owner's. */
+ * Input may arrive in chunks of any size. Arbitrary bytes are safe: anything other than a
+ * WatchResponse only makes the counts wrong.
+ *
+ * Owner: the caller; a zeroed reader is ready. Thread: the owner's. */
 #ifndef TOOLS_BENCH_WATCH_H
 #define TOOLS_BENCH_WATCH_H
 
@@ -9,14 +11,14 @@
 #include "rpc/http/grpc_codec.h"
 
 struct bench_watch {
-    uint64_t created;  /* watches that the server has opened */
-    uint64_t canceled; /* and those that it has closed or refused */
+    uint64_t created;  /* watches that the server has created */
+    uint64_t canceled; /* watches that it has cancelled or rejected */
     uint64_t events;
 
     uint8_t prefix[GRPC_PREFIX_BYTES];
     size_t prefix_size;
-    uint64_t message_left; /* bytes of the message that have not come */
-    uint64_t field_left;   /* the same for a field's bytes, which are not looked at */
+    uint64_t message_left; /* bytes of the message not yet received */
+    uint64_t field_left;   /* bytes of the current field still to skip */
     uint64_t number;       /* the varint that is being read */
     unsigned shift;
     uint64_t tag; /* of the field whose number or size comes next; 0: a tag comes next */

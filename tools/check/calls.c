@@ -55,7 +55,7 @@ struct check_call *check_calls_part(struct check_calls *c, struct check_call *tx
     return add(&c->parts, &c->part_count, &c->part_capacity);
 }
 
-/* ---- for people ---- */
+/* ---- formatting ---- */
 
 static void say_value(struct buffer *t, const struct check_calls *c, int64_t value)
 {
@@ -112,7 +112,7 @@ void check_call_describe(const struct check_calls *c, const struct check_call *c
         buffer_add_format(&t, " revision %" PRId64, call->revision);
 }
 
-/* ---- the judgement ---- */
+/* ---- checking ---- */
 
 struct keyed {
     struct check_wgl_op op;
@@ -164,7 +164,7 @@ static enum check_verdict part_judge(struct check_calls *c, const struct check_w
     return found.verdict;
 }
 
-/* The more serious verdict: INVALID before UNKNOWN before VALID. */
+/* Returns the more serious verdict: INVALID, then UNKNOWN, then VALID. */
 static enum check_verdict worse(enum check_verdict a, enum check_verdict b)
 {
     if (a == CHECK_INVALID || b == CHECK_INVALID)
@@ -172,8 +172,8 @@ static enum check_verdict worse(enum check_verdict a, enum check_verdict b)
     return a == CHECK_UNKNOWN || b == CHECK_UNKNOWN ? CHECK_UNKNOWN : CHECK_VALID;
 }
 
-/* The calls that have an effect or an answer, in the parts that are judged on their own. Returns
- * how many. */
+/* Collects the calls that have an effect or a response, sorted into partitions that are checked
+ * separately. Returns the number of calls. */
 static size_t parts_gather(const struct check_calls *c, enum check_model_kind kind,
                            const struct check_models *models, const struct check_finds *finds,
                            struct keyed *all)

@@ -1,6 +1,6 @@
-/* calls.h: operations as the models take them, from any kind of history.
+/* calls.h: operations in the form that the models use, independent of the history's source.
  *
- * Values and keys are numbers of texts in a struct check_history; value 0 is nil.
+ * Values and keys are IDs of strings interned in a struct check_history; value 0 is nil.
  * Owner: the caller of open. Thread: one at a time. */
 #ifndef TOOLS_CHECK_CALLS_H
 #define TOOLS_CHECK_CALLS_H
@@ -21,10 +21,10 @@ struct check_call {
     enum check_call_kind kind;
     uint32_t key;
     bool is_anything; /* the value read is not known */
-    bool is_number;   /* a counter's: `is` and `to` are numbers, not values */
+    bool is_number;   /* for counters: `is` and `to` are integers, not value IDs */
     int64_t is;
     int64_t to;
-    int64_t revision; /* from the answer; 0: unknown */
+    int64_t revision; /* from the response; 0: unknown */
     struct check_part parts;
     uint64_t invoke_i;
     uint64_t end_i; /* UINT64_MAX: the outcome is unknown */
@@ -37,31 +37,32 @@ struct check_calls {
     size_t count, capacity;
     struct check_call *parts; /* steps of transactions: READ, WRITE and APPEND */
     size_t part_count, part_capacity;
-    struct check_history values; /* the texts of values and keys, by number */
+    struct check_history values; /* interned values and keys */
     uint32_t key_count;          /* all keys are below this */
 };
 
-/* False: out of memory. */
+/* Returns false if out of memory. */
 bool check_calls_open(struct check_calls *c);
 void check_calls_close(struct check_calls *c);
 
-/* The pointer is valid until the next call of the same function. NULL: out of memory. */
+/* These append a call or a step, and return NULL if out of memory. The pointer is valid until the
+ * same function is called again. */
 struct check_call *check_calls_add(struct check_calls *c);
 struct check_call *check_calls_part(struct check_calls *c, struct check_call *txn);
 
 enum check_model_kind {
-    CHECK_CAS_REGISTER, /* each key on its own; nil at first */
-    CHECK_REGISTER,     /* the same with revisions: they never fall, and each write has its own */
-    CHECK_COUNTER,      /* each key on its own; 0 at first */
+    CHECK_CAS_REGISTER, /* independent keys, initially nil */
+    CHECK_REGISTER,     /* likewise, with monotonic revisions that are unique per write */
+    CHECK_COUNTER,      /* independent keys, initially 0 */
     CHECK_TXN,          /* registers and lists, all keys together */
 };
 
-/* Judges each key on its own; for CHECK_TXN each group of keys that transactions share. */
+/* Checks each key separately or, for CHECK_TXN, each group of keys linked by transactions. */
 enum check_verdict check_calls_judge(struct check_calls *c, enum check_model_kind kind,
                                      const struct check_wgl_budget *budget,
                                      struct check_report *ret_report);
 
-/* Writes one call as text. */
+/* Formats one call as text. */
 void check_call_describe(const struct check_calls *c, const struct check_call *call, char *to,
                          size_t room);
 

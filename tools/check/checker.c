@@ -27,7 +27,7 @@ enum check_verdict check_judge(const struct check_history *h, int64_t base_revis
     if (is_loaded)
         return verdict;
     *ret_report = (struct check_report){ .verdict = CHECK_UNKNOWN,
-                                         .rule = "not cut into keys",
+                                         .rule = "could not split the history by key",
                                          .op = UINT32_MAX };
     return CHECK_UNKNOWN;
 }

@@ -1,9 +1,8 @@
-/* checker.h: runs all checks on a recorded history, in one call.
+/* checker.h: runs all checks on a recorded history.
  *
- * It first checks by revisions (revision.h). When every outcome is known, that check is
- * complete. When some outcomes are unknown, it then checks key by key (keys.h), which places
- * unknown writes as well. Checkers of the events that watchers got and of the times when leases
- * ended belong here, too.
+ * The revision check (revision.h) runs first, and is complete if every outcome is known. Otherwise
+ * a per-key linearizability check (keys.h) follows, which also places the writes of unknown
+ * outcome. Checks of watch events and lease expiry times would also belong here.
  *
  * Thread: any. Owner: nothing is kept. */
 #ifndef TOOLS_CHECK_CHECKER_H
@@ -11,7 +10,7 @@
 
 #include "tools/check/calls.h"
 
-/* CHECK_UNKNOWN: no violation was found, but the search of a key ran out of its budget. */
+/* Returns CHECK_UNKNOWN if no violation was found but the search for a key exceeded its budget. */
 enum check_verdict check_judge(const struct check_history *h, int64_t base_revision,
                                const struct check_wgl_budget *budget,
                                struct check_report *ret_report);

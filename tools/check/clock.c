@@ -58,12 +58,12 @@ static enum check_verdict uses_judge(const struct check_calls *calls,
                                      const struct check_call **answers, size_t count,
                                      struct check_report *report)
 {
-    const struct check_call *last = NULL; /* write */
+    const struct check_call *last = NULL; /* the previous write */
     qsort(answers, count, sizeof *answers, by_revision);
     for (size_t i = 0; i < count; i++) {
         if (!check_clock_is_moved(calls, answers[i]))
             continue;
-        /* Calls that began at the same moment are one transaction, cut into its keys (keys.h). */
+        /* Calls with the same invocation are one transaction, split by key (keys.h). */
         if (last && last->revision == answers[i]->revision &&
             last->invoke_i != answers[i]->invoke_i)
             return refuse(calls, "two writes with one revision", last, answers[i], report);
@@ -72,7 +72,7 @@ static enum check_verdict uses_judge(const struct check_calls *calls,
     return CHECK_VALID;
 }
 
-/* Each answer against the newest one that had come before the call began. */
+/* Compares each response with the highest revision returned before its call was invoked. */
 static enum check_verdict order_judge(const struct check_calls *calls,
                                       const struct check_call **begun,
                                       const struct check_call **ended, size_t count,

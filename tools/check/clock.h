@@ -1,5 +1,6 @@
-/* clock.h: whether the revisions of all answers come from one clock: it never goes back, and no two
- * writes get the same one. The models judge groups of keys apart, so they cannot see that.
+/* clock.h: checks that all response revisions come from one logical clock, which never goes
+ * backwards and gives each write its own revision. The models check groups of keys separately, so
+ * they cannot verify this.
  *
  * Thread: any. Owner: nothing is kept. */
 #ifndef TOOLS_CHECK_CLOCK_H
@@ -7,7 +8,7 @@
 
 #include "tools/check/calls.h"
 
-/* Whether the call certainly made its revision. A delete may have found nothing. */
+/* Returns whether the call definitely created its revision. A delete may have been a no-op. */
 bool check_clock_is_moved(const struct check_calls *calls, const struct check_call *c);
 
 /* Fills the report when the verdict is not CHECK_VALID. */

@@ -1,4 +1,4 @@
-/* describe.h: one operation of a history as one line of text for people. */
+/* describe.h: formats one operation of a history as a human-readable line. */
 #ifndef TOOLS_CHECK_DESCRIBE_H
 #define TOOLS_CHECK_DESCRIBE_H
 

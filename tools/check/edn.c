@@ -54,7 +54,7 @@ size_t edn_line(struct edn_reader *r, const struct edn *e)
     return r->timeline_count + 1;
 }
 
-/* Always NULL. */
+/* Records the first error. Always returns NULL. */
 static struct edn *fail(struct edn_reader *r, size_t at, const char *what)
 {
     size_t line, column;
@@ -126,7 +126,7 @@ static bool token_is(struct slice token, const char *text)
     return slice_equal(token, slice_of_text(text));
 }
 
-/* Parses digits with an optional sign and an optional N. False: another kind of number, or none. */
+/* Parses digits with an optional sign and N suffix. Returns false for any other token. */
 static bool integer_parse(struct slice token, int64_t *ret)
 {
     size_t i = token.data[0] == '-' || token.data[0] == '+';
@@ -194,7 +194,7 @@ static struct edn *character_read(struct edn_reader *r)
 {
     size_t at = r->at;
     r->at += peek(r, 1) >= 0 ? 2 : 1; /* the character may itself be a delimiter */
-    IGNORE(token_take(r).size == 0, "most have one letter");
+    IGNORE(token_take(r).size == 0, "usually a single letter");
     struct edn *e = node_new(r, EDN_CHARACTER, at);
     if (e)
         e->text = slice_of(r->source.data + at, r->at - at);
@@ -205,7 +205,7 @@ static struct edn *character_read(struct edn_reader *r)
 
 static struct edn *form_read(struct edn_reader *r);
 
-/* Skips space, comments and #_ forms. False: an error. */
+/* Skips whitespace, comments and #_ forms. Returns false on an error. */
 static bool nothing_skip(struct edn_reader *r)
 {
     space_skip(r);
@@ -280,7 +280,7 @@ static struct edn *form_dispatch(struct edn_reader *r)
 static struct edn *form_read(struct edn_reader *r)
 {
     if (r->depth == EDN_DEPTH_MAX)
-        return fail(r, r->at, "nested too deep");
+        return fail(r, r->at, "nesting is too deep");
     r->depth++;
     struct edn *e = nothing_skip(r) ? form_dispatch(r) : NULL;
     r->depth--;
@@ -314,7 +314,7 @@ const struct edn *edn_next(struct edn_reader *r)
     return NULL;
 }
 
-/* ---- looking at them ---- */
+/* ---- accessors ---- */
 
 bool edn_is_keyword(const struct edn *e, const char *text)
 {

@@ -1,13 +1,13 @@
-/* edn.h: a reader for EDN as Jepsen writes histories, one top-level form at a time.
+/* edn.h: a reader for the EDN in Jepsen histories, one top-level form at a time.
  *
  * It reads nil, booleans, numbers (also with suffix N or M), strings, characters, keywords,
  * symbols, lists, vectors, sets and maps. Comments, #_ forms and tags are skipped; a tagged value
- * reads as the value itself. A history may be a sequence of forms, or one list or vector of them;
- * both read the same.
+ * reads as the value itself. A history may be a sequence of forms, or a single list or vector of
+ * them; the two are equivalent.
  *
- * Owner:  the text is the caller's and outlives the reader; a form is valid until the next read.
+ * Owner:  the caller's text must outlive the reader; a form is valid until the next read.
  * Bounds: depth EDN_DEPTH_MAX, EDN_NODES_MAX nodes per form.
- * Errors: line, column and a text; after an error nothing more can be read. */
+ * Errors: line, column and a message. Nothing can be read after an error. */
 #ifndef TOOLS_CHECK_EDN_H
 #define TOOLS_CHECK_EDN_H
 
@@ -34,7 +34,7 @@ enum edn_kind {
 struct edn {
     enum edn_kind kind;
     int64_t integer;   /* the value of an integer or a boolean */
-    struct slice text; /* the whole form as it stands in the source */
+    struct slice text; /* the source text of the whole form */
     const struct edn *first;
     const struct edn *next;
     uint32_t count; /* number of children */
@@ -44,31 +44,31 @@ struct edn_reader {
     struct slice source;
     size_t at;
     uint32_t depth;
-    bool is_enclosed; /* all forms stand in one list or vector */
+    bool is_enclosed; /* all forms are inside one list or vector */
     bool began;
     struct edn_chunk *chunks; /* newest first */
     size_t node_count;
-    size_t line_at, timeline_count; /* the last answer of edn_line */
+    size_t line_at, timeline_count; /* cached result of edn_line */
     struct error error;             /* unset: no error */
 };
 
 void edn_open(struct edn_reader *r, struct slice source);
 void edn_close(struct edn_reader *r);
 
-/* NULL: the end of the text, or an error. */
+/* Returns the next form, or NULL at the end of the input or on an error. */
 const struct edn *edn_next(struct edn_reader *r);
 
-/* The value of a keyword in a map, or NULL. */
+/* Returns the value of a keyword in a map, or NULL. */
 const struct edn *edn_get(const struct edn *map, const char *keyword);
 
 bool edn_is_keyword(const struct edn *e, const char *text);   /* NULL is not a keyword */
 const struct edn *edn_child(const struct edn *e, uint32_t i); /* NULL: there is no such child */
 
-/* Whether the form is a list, a vector or a set. */
+/* Returns whether the form is a list, a vector or a set. */
 bool edn_is_row(const struct edn *e);
 
-/* The line in which the form begins, counted from 1. Cheap when the form comes after the one of the
- * previous call. */
+/* Returns the 1-based line on which the form begins. This is cheap if forms are passed in source
+ * order. */
 size_t edn_line(struct edn_reader *r, const struct edn *e);
 
 #endif

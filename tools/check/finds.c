@@ -23,7 +23,8 @@ static bool is_marked(const struct check_finds *s, uint64_t value)
     return value < s->capacity && s->values[value];
 }
 
-/* "[3 4]": 3 and 4. The text is a copy, since each new value may move all texts. */
+/* Marks the elements of a list such as "[3 4]". `list` must be a copy, since interning a value may
+ * move all others. */
 static bool elements_mark(struct check_finds *s, struct check_calls *c, struct slice list)
 {
     for (size_t at = 1, end = 1; end < list.size; end++) {
@@ -61,7 +62,7 @@ static bool found_mark(struct check_finds *s, struct check_calls *c, const struc
 bool check_finds_open(struct check_finds *s, struct check_calls *c)
 {
     *s = (struct check_finds){ 0 };
-    bool is_whole = mark(s, 0); /* what was deleted looks like what was never there */
+    bool is_whole = mark(s, 0); /* a deleted key is indistinguishable from an absent one */
     for (size_t i = 0; i < c->count && is_whole; i++)
         is_whole = found_mark(s, c, &c->calls[i]);
     for (size_t i = 0; i < c->part_count && is_whole; i++)

@@ -1,25 +1,26 @@
-/* finds.h: which values some operation has found.
+/* observed.h: the set of values that some operation has observed.
  *
- * A write of unknown outcome whose values nobody has found may be left out: in any valid order each
- * of them was replaced before somebody looked, so the order is valid without it. The search would
- * try it at every place, and a history with some tens of them would not be decided.
+ * A write of unknown outcome can be dropped if none of its values was ever observed. In any valid
+ * order they were overwritten before being read, so the order remains valid without the write.
+ * Otherwise the search would try it at every position, and a few dozen such writes would exhaust
+ * the budget.
  *
- * Owner: open .. close; the calls' values gain the elements of lists. */
+ * Owner: open .. close. List elements are interned into the calls' values. */
 #ifndef TOOLS_CHECK_FINDS_H
 #define TOOLS_CHECK_FINDS_H
 
 #include "tools/check/calls.h"
 
 struct check_finds {
-    bool *values; /* by number */
+    bool *values; /* indexed by value ID */
     size_t capacity;
 };
 
-/* False: out of memory. */
+/* Returns false if out of memory. */
 bool check_finds_open(struct check_finds *s, struct check_calls *c);
 void check_finds_close(struct check_finds *s);
 
-/* Whether the call can be left out: it has no known outcome, and changes nothing that matters. */
+/* Returns whether the call can be dropped: its outcome is unknown and it has no observed effect. */
 bool check_finds_is_idle(const struct check_finds *s, const struct check_calls *c,
                          const struct check_call *call);
 

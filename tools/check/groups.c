@@ -5,7 +5,7 @@
 static uint32_t root_of(const struct check_groups *g, uint32_t key)
 {
     while (g->parents[key] != key) {
-        g->parents[key] = g->parents[g->parents[key]]; /* the next search is shorter */
+        g->parents[key] = g->parents[g->parents[key]]; /* path halving */
         key = g->parents[key];
     }
     return key;

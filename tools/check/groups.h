@@ -1,6 +1,5 @@
-/* groups.h: which transactions have to be judged together: those that share a key, directly or by
- * way of others. The groups of a history are judged one by one, which is far less work than all at
- * once.
+/* groups.h: partitions transactions into groups that share keys, directly or transitively
+ * (union-find). Checking each group separately is far cheaper than checking the whole history.
  *
  * Owner: open .. close; the calls are only read in open. */
 #ifndef TOOLS_CHECK_GROUPS_H
@@ -10,15 +9,15 @@
 
 struct check_groups {
     uint32_t *parents; /* by key: another key of its group, or itself */
-    uint32_t *places;  /* by key: its position among those of its group */
+    uint32_t *places;  /* by key: its index within its group */
     uint32_t key_count_max;
 };
 
-/* False: out of memory. */
+/* Returns false if out of memory. */
 bool check_groups_open(struct check_groups *g, const struct check_calls *c);
 void check_groups_close(struct check_groups *g);
 
-/* The same number for two transactions of one group only. */
+/* Returns the ID of the transaction's group. */
 uint32_t check_groups_of(const struct check_groups *g, const struct check_calls *c,
                          const struct check_call *txn);
 

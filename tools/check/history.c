@@ -7,7 +7,7 @@
 
 enum { CAPACITY_FIRST = 256, SLOTS_FIRST = 1024 };
 
-/* Makes room for `more` elements after the first `count`. */
+/* Reserves capacity for `more` elements after the first `count`. */
 static bool reserve(void *array_of, size_t *capacity, size_t count, size_t more, size_t size)
 {
     void **array = array_of;
@@ -61,7 +61,7 @@ struct slice check_history_bytes(const struct check_history *h, uint32_t value)
     return slice_of(h->bytes.data + h->values[value].offset, h->values[value].size);
 }
 
-/* The slot of the value with these bytes, or an empty slot. */
+/* Returns the slot of the value with these bytes, or an empty slot. */
 static size_t value_slot(const struct check_history *h, const uint32_t *slots, size_t slot_count,
                          struct slice bytes)
 {

@@ -1,14 +1,13 @@
-/* history.h: what the clients of a key-value store did and which answers they got, in memory.
+/* history.h: an in-memory history of client operations on a key-value store, and their responses.
  *
  * Every operation is a transaction: compares, then one of two lists of steps. A plain put, get or
- * delete is one step without compares. Keys are small numbers. Values are interned: equal bytes
- * have the same number, and 0 stands for no value. A checker that identifies unknown writes needs
- * each written value to be unique; the recorder ensures that.
+ * delete is one step without compares. Keys are small integers. Values are interned: equal bytes
+ * have the same ID, and 0 means no value. To identify writes of unknown outcome, the checkers need
+ * every written value to be unique, which the recorder ensures.
  *
- * Owner:  the caller of open; pointers into the history are valid until the next addition.
- * Bounds: ops_max operations. The functions that add report when it is reached, and when memory
- *         runs out.
- * Thread: one at a time. */
+ * Owner:    the caller of open; pointers into the history are valid until the next addition.
+ * Bounds:   ops_max operations. Additions fail at that limit, and when memory runs out.
+ * Thread:   one at a time. */
 #ifndef TOOLS_CHECK_HISTORY_H
 #define TOOLS_CHECK_HISTORY_H
 
@@ -24,7 +23,7 @@ enum check_end {
 
 enum check_step_kind { CHECK_GET, CHECK_PUT, CHECK_DELETE, CHECK_STEP_KINDS };
 
-/* A key-value pair as an answer contained it. */
+/* A key-value pair as returned in a response. */
 struct check_seen {
     uint32_t key;
     uint32_t value;
@@ -40,7 +39,7 @@ struct check_step {
     uint32_t value;   /* of a put */
     uint32_t limit;   /* of a get; 0: none */
     bool prev;        /* a put or delete that returns the previous key-value pairs */
-    /* The answer, when the operation is CHECK_OK and took this branch. */
+    /* The response, if the operation is CHECK_OK and took this branch. */
     int64_t count; /* keys in the whole range, or keys deleted */
     bool more;
     uint32_t seen_first;
@@ -54,7 +53,7 @@ struct check_compare {
     enum check_target target;
     enum check_relation relation; /* for CHECK_VALUE only equal or not equal */
     uint32_t key;
-    int64_t operand; /* the number of a value, or a revision */
+    int64_t operand; /* a value ID, or a revision */
 };
 
 /* A range of history->steps or history->compares. */
@@ -77,7 +76,7 @@ struct check_op {
     bool succeeded;      /* the branch taken; true without compares */
     int64_t at_revision; /* the past revision to read; 0: the newest state */
     int64_t compacts;    /* compacts up to this revision; 0: no compaction */
-    int64_t revision;    /* from the answer's header, when CHECK_OK */
+    int64_t revision;    /* from the response header, if CHECK_OK */
     struct check_part compares;
     struct check_part branches[2]; /* [1] runs when all compares hold */
 };
@@ -103,41 +102,42 @@ struct check_history {
     struct check_value *values; /* [0] stands for no value */
     size_t value_count, value_capacity;
     struct buffer bytes;   /* of all values; bounded by the input */
-    uint32_t *value_slots; /* hash table of value numbers */
+    uint32_t *value_slots; /* hash table of value IDs */
     size_t value_slot_count;
     uint64_t next_i;
     uint32_t key_count;
 };
 
-/* False: out of memory. */
+/* Returns false if out of memory. */
 bool check_history_open(struct check_history *h, uint32_t key_count, size_t ops_max);
 void check_history_close(struct check_history *h);
 
-/* The number of the value with these bytes; 0: out of memory. */
+/* Interns the bytes and returns their value ID, or 0 if out of memory. */
 uint32_t check_history_value(struct check_history *h, struct slice bytes);
 struct slice check_history_bytes(const struct check_history *h, uint32_t value);
 
-/* Begins an operation. The steps and compares added until the next call belong to it; they are
- * added one branch after the other. NULL: ops_max is reached, or out of memory. */
+/* Starts an operation. Steps and compares added until the next call belong to it, and must be added
+ * one branch at a time. Returns NULL if ops_max is reached or memory runs out. */
 struct check_op *check_history_invoke(struct check_history *h, uint64_t now_ns);
 bool check_history_compare(struct check_history *h, const struct check_compare *compare);
 bool check_history_step(struct check_history *h, bool branch, const struct check_step *step);
 
-/* Completes ops[i]. The key-value pairs in its answer are added afterwards, one step at a time. */
+/* Completes ops[i]. The key-value pairs of its response are added afterwards, one step at a
+ * time. */
 void check_history_end(struct check_history *h, size_t i, enum check_end end, uint64_t now_ns);
 bool check_history_see(struct check_history *h, struct check_step *step,
                        const struct check_seen *seen);
 
-/* The branch that ran; without compares, the one that would have run. */
+/* Returns the branch that ran or, without compares, the one that would have run. */
 static inline struct check_part check_op_branch(const struct check_op *op)
 {
     return op->branches[op->succeeded ? 1 : 0];
 }
 
-/* Whether this branch puts or deletes. */
+/* Returns whether this branch puts or deletes. */
 bool check_history_branch_writes(const struct check_history *h, const struct check_op *op,
                                  bool branch);
-/* Whether the operation succeeded and made a revision. */
+/* Returns whether the operation succeeded and created a revision. */
 bool check_history_op_wrote(const struct check_history *h, const struct check_op *op);
 
 #endif

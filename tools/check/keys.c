@@ -8,14 +8,14 @@
 struct keys {
     struct check_calls *calls;
     const struct check_history *history;
-    uint32_t *values;    /* the history's value numbers -> those in calls; 0: not yet mapped */
-    struct map versions; /* key and mod revision -> the value's number */
+    uint32_t *values;    /* value ID in the history -> ID in calls; 0: not yet mapped */
+    struct map versions; /* key and mod revision -> value ID */
 };
 
 /* What an operation did to one key. */
 struct effect {
     bool has_read, has_write;
-    uint32_t read, write; /* value numbers of the history; 0: absent */
+    uint32_t read, write; /* value IDs in the history; 0: absent */
 };
 
 /* Unique, since keys are few and revisions far below 2^50. */
@@ -30,7 +30,7 @@ static bool version_put(struct keys *k, uint32_t key, int64_t revision, uint32_t
            map_put(&k->versions, version_id(key, revision), (void *)(uintptr_t)value);
 }
 
-/* Collects which value each key had at which mod revision, from the writes and from the answers. */
+/* Collects the value of each key at each mod revision, from both writes and responses. */
 static bool versions_gather(struct keys *k)
 {
     const struct check_history *h = k->history;
@@ -61,7 +61,7 @@ static void effect_read(struct effect *e, uint32_t value)
     e->read = value;
 }
 
-/* Takes a compare that held as a read, if it implies one value of the key. */
+/* Treats a successful compare as a read, if it determines the key's value. */
 static void compare_take(const struct keys *k, const struct check_compare *c, struct effect *e)
 {
     if (c->relation != CHECK_EQUAL)
@@ -178,7 +178,7 @@ static bool op_take(struct keys *k, size_t i, uint32_t key)
     return !e.has_write || call_add(k, i, key, &e);
 }
 
-/* Gives a key's name a text number, so that a report can name the key. */
+/* Interns a name for the key, for use in reports. */
 static bool key_name(struct keys *k, uint32_t key, uint32_t *ret)
 {
     char text[32];

@@ -1,16 +1,15 @@
-/* keys.h: a history as calls on single keys, for calls.h's register model.
+/* keys.h: projects a history onto single keys, for the register model in calls.h.
  *
- * Each operation is split into its effects on each key. If the whole history has a valid order,
- * then so has each key's part. So a history that is refused here is wrong; violations that involve
- * several keys are left to revision.h. Serializable reads and reads of the past promise no
- * order and are left out. */
+ * Each operation is split into its effects on each key. If the whole history is linearizable, so is
+ * each projection, so a violation found here is real. Violations that span several keys are left to
+ * revision.h. Serializable and historical reads have no ordering guarantee and are omitted. */
 #ifndef TOOLS_CHECK_KEYS_H
 #define TOOLS_CHECK_KEYS_H
 
 #include "tools/check/calls.h"
 
-/* Adds to `calls`, which must be open and empty. False: out of memory, or an operation of unknown
- * outcome writes a key in both of its branches. */
+/* Adds to `calls`, which must be open and empty. Returns false if memory runs out, or if an
+ * operation of unknown outcome writes the same key in both branches. */
 bool check_keys_load(struct check_calls *calls, const struct check_history *h);
 
 #endif

@@ -17,12 +17,12 @@ struct load {
     struct edn_reader reader;
     bool is_answered;     /* the form is a completion, so the value read is known */
     struct map open;      /* process -> 1 + index of its open call */
-    uint64_t i, next_i;   /* the event's number; equals Jepsen's :index when no event is left out */
+    uint64_t i, next_i;   /* event number; equals Jepsen's :index if none is skipped */
     const struct edn *op; /* the form being read */
     struct error *error;
 };
 
-/* Always false. */
+/* Records the first error. Always returns false. */
 static bool refuse(struct load *l, const struct edn *at, const char *what)
 {
     size_t line = edn_line(&l->reader, at && at->text.data ? at : l->op);
@@ -33,7 +33,8 @@ static bool refuse(struct load *l, const struct edn *at, const char *what)
 
 /* ---- values ---- */
 
-/* nil and [] are 0. Equal values have equal texts when one program printed them. */
+/* Interns a value by its source text, which is canonical within one program's output. nil and []
+ * have ID 0. */
 static bool value_take(struct load *l, const struct edn *e, int64_t *ret_value)
 {
     *ret_value = 0;
@@ -43,7 +44,7 @@ static bool value_take(struct load *l, const struct edn *e, int64_t *ret_value)
     return *ret_value != 0 || refuse(l, e, "out of memory");
 }
 
-/* Writes a list as "[1 2]", whatever separates its elements in the source. */
+/* Interns a list in the canonical form "[1 2]", whatever its separators in the source. */
 static bool list_take(struct load *l, const struct edn *e, int64_t *ret_value)
 {
     if (!edn_is_row(e) || e->count == 0)
@@ -124,7 +125,7 @@ static bool cas_take(struct load *l, struct check_call *call, const struct edn *
            value_take(l, edn_child(pair, 1), &call->to);
 }
 
-/* [k v] stands for value v of key k. A cas has a pair in the place of v. */
+/* Splits [k v] into key and value, and returns the value. For a cas, v is itself a pair. */
 static const struct edn *key_split(struct load *l, struct check_call *call, const struct edn *value,
                                    bool is_cas)
 {
@@ -204,7 +205,7 @@ static bool operation_take(struct load *l, struct check_call *call, const struct
     if (!f || f->kind != EDN_KEYWORD)
         return refuse(l, op, "an operation has a keyword :f");
     if (!value && edn_is_keyword(f, "txn"))
-        return refuse(l, op, "a :txn has a :value");
+        return refuse(l, op, ":txn has no :value");
     bool is_taken = edn_is_keyword(f, "txn") ? txn_take(l, call, value)
                                              : single_take(l, call, f, value ? value : &nil);
     if (is_taken && l->kind == CHECK_TXN && call->key != 0 && call->kind != CALL_ADD)
@@ -240,7 +241,7 @@ static bool end_take(struct load *l, const struct edn *op, uint64_t process)
     if (edn_is_keyword(type, "info"))
         return true;
     if (edn_is_keyword(type, "fail")) {
-        call->kind = CALL_READ; /* it had no effect: treat it as a read without an answer */
+        call->kind = CALL_READ; /* it had no effect: treat it as a read without a response */
         call->parts.count = 0;
         return true;
     }

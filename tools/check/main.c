@@ -1,5 +1,5 @@
-/* holdfast-check: tells whether a history is linearizable, or keeps the promise of another model.
- * It reads EDN in Jepsen's form, from a file or from stdin ("-"). */
+/* holdfast-check: checks a history for linearizability, or against another consistency model. It
+ * reads Jepsen's EDN format from a file or from stdin ("-"). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,23 +15,23 @@ enum exit_status { EXIT_HOLDS = 0, EXIT_VIOLATED = 1, EXIT_USAGE = 2, EXIT_UNDEC
 static const char usage[] =
     "usage: holdfast-check --model MODEL [--steps N] [--memory-mib N] FILE\n"
     "\n"
-    "Judges a history of operations in EDN, as Jepsen writes it; FILE - is standard input.\n"
+    "Checks a history of operations in Jepsen's EDN format. If FILE is -, reads standard input.\n"
     "\n"
-    "  cas-register  :read :write :delete :cas, nil at first, each key by itself\n"
+    "  cas-register  :read :write :delete :cas; independent keys, initially nil\n"
     "  register      the same, with the :revision of each completion\n"
-    "  counter       :read :add, 0 at first, each key by itself\n"
-    "  txn           :txn of [:r k v] [:w k v] [:append k v], all keys at once\n"
-    "  set           :add :read; what was added is in every later read\n"
-    "  queue         :enqueue :dequeue; each element comes out once, in order of :revision,\n"
-    "                and before somebody finds it :empty\n"
-    "  watch         :write :watch; each watcher sees each write once, whole, in order\n"
-    "  lock          :acquire :work; nobody works with a token that another has followed\n"
-    "  lease         :grant :renew :look; none ends early, all end\n"
-    "  permission    :grant :revoke :try; one that is gone does not work\n"
-    "  unique        :generate; no number comes twice or goes back\n"
+    "  counter       :read :add; independent keys, initially 0\n"
+    "  txn           :txn of [:r k v] [:w k v] [:append k v]; multi-key transactions\n"
+    "  set           :add :read; an added element appears in every later read\n"
+    "  queue         :enqueue :dequeue; each element is dequeued once, in :revision order,\n"
+    "                before the queue is found :empty\n"
+    "  watch         :write :watch; each watcher sees each write once, atomically, in order\n"
+    "  lock          :acquire :work; no write uses a superseded fencing token\n"
+    "  lease         :grant :renew :look; every lease expires, and none expires early\n"
+    "  permission    :grant :revoke :try; grants and revocations take effect immediately\n"
+    "  unique        :generate; numbers are unique and increasing\n"
     "\n"
-    "Exit codes: 0 the history is valid, 1 it is not, 2 usage or unreadable, 3 not decided:\n"
-    "within the budget, or because nobody looked at the end.\n";
+    "Exit codes: 0 valid, 1 invalid, 2 usage error or unreadable input, 3 inconclusive (the\n"
+    "search exceeded its budget, or the history lacks final reads).\n";
 
 static const struct {
     const char *name;
@@ -95,7 +95,7 @@ static bool options_parse(struct options *o, int argc, char **argv)
     return o->walk != NULL;
 }
 
-/* NULL: the file cannot be read. */
+/* Reads the whole file. Returns NULL on failure. */
 static char *file_read(const char *name, size_t *ret_size)
 {
     FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
@@ -116,7 +116,7 @@ static char *file_read(const char *name, size_t *ret_size)
     return (char *)text.data;
 }
 
-/* False: it cannot be read. */
+/* Checks the history. Returns false if it cannot be parsed. */
 static bool judge(const struct options *o, struct slice text, struct check_report *report,
                   size_t *ret_count, struct error *error)
 {

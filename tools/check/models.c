@@ -41,7 +41,7 @@ static bool taken_gather(struct check_models *m)
     return true;
 }
 
-/* The lowest revision after `newest` that a write of unknown outcome can have made. */
+/* Returns the lowest revision after `newest` that a write of unknown outcome can have created. */
 static uint64_t free_revision(const struct check_models *m, uint64_t newest)
 {
     size_t from = 0, to = m->taken_count;
@@ -56,8 +56,7 @@ static uint64_t free_revision(const struct check_models *m, uint64_t newest)
     return is_taken ? m->free_after[from] : newest + 1;
 }
 
-/* Moves *newest to the newest revision after the call. False: the call's own revision is older than
- * that. */
+/* Advances *newest past the call. Returns false if the call's own revision is too old. */
 static bool revision_move(const struct check_models *m, const struct check_call *c, bool wrote,
                           uint64_t *newest)
 {
@@ -106,8 +105,8 @@ static bool register_step(void *owner, uint32_t id, uint64_t state, uint64_t *re
     return false;
 }
 
-/* All answers take their revisions from one clock: it never goes back, and each write advances
- * it. */
+/* Steps a register that has revisions. They come from one logical clock, which never goes backwards
+ * and which each write advances. */
 static bool revision_step(void *owner, uint32_t id, uint64_t state, uint64_t *ret_state)
 {
     const struct check_models *m = owner;
@@ -115,7 +114,7 @@ static bool revision_step(void *owner, uint32_t id, uint64_t state, uint64_t *re
     uint64_t value, newest = state & REVISION_MASK;
     if (!register_step(owner, id, state >> REVISION_BITS, &value))
         return false;
-    /* A delete that finds nothing makes no revision. */
+    /* Deleting an absent key does not create a revision. */
     bool is_write = c->kind != CALL_READ && !(value == 0 && state >> REVISION_BITS == 0);
     if (!revision_move(m, c, is_write, &newest))
         return false;
@@ -143,7 +142,8 @@ static bool counter_step(void *owner, uint32_t id, uint64_t state, uint64_t *ret
 
 /* ---- transactions ---- */
 
-/* Appends: "[1 2]" and "3" make "[1 2 3]". 0: out of memory. */
+/* Appends an element: "[1 2]" and "3" give "[1 2 3]". Returns the new value ID, or 0 if out of
+ * memory. */
 static uint32_t list_append(struct check_models *m, uint64_t list, uint64_t element)
 {
     struct check_history *values = &m->calls->values;
@@ -196,7 +196,7 @@ static bool states_grow(struct check_models *m)
     return true;
 }
 
-/* The number of the state in m->scratch. False: out of room. */
+/* Interns the state in m->scratch. Returns false if the state table is full. */
 static bool state_number(struct check_models *m, uint64_t *ret_number)
 {
     if (!states_grow(m))
@@ -211,7 +211,7 @@ static bool state_number(struct check_models *m, uint64_t *ret_number)
     return true;
 }
 
-/* Applies the part to the state in m->scratch. False: the part cannot have had its answer there. */
+/* Applies the part to the state in m->scratch. Returns false if its result is impossible there. */
 static bool part_step(struct check_models *m, const struct check_call *part, bool *wrote)
 {
     uint64_t *value = &m->scratch[m->groups.places[part->key]];
@@ -219,7 +219,7 @@ static bool part_step(struct check_models *m, const struct check_call *part, boo
     case CALL_READ:
         return part->is_anything || *value == (uint64_t)part->is;
     case CALL_WRITE:
-        *wrote = *wrote || *value != 0 || part->to != 0; /* a delete may find nothing */
+        *wrote = *wrote || *value != 0 || part->to != 0; /* a delete may be a no-op */
         *value = (uint64_t)part->to;
         return true;
     case CALL_APPEND:
@@ -262,7 +262,7 @@ static bool txn_is_too_late(void *owner, uint32_t id, uint64_t state)
            (uint64_t)revision < m->states[state * m->state_words + m->state_words - 1];
 }
 
-/* ---- choice ---- */
+/* ---- model selection ---- */
 
 void check_models_restart(struct check_models *m)
 {

@@ -42,7 +42,7 @@ void check_replay_close(struct check_replay *r)
     r->keys = NULL;
 }
 
-/* ---- what a key may be ---- */
+/* ---- the possible states of a key ---- */
 
 static bool seen_equal(const struct check_seen *a, const struct check_seen *b)
 {
@@ -69,7 +69,7 @@ static void maybe_add(struct check_maybe *m, const struct check_seen *more)
         m->list[m->count++] = *more;
 }
 
-/* Narrows the key's states to this one. False: it is impossible. */
+/* Narrows the key's states to this one. Returns false if it is impossible. */
 static bool maybe_is(struct check_maybe *m, const struct check_seen *seen)
 {
     bool is_possible = m->any;
@@ -80,7 +80,7 @@ static bool maybe_is(struct check_maybe *m, const struct check_seen *seen)
     return is_possible;
 }
 
-/* Narrows the key's states to those in which it exists, or does not. False: there are none. */
+/* Narrows the key's states by whether it exists. Returns false if none remain. */
 static bool maybe_exists(struct check_maybe *m, uint32_t key, bool exists)
 {
     if (m->any && exists)
@@ -125,7 +125,7 @@ static void maybe_put(struct check_maybe *m, uint32_t value, int64_t revision)
 
 static bool compare_holds(const struct check_compare *c, const struct check_seen *s)
 {
-    if (c->target == CHECK_VALUE) /* as in etcd, no compare with a value holds for an absent key */
+    if (c->target == CHECK_VALUE) /* as in etcd, a value compare on an absent key fails */
         return s->version > 0 && (c->relation == CHECK_EQUAL) == ((int64_t)s->value == c->operand);
     int64_t is = c->target == CHECK_MOD      ? s->mod_revision
                  : c->target == CHECK_CREATE ? s->create_revision
@@ -143,7 +143,7 @@ static bool compare_holds(const struct check_compare *c, const struct check_seen
     return false;
 }
 
-/* Keeps the states in which the compare has this outcome. False: there are none. */
+/* Keeps the states in which the compare has this outcome. Returns false if none remain. */
 static bool compare_filter(struct check_maybe *m, const struct check_compare *c, bool holds)
 {
     if (m->any)
@@ -195,7 +195,7 @@ static bool count_is_possible(const struct check_replay *r, const struct check_s
     return s->count >= at_least && s->count <= at_most;
 }
 
-/* Whether the answer is consistent in itself: in order, within its range and its limit. */
+/* Returns whether the response is self-consistent: sorted, and within its range and limit. */
 static bool get_is_sound(const struct check_replay *r, const struct check_step *s)
 {
     const struct check_seen *seen = r->history->seen + s->seen_first;
@@ -258,7 +258,7 @@ static bool step_check(struct check_replay *r, const struct check_step *s, bool 
     return false;
 }
 
-/* Writes one line with what the replay knows about the keys of [first, end). */
+/* Formats the replayed state of the keys in [first, end) as one line. */
 static void keys_describe(const struct check_replay *r, uint32_t first, uint32_t end, char *to,
                           size_t room)
 {
@@ -286,15 +286,16 @@ bool check_replay_op(struct check_replay *r, uint32_t i, bool branch)
     char state[400];
     if (!compares_check(r, op, branch))
         return check_refuse(h, r->report, "compare against its state", i,
-                            "at revision %" PRId64 " its compares cannot come out %s", r->revision,
-                            branch ? "true" : "false");
+                            "at revision %" PRId64 " its compares cannot evaluate to %s",
+                            r->revision, branch ? "true" : "false");
     struct check_part part = op->branches[branch ? 1 : 0];
     for (uint32_t n = 0; n < part.count; n++) {
         const struct check_step *s = &h->steps[part.first + n];
         keys_describe(r, s->key, s->key_end, state, sizeof state);
         if (!step_check(r, s, knows_answer))
             return check_refuse(h, r->report, "answer against its state", i,
-                                "step %" PRIu32 " is not of the state at revision %" PRId64 ":%s",
+                                "step %" PRIu32 " does not match the state at revision %" PRId64
+                                ":%s",
                                 n, r->revision, state);
     }
     return true;

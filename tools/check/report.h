@@ -9,13 +9,13 @@ enum { CHECK_REPORT_TEXT_BYTES = 2048 };
 enum check_verdict {
     CHECK_VALID,
     CHECK_INVALID,
-    CHECK_UNKNOWN, /* the budget or the memory ran out, or the history does not show it */
+    CHECK_UNKNOWN, /* out of budget or memory, or the history is inconclusive */
 };
 
 struct check_report {
     enum check_verdict verdict;
-    const char *rule; /* static: a few words; NULL for a valid history */
-    uint32_t op;      /* the operation that is impossible, or UINT32_MAX */
+    const char *rule; /* static: the violation in a few words; NULL if valid */
+    uint32_t op;      /* the offending operation, or UINT32_MAX */
     char text[CHECK_REPORT_TEXT_BYTES];
 };
 

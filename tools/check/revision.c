@@ -9,19 +9,19 @@
 
 #define NO_OP UINT32_MAX
 
-/* Element [i] of an array by revision belongs to revision base + i. */
+/* In the arrays indexed by revision, element [i] belongs to revision base + i. */
 struct order {
     const struct check_history *history;
     struct check_report *report;
     int64_t base;
     size_t count;          /* number of revisions, the base included */
-    uint32_t *writers;     /* the op that made the revision, or NO_OP */
+    uint32_t *writers;     /* the op that created the revision, or NO_OP */
     bool *branches;        /* the branch that the writer took */
-    uint64_t *first_seen;  /* event of the first answer at this revision or later */
+    uint64_t *first_seen;  /* event of the first response at this revision or later */
     uint32_t *readers;     /* the first op that read this state without changing it, or NO_OP */
     uint32_t *reader_next; /* by op: the next reader of the same state */
     int64_t *made_by;      /* by op of unknown outcome: its revision; 0: unknown */
-    uint32_t *event_ops;   /* by event: the op that was invoked or ended there */
+    uint32_t *event_ops;   /* by event: the op that was invoked or completed */
     struct check_replay replay;
 };
 
@@ -36,10 +36,10 @@ static bool is_unknown(const struct check_op *op)
     return op->end == CHECK_INFO || op->end == CHECK_OPEN;
 }
 
-/* ---- which revisions there are ---- */
+/* ---- the range of revisions ---- */
 
-/* Finds the range of revisions. Refuses a range that no valid history has, so that the arrays are
- * bounded. */
+/* Finds the range of revisions. Rejects a range that no valid history can have, which bounds the
+ * arrays. */
 static bool revisions_find(struct order *o)
 {
     const struct check_history *h = o->history;
@@ -51,15 +51,17 @@ static bool revisions_find(struct order *o)
             continue;
         if (op->revision < o->base || op->at_revision > op->revision)
             return check_refuse(h, o->report, "revision out of range", i,
-                                "its revision cannot be, the store began at %" PRId64, o->base);
+                                "its revision is impossible; the store started at %" PRId64 PRId64,
+                                o->base);
         if (op->revision > newest) {
             newest = op->revision;
             who = i;
         }
     }
     if ((uint64_t)(newest - o->base) > h->op_count)
-        return check_refuse(h, o->report, "revision without a write", who,
-                            "there are more revisions than operations that could make them");
+        return check_refuse(
+            h, o->report, "revision without a write", who,
+            "there are more revisions than operations that could have created them");
     o->count = (size_t)(newest - o->base) + 1;
     return true;
 }
@@ -101,14 +103,14 @@ static void order_close(struct order *o)
     check_replay_close(&o->replay);
 }
 
-/* ---- who wrote which ---- */
+/* ---- assigning writers to revisions ---- */
 
 static bool writer_set(struct order *o, int64_t revision, uint32_t i, bool branch)
 {
     size_t slot = slot_of(o, revision);
     if (o->writers[slot] != NO_OP && o->writers[slot] != i)
         return check_refuse(o->history, o->report, "revision used twice", i,
-                            "op %" PRIu32 " made revision %" PRId64 ", too", o->writers[slot],
+                            "op %" PRIu32 " also created revision %" PRId64, o->writers[slot],
                             revision);
     o->writers[slot] = i;
     o->branches[slot] = branch;
@@ -122,7 +124,7 @@ static void reader_add(struct order *o, int64_t revision, uint32_t i)
     o->readers[slot] = i;
 }
 
-/* Places the operations that were answered at the revisions in their answers. */
+/* Places each successful operation at the revision in its response. */
 static bool answered_place(struct order *o)
 {
     const struct check_history *h = o->history;
@@ -159,8 +161,7 @@ static bool branch_puts(const struct check_history *h, const struct check_op *op
     return false;
 }
 
-/* The value identifies the operation that wrote it, and its mod revision the place of that
- * write. */
+/* Uses a read as evidence: the value identifies the write, and its mod revision places it. */
 static bool evidence_take(struct order *o, uint32_t reader, const struct check_seen *seen)
 {
     const struct check_history *h = o->history;
@@ -169,7 +170,8 @@ static bool evidence_take(struct order *o, uint32_t reader, const struct check_s
     if (i == CHECK_OP_SEVERAL)
         return true;
     if (i == CHECK_OP_NONE)
-        return check_refuse(h, report, "value nobody wrote", reader, "of key %" PRIu32, seen->key);
+        return check_refuse(h, report, "value nobody wrote", reader, "in key %" PRIu32 PRIu32,
+                            seen->key);
     const struct check_op *op = &h->ops[i];
     bool puts[2] = { branch_puts(h, op, false, seen), branch_puts(h, op, true, seen) };
     if (!puts[0] && !puts[1])
@@ -180,21 +182,22 @@ static bool evidence_take(struct order *o, uint32_t reader, const struct check_s
                             "op %" PRIu32 " failed, but wrote key %" PRIu32, i, seen->key);
     if (seen->mod_revision <= o->base || seen->mod_revision > h->ops[reader].revision)
         return check_refuse(h, report, "mod revision out of range", reader,
-                            "of key %" PRIu32 ": %" PRId64, seen->key, seen->mod_revision);
+                            "key %" PRIu32 " has mod revision %" PRId64 PRId64, seen->key,
+                            seen->mod_revision);
     if (op->end == CHECK_OK) {
         if (op->revision != seen->mod_revision || !puts[op->succeeded])
             return check_refuse(h, report, "write at another revision", reader,
                                 "op %" PRIu32 " wrote key %" PRIu32 " at revision %" PRId64
-                                ", here it is of %" PRId64,
+                                ", but this read shows %" PRId64 PRId64,
                                 i, seen->key, op->revision, seen->mod_revision);
         return true;
     }
     if (o->made_by[i] != 0 && o->made_by[i] != seen->mod_revision)
         return check_refuse(h, report, "write applied twice", reader,
-                            "op %" PRIu32 " made revisions %" PRId64 " and %" PRId64, i,
+                            "op %" PRIu32 " created revisions %" PRId64 " and %" PRId64 PRId64, i,
                             o->made_by[i], seen->mod_revision);
     if (puts[0] && puts[1])
-        return true; /* the branch is not known: one of the candidates at that revision */
+        return true; /* the branch is unknown, so the op remains a candidate */
     o->made_by[i] = seen->mod_revision;
     return writer_set(o, seen->mod_revision, i, puts[1]);
 }
@@ -222,8 +225,8 @@ static bool is_bound_to_real_time(const struct check_op *op)
     return op->end == CHECK_OK && !op->serializable;
 }
 
-/* Checks each operation against the newest revision and the newest compaction in answers that came
- * before it began. */
+/* Checks each operation against the newest revision and compaction that were acknowledged before it
+ * was invoked. */
 static bool real_time_check(struct order *o)
 {
     const struct check_history *h = o->history;
@@ -243,7 +246,7 @@ static bool real_time_check(struct order *o)
             if (op->revision < newest)
                 return check_refuse(h, o->report, "stale", i,
                                     "op %" PRIu32
-                                    " had ended before it began, at revision %" PRId64,
+                                    " completed before its invocation, at revision %" PRId64 PRId64,
                                     newest_op, newest);
             if (op->at_revision > 0 && op->at_revision < compacted)
                 return check_refuse(h, o->report, "compacted past read", i,
@@ -254,19 +257,18 @@ static bool real_time_check(struct order *o)
         uint32_t i = o->writers[slot];
         if (i != NO_OP && h->ops[i].invoke_i > o->first_seen[slot])
             return check_refuse(h, o->report, "seen before it was written", i,
-                                "revision %" PRId64 " had been seen at %" PRIu64
-                                ", before it began",
+                                "revision %" PRId64 " was seen at %" PRIu64
+                                ", before its write was invoked",
                                 o->base + (int64_t)slot, o->first_seen[slot]);
     }
     return true;
 }
 
-/* Within one session, the revisions of the answers never go back. */
+/* Checks that response revisions never go backwards within a session. */
 static bool sessions_check(struct order *o)
 {
     const struct check_history *h = o->history;
-    int64_t *newest =
-        calloc(h->op_count + 1, sizeof *newest); /* of each session, at the index of its first op */
+    int64_t *newest = calloc(h->op_count + 1, sizeof *newest); /* by the session's first op */
     int64_t *needed = calloc(h->op_count + 1, sizeof *needed); /* lowest allowed, by op */
     struct map sessions;
     map_init(&sessions, hash_seed_fixed(1), h->op_count + 1);
@@ -285,7 +287,7 @@ static bool sessions_check(struct order *o)
             needed[i] = *at;
         } else if (op->revision < needed[i]) {
             is_sound = check_refuse(h, o->report, "endpoint fell back", i,
-                                    "it had answered at revision %" PRId64 " before", needed[i]);
+                                    "it had already responded at revision %" PRId64, needed[i]);
         } else if (op->revision > *at) {
             *at = op->revision;
         }
@@ -298,7 +300,7 @@ static bool sessions_check(struct order *o)
 
 /* ---- the replay ---- */
 
-/* Whether the operation may have made this revision: nothing shows that it made another. */
+/* Returns whether the operation may have created this revision, given the evidence so far. */
 static bool is_candidate(const struct order *o, size_t slot, uint32_t i)
 {
     const struct check_op *op = &o->history->ops[i];
@@ -307,7 +309,7 @@ static bool is_candidate(const struct order *o, size_t slot, uint32_t i)
             check_history_branch_writes(o->history, op, false));
 }
 
-/* Replays a revision whose writer no read has shown. */
+/* Replays a revision whose writer was not identified by any read. */
 static bool gap_fill(struct order *o, size_t slot, const uint32_t *unknown, size_t unknown_count)
 {
     const struct check_history *h = o->history;
@@ -321,7 +323,7 @@ static bool gap_fill(struct order *o, size_t slot, const uint32_t *unknown, size
     }
     if (count == 0)
         return check_refuse(h, o->report, "revision without a write", NO_OP,
-                            "no operation can have made revision %" PRId64,
+                            "no operation can have created revision %" PRId64 PRId64,
                             o->base + (int64_t)slot);
     if (count == 1)
         o->made_by[last] = o->base + (int64_t)slot;

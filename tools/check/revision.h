@@ -1,22 +1,22 @@
-/* revision.h: judges a history by the revisions that the store gave its writes.
+/* revision.h: checks a history using the revisions that the store assigned to its writes.
  *
- * Every write has its own revision, and every answer says at which revision it was made. So the
- * order of all operations is known, and only its validity must be checked:
- *   - Each revision belongs to one write. A revision is never seen before its write began. No
- *     operation but a serializable read answers from a state older than what had ended when it
- *     began (real time).
+ * Every write has its own revision, and every response reports the revision at which it was served.
+ * The order of all operations is therefore known, and only needs to be validated:
+ *   - Each revision belongs to one write, and is never observed before that write was invoked.
+ *     Except for serializable reads, an operation reflects everything that completed before it was
+ *     invoked (real-time order).
  *   - When the operations are replayed in that order, each compare, count and read matches the
  *     state at its revision.
- *   - An operation that failed has no effect; one of unknown outcome takes effect at most once.
- *   - The revisions in the answers of one run of one endpoint's process never go back; a compacted
- *     past stays gone.
- * Where all outcomes are known this is strict serializability, in time linear in the history. A
- * write of unknown outcome is recognized by its value. Where no value shows it, a key may have one
- * of several states until it is read again: then the checker may accept too much, but never too
- * little.
+ *   - A failed operation has no effect; one of unknown outcome takes effect at most once.
+ *   - The revisions returned by one server process never go backwards, and compacted revisions stay
+ *     unreadable.
+ * If all outcomes are known, this verifies strict serializability in linear time. A write of
+ * unknown outcome is identified by its value. If that value is never read, the key has several
+ * possible states until its next read, so the checker may miss a violation but never reports a
+ * false one.
  *
- * Needs: all writers of the store in the history, and each written value unique.
- * Thread: any. Owner: nothing is kept. */
+ * Requires: all writers of the store are in the history, and each written value is unique.
+ * Thread:   any. Owner: nothing is kept. */
 #ifndef TOOLS_CHECK_REVISION_H
 #define TOOLS_CHECK_REVISION_H
 

@@ -1,6 +1,5 @@
-/* revision_internal.h: the order of a history (revision.c) and the states that its
- * replay goes through (replay.c).
- */
+/* revision_internal.h: shared by revision.c, which orders a history, and replay.c, which replays
+ * it. */
 #ifndef TOOLS_CHECK_REVISION_INTERNAL_H
 #define TOOLS_CHECK_REVISION_INTERNAL_H
 
@@ -23,20 +22,20 @@ struct check_replay {
     int64_t revision;
 };
 
-/* All keys are absent at first. False: out of memory. */
+/* Starts a replay in which all keys are absent. Returns false if out of memory. */
 bool check_replay_open(struct check_replay *r, const struct check_history *h,
                        struct check_report *report);
 void check_replay_close(struct check_replay *r);
 
-/* Replays an operation that took this branch at revision r->revision, as the write that made the
- * revision or as a read of it. False: that is impossible, and the report says why. */
+/* Replays an operation that took this branch at r->revision, as either the writer or a reader of
+ * that revision. If that is impossible, fills the report and returns false. */
 bool check_replay_op(struct check_replay *r, uint32_t op, bool branch);
 
-/* Replays an operation that may have made this revision, in either branch. `before`: the states of
- * all keys before the revision. */
+/* Replays an operation that may have created this revision, in either branch. `before` holds the
+ * states of all keys before the revision. */
 void check_replay_maybe(struct check_replay *r, const struct check_maybe *before, uint32_t op);
 
-/* Fills the report; always false. */
+/* Reports a violation. Always returns false. */
 bool check_refuse(const struct check_history *h, struct check_report *report, const char *rule,
                   uint32_t op, const char *format, ...) PRINTF_FORMAT(5, 6);
 

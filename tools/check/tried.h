@@ -1,9 +1,9 @@
-/* tried.h: the set of configurations that a search has visited. A configuration is the set of
+/* visited.h: the set of configurations that a search has visited. A configuration is the set of
  * operations placed so far and the state after them.
  *
- * Operations of known and of unknown outcome are numbered separately, each from 0 in the order of
- * their invocation. So the bits of the known ones are a run of ones, a short mixed part and zeros;
- * only the mixed part is kept. The unknown ones add a few bits.
+ * Operations of known and of unknown outcome are numbered separately, each from 0 in invocation
+ * order. The bitmap of the known ones is therefore a run of ones, a short mixed part and then
+ * zeros, and only the mixed part is stored. The unknown ones add a few bits.
  *
  * Owner: the search. Bounds: bytes_max. */
 #ifndef TOOLS_CHECK_TRIED_H
@@ -35,7 +35,7 @@ struct check_tried {
 
 enum check_tried_answer { CHECK_TRIED_NEW, CHECK_TRIED_BEFORE, CHECK_TRIED_FULL };
 
-/* False: out of memory. */
+/* Returns false if out of memory. */
 bool check_tried_open(struct check_tried *t, size_t known_count, size_t unknown_count,
                       size_t bytes_max);
 void check_tried_close(struct check_tried *t);
@@ -43,10 +43,11 @@ void check_tried_close(struct check_tried *t);
 void check_bits_set(struct check_bits *b, size_t i);
 void check_bits_clear(struct check_bits *b, size_t i);
 
-/* Adds the configuration: the bits that are set now, with this state. */
+/* Adds the configuration formed by the current bitmaps and this state. */
 enum check_tried_answer check_tried_add(struct check_tried *t, uint64_t state);
 
-/* Iterates over the states of the kept configurations. *position is 0 at first; false: no more. */
+/* Iterates over the states of the stored configurations. *position must start at 0. Returns false
+ * at the end. */
 bool check_tried_next_state(const struct check_tried *t, size_t *position, uint64_t *ret_state);
 
 #endif

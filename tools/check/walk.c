@@ -66,7 +66,7 @@ void *walk_known(struct check_walk *w, uint64_t id, size_t size, bool *ret_is_ne
 bool walk_numbers(struct check_walk *w, const struct edn *row, uint32_t count, int64_t *ret)
 {
     if (!edn_is_row(row) || row->count != count)
-        return walk_malformed(w, "a :value that this model does not know");
+        return walk_malformed(w, "unsupported :value for this model");
     for (const struct edn *e = row->first; e; e = e->next) {
         if (e->kind != EDN_INTEGER)
             return walk_malformed(w, "a whole number is missing");
@@ -162,7 +162,7 @@ bool check_walk(const struct check_walk_model *model, struct slice text,
     if (goes_on && error_is_set(&reader.error))
         error_set(error, "line %s", reader.error.message);
     else if (goes_on && model->finish)
-        IGNORE(!model->finish(&w), "the report has it");
+        IGNORE(!model->finish(&w), "the result is in the report");
     edn_close(&reader);
     map_done(&opens);
     map_done(&w.known);

@@ -1,9 +1,10 @@
-/* walk.h: models that read a history once, from its first event to its last, and remember what it
- * promised: sets, queues, watches, locks, leases, unique numbers. Each is linear in the history.
+/* walk.h: single-pass models, which read a history from start to end and track its guarantees:
+ * sets, queues, watches, locks, leases, permissions and unique numbers. Each runs in linear time.
  *
- * They take the same EDN as load.h. Which :f with which :value each model knows stands at the top
- * of its file, walk_NAME.c. Errors: a value that a model cannot read ends the walk; nothing is
- * guessed. Thread: one at a time. */
+ * They accept the same EDN as load.h. The :f and :value of each model are documented at the top of
+ * its file, walk_NAME.c.
+ *
+ * Errors: a value that the model cannot parse aborts the walk. Thread: one at a time. */
 #ifndef TOOLS_CHECK_WALK_H
 #define TOOLS_CHECK_WALK_H
 
@@ -31,44 +32,46 @@ struct check_event {
 };
 
 struct check_walk {
-    struct arena arena; /* all that a model remembers */
-    struct map known;   /* by the model's own ids */
+    struct arena arena; /* holds all of the model's state */
+    struct map known;   /* keyed by model-specific IDs */
     void *state;        /* the model's; NULL at first */
     const struct check_event *event;
     struct check_report *report;
     struct error *error;
 };
 
-/* take and finish: false ends the walk; one of the functions below has said why. */
+/* `take` and `finish` return false to stop the walk, after recording the reason with one of the
+ * functions below. */
 struct check_walk_model {
     const char *name;
     bool (*take)(struct check_walk *w, const struct check_event *e);
-    bool (*finish)(struct check_walk *w); /* NULL: nothing is left to judge */
+    bool (*finish)(struct check_walk *w); /* NULL: no final check */
 };
 
 extern const struct check_walk_model check_walk_set, check_walk_queue, check_walk_watch,
     check_walk_lock, check_walk_lease, check_walk_permission, check_walk_unique;
 
-/* False: the text cannot be read, *error says why. *ret_count: completed operations. */
+/* Runs the model, and sets *ret_count to the number of completed operations. If the text cannot be
+ * parsed, returns false and sets *error. */
 bool check_walk(const struct check_walk_model *model, struct slice text,
                 struct check_report *ret_report, size_t *ret_count, struct error *error);
 
 /* ---- for the models ---- */
 
-/* Always false. The report names the line of the event that is being taken. */
+/* Reports a violation at the line of the current event. Always returns false. */
 bool walk_refuse(struct check_walk *w, const char *rule, const char *format, ...)
     PRINTF_FORMAT(3, 4);
 bool walk_malformed(struct check_walk *w, const char *what); /* always false */
-/* Always false: the history does not show whether the promise was kept. */
+/* Reports that the history is inconclusive. Always returns false. */
 bool walk_undecided(struct check_walk *w, const char *why);
 
-/* Zeroed; NULL: out of memory, which ends the walk without a verdict. */
+/* Allocates zeroed memory. Returns NULL if out of memory, which makes the result inconclusive. */
 void *walk_alloc(struct check_walk *w, size_t size);
-/* What is known by this id; when new it is zeroed, and *ret_is_new (if given) set. NULL as above.
- */
+/* Returns the record for this ID, creating a zeroed one if needed, and sets *ret_is_new unless it
+ * is NULL. Fails like walk_alloc. */
 void *walk_known(struct check_walk *w, uint64_t id, size_t size, bool *ret_is_new);
 
-/* The numbers of [a b ...]. False: there are not just `count` of them, and the walk ends. */
+/* Parses [a b ...] as exactly `count` integers. Otherwise reports an error and returns false. */
 bool walk_numbers(struct check_walk *w, const struct edn *row, uint32_t count, int64_t *ret);
 
 #endif

@@ -1,6 +1,6 @@
-/* Leases: :grant [lease seconds], :renew [lease seconds], :look [lease n], where n is how many keys
- * it has. By :time: none ends before its seconds are over since its last renewal was invoked; by
- * the end of the history each has ended. */
+/* Leases: :grant [lease seconds], :renew [lease seconds], :look [lease n], where n is the number of
+ * attached keys. Measured by :time, a lease must not expire until its TTL has passed since its last
+ * renewal was invoked. Every lease must have expired by the end of the history. */
 #include <inttypes.h>
 
 #include "tools/check/walk.h"
@@ -8,7 +8,7 @@
 struct lease {
     struct lease *next;
     int64_t id;
-    uint64_t until_ns; /* it lives at least as long */
+    uint64_t until_ns; /* earliest allowed expiry */
     bool has_ended;
 };
 
@@ -16,7 +16,7 @@ static bool look_take(struct check_walk *w, const struct check_event *e, struct 
                       bool is_there)
 {
     if (is_there && lease->has_ended)
-        return walk_refuse(w, "ended lease is back", "lease %" PRId64, lease->id);
+        return walk_refuse(w, "expired lease reappeared", "lease %" PRId64, lease->id);
     if (!is_there && !lease->has_ended && e->ns < lease->until_ns)
         return walk_refuse(w, "lease ended early", "lease %" PRId64 " by %" PRIu64 " ms", lease->id,
                            (lease->until_ns - e->ns) / 1000000);

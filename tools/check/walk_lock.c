@@ -1,6 +1,7 @@
-/* Locks with fencing, and elections: :acquire [lock token], :work [lock token]. A token is larger
- * the later its lock was asked for. Work is a write that holds only while the lock's key is there,
- * so by :revision: once a lock was acquired with one token, nobody works with an older one. */
+/* Fenced locks and elections: :acquire [lock token], :work [lock token]. Tokens increase in the
+ * order in which the lock was requested. :work is a write that succeeds only while the lock's key
+ * exists. In :revision order, once the lock is acquired with a token, no write may use an older
+ * one. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -23,7 +24,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
     if (e->end != CHECK_OK || edn_is_keyword(e->f, "release"))
         return true;
     if (e->revision == 0)
-        return walk_malformed(w, "a completion without :revision");
+        return walk_malformed(w, "completion has no :revision");
     struct deed *deed = walk_alloc(w, sizeof *deed);
     if (!deed || !walk_numbers(w, e->value, 2, at))
         return false;
@@ -37,7 +38,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
     return true;
 }
 
-/* By lock, then by revision; a lock was acquired before what was written at the same revision. */
+/* Orders by lock, then by revision. At the same revision, an acquisition precedes a write. */
 static int deed_order(const void *a, const void *b)
 {
     const struct deed *x = *(struct deed *const *)a, *y = *(struct deed *const *)b;

@@ -1,21 +1,21 @@
-/* Permissions that come and go: :grant permission, :revoke permission, :try [permission n], where n
- * is 1 when the call was allowed, and 0 when it was refused. One process at a time changes a
- * permission. A call that begins behind a change sees it. Once the outcome of a change is unknown,
- * nothing more is said of the permission. */
+/* Permissions: :grant permission, :revoke permission, :try [permission n], where n is 1 if the
+ *              request was allowed and 0 if it was denied. Only one process at a time changes a
+ *              permission. A request invoked after a change has completed must reflect it. After a
+ *              change of unknown outcome, the permission is no longer checked. */
 #include <inttypes.h>
 
 #include "tools/check/walk.h"
 
 struct permission {
-    bool is_granted; /* at first it is not */
-    bool is_open;    /* a change is under way, or nobody knows how one went */
+    bool is_granted; /* initially false */
+    bool is_open;    /* a change is in progress, or its outcome is unknown */
     uint64_t since_i;
 };
 
 static bool change_take(struct check_walk *w, const struct check_event *e, bool grants)
 {
     if (e->value->kind != EDN_INTEGER)
-        return walk_malformed(w, "a change has the number of a permission");
+        return walk_malformed(w, ":grant and :revoke require a permission number");
     struct permission *p = walk_known(w, (uint64_t)e->value->integer, sizeof *p, NULL);
     if (!p)
         return false;

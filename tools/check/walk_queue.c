@@ -1,8 +1,7 @@
-/* A queue: :enqueue n, :dequeue n, each number once. A :dequeue says already as it is invoked what
- * it is about to take. Each element comes out at most once and, before somebody found the queue
- * :empty at the end, at least once; with the :revision of the completions also in the order in
- * which they went in. If some did not come out and nobody found it :empty, the history is
- * undecided. */
+/* A queue of unique numbers: :enqueue n, :dequeue n. The invocation of a :dequeue already names the
+ * element that it will take. Each element must be dequeued at most once, and at least once if the
+ * queue is found :empty at the end. If completions have a :revision, the order must be FIFO. The
+ * result is inconclusive if elements remain and the queue was never found :empty. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -59,7 +58,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
     if (!is_enqueue && !edn_is_keyword(e->f, "dequeue"))
         return walk_malformed(w, "an :f that this model does not know");
     if (e->value->kind != EDN_INTEGER)
-        return walk_malformed(w, "an element of a queue is a whole number");
+        return walk_malformed(w, "queue elements must be integers");
     struct element *element = walk_known(w, (uint64_t)e->value->integer, sizeof *element, &is_new);
     if (!element)
         return false;
@@ -84,7 +83,7 @@ static bool order_check(struct check_walk *w, struct element **outs, size_t coun
     for (size_t i = 1; i < count; i++) {
         if (outs[i]->in_revision < outs[i - 1]->in_revision)
             return walk_refuse(w, "out of order",
-                               "%" PRId64 " went in before %" PRId64 ", and came out after it",
+                               "%" PRId64 " was enqueued before %" PRId64 ", but dequeued after it",
                                outs[i]->number, outs[i - 1]->number);
     }
     return true;
@@ -101,7 +100,7 @@ static bool finish(struct check_walk *w)
     for (struct element *e = s ? s->elements : NULL; e; e = e->next) {
         bool is_inside = e->is_in && !e->is_out && !e->may_be_out;
         if (is_inside && s->is_empty)
-            return walk_refuse(w, "element lost", "%" PRId64 " never came out", e->number);
+            return walk_refuse(w, "element lost", "%" PRId64 " was never dequeued", e->number);
         is_left = is_left || is_inside;
         if (e->in_revision > 0 && e->out_revision > 0)
             outs[count++] = e;

@@ -1,26 +1,26 @@
-/* Sets: :add [set element], :read [set [element ...]]. What was added, or read once, is once in
- * every read that begins later; nothing else ever is. Numbers are below 2^32. What nobody has read
- * since it was added leaves the history undecided. */
+/* Sets: :add [set element], :read [set [element ...]]. Once an element has been added or read, it
+ * must appear exactly once in every read invoked later. No other element may appear. Numbers are
+ * below 2^32. The result is inconclusive if an added element is never read. */
 #include <inttypes.h>
 
 #include "tools/check/walk.h"
 
 struct element {
-    struct element *next; /* of the same set */
+    struct element *next; /* in the same set */
     int64_t number;
-    bool is_known; /* added for sure since event known_i */
+    bool is_known; /* definitely present since event known_i */
     bool has_failed;
     uint64_t known_i;
-    uint64_t read_i; /* the last read that had it; 0: none */
+    uint64_t read_i; /* the last read that returned it; 0: none */
 };
 
 struct set {
-    struct set *next; /* begins at the walk's state */
+    struct set *next; /* the list starts at the walk's state */
     bool is_listed;
     struct element *elements;
 };
 
-/* Both numbers have to fit the id of an element. */
+/* Returns whether both numbers fit in an element's ID. */
 static bool are_small(int64_t set, int64_t element)
 {
     return ((uint64_t)set | (uint64_t)element) >> 32 == 0;
@@ -39,7 +39,7 @@ static struct element *element_of(struct check_walk *w, struct set *set, int64_t
     return e;
 }
 
-/* NULL: out of memory. */
+/* Finds or creates a set. Returns NULL if out of memory. */
 static struct set *set_of(struct check_walk *w, int64_t number)
 {
     struct set *set = walk_known(w, UINT64_MAX - (uint64_t)number, sizeof *set, NULL);
@@ -77,7 +77,7 @@ static bool read_take(struct check_walk *w, const struct check_event *e)
     const struct edn *number = edn_child(e->value, 0), *row = edn_child(e->value, 1);
     if (!number || number->kind != EDN_INTEGER || !are_small(number->integer, 0) ||
         !edn_is_row(row))
-        return walk_malformed(w, "a :read has [set [element ...]]");
+        return walk_malformed(w, "the :value of a :read must be [set [element ...]]");
     struct set *set = set_of(w, number->integer);
     if (!set)
         return false;
@@ -99,7 +99,7 @@ static bool read_take(struct check_walk *w, const struct check_event *e)
     for (struct element *each = set->elements; each; each = each->next) {
         bool is_read = each->read_i == e->i;
         if (each->is_known && each->known_i < e->invoke_i && !is_read)
-            return walk_refuse(w, "element lost", "%" PRId64 " is missing in set %" PRId64,
+            return walk_refuse(w, "element lost", "%" PRId64 " is missing from set %" PRId64 PRId64,
                                each->number, number->integer);
         if (is_read && !each->is_known) {
             each->is_known = true;

@@ -1,5 +1,5 @@
-/* Unique numbers: :generate n. None comes twice, and each is larger than all that had been given
- * when it was asked for. */
+/* Unique numbers: :generate n. Each number must be unique, and larger than all numbers returned
+ * before it was requested. */
 #include <inttypes.h>
 
 #include "tools/check/walk.h"
@@ -13,7 +13,7 @@ struct number {
 };
 
 struct asked {
-    int64_t newest; /* when the process asked */
+    int64_t newest; /* at the time of the invocation */
 };
 
 static uint64_t process_id(uint64_t process)
@@ -45,8 +45,9 @@ static bool take(struct check_walk *w, const struct check_event *e)
                            e->value->integer, number->line);
     number->line = e->line;
     if (e->value->integer <= asked->newest)
-        return walk_refuse(w, "number went back", "%" PRId64 ", after %" PRId64 " had been given",
-                           e->value->integer, asked->newest);
+        return walk_refuse(w, "number went back",
+                           "%" PRId64 ", after %" PRId64 " had been returned", e->value->integer,
+                           asked->newest);
     s->newest = e->value->integer > s->newest ? e->value->integer : s->newest;
     return true;
 }

@@ -1,8 +1,8 @@
-/* Watchers of some keys: :write [[key value] ...], and :watch [[revision key value] ...], which is
- * one message to the watcher that is the process. Each written value is unique; nil is a delete,
- * and stands beside a value. Every watcher sees every write once, in the order of revisions, and
- * whole within one message. `:skip revision` says that a watcher goes on at this revision, and sees
- * nothing from before it: it was told that this is compacted, or wants to begin later. */
+/* Watches: :write [[key value] ...], and :watch [[revision key value] ...], which is one message to
+ * a watcher, identified by its process. Written values are unique. nil is a delete, and always
+ * accompanies a put. Every watcher must see every write exactly once, in revision order, and within
+ * a single message. `:skip revision` means that the watcher resumes at that revision and sees no
+ * earlier events, because they were compacted or because it chose a later start. */
 #include <inttypes.h>
 
 #include "tools/check/walk.h"
@@ -18,7 +18,7 @@ struct write {
     struct pair *pairs;
     uint32_t count;
     bool is_done, has_failed;
-    int64_t revision; /* from its answer, or from the first watcher */
+    int64_t revision; /* from its response, or from the first watcher to see it */
     uint64_t seen_by; /* a bit for each watcher */
     size_t line;
 };
@@ -60,7 +60,7 @@ static struct watcher *watcher_of(struct check_walk *w, struct state *s, uint64_
 
 /* ---- writes ---- */
 
-/* [... key value]: a delete has the value nil, for which this is 0. */
+/* Parses [... key value]. A delete has the value nil, which is returned as 0. */
 static bool event_numbers(struct check_walk *w, const struct edn *row, uint32_t count, int64_t *ret)
 {
     const struct edn *value = edn_child(row, count - 1);
@@ -93,7 +93,7 @@ static bool write_begin(struct check_walk *w, struct state *s, const struct chec
         if (!value)
             return false;
         if (!is_new)
-            return walk_malformed(w, "a value was written before");
+            return walk_malformed(w, "written value is not unique");
         value->write = write;
     }
     return true;
@@ -106,7 +106,7 @@ static bool write_end(struct check_walk *w, const struct check_event *e)
         return false;
     struct value *value = map_get(&w->known, (uint64_t)at[1]);
     if (!value)
-        return walk_malformed(w, "another value than was invoked");
+        return walk_malformed(w, "completion does not match its invocation");
     struct write *write = value->write;
     write->is_done = e->end == CHECK_OK;
     write->has_failed = e->end == CHECK_FAIL;
@@ -114,8 +114,8 @@ static bool write_end(struct check_walk *w, const struct check_event *e)
         return walk_refuse(w, "failed write seen", "value %" PRId64, at[1]);
     if (write->is_done && write->seen_by != 0 && write->revision != e->revision)
         return walk_refuse(w, "event at another revision",
-                           "of revision %" PRId64 ", the write's is %" PRId64, write->revision,
-                           e->revision);
+                           "event has revision %" PRId64 ", but its write has %" PRId64 PRId64,
+                           write->revision, e->revision);
     if (write->is_done)
         write->revision = e->revision;
     return true;
@@ -123,7 +123,7 @@ static bool write_end(struct check_walk *w, const struct check_event *e)
 
 /* ---- messages ---- */
 
-/* Whether one of these events, which were read before, is of this pair. */
+/* Returns whether one of these events, which are already validated, matches the pair. */
 static bool has_pair(const struct edn *event, uint32_t count, const struct pair *pair)
 {
     for (; count > 0; count--, event = event->next) {
@@ -134,7 +134,7 @@ static bool has_pair(const struct edn *event, uint32_t count, const struct pair 
     return false;
 }
 
-/* Takes the events of one revision; *at is then the first one behind them. */
+/* Checks the events of one revision, and advances *at past them. */
 static bool revision_take(struct check_walk *w, struct state *s, struct watcher *watcher,
                           const struct edn **at)
 {
@@ -164,7 +164,8 @@ static bool revision_take(struct check_walk *w, struct state *s, struct watcher 
     }
     uint64_t bit = UINT64_C(1) << (watcher - s->watchers);
     if (!write)
-        return walk_refuse(w, "revision torn", "a delete alone at revision %" PRId64, revision);
+        return walk_refuse(w, "revision torn", "delete without its put at revision %" PRId64 PRId64,
+                           revision);
     if (write->has_failed)
         return walk_refuse(w, "failed write seen", "revision %" PRId64, revision);
     if (count != write->count)
@@ -174,13 +175,13 @@ static bool revision_take(struct check_walk *w, struct state *s, struct watcher 
     for (uint32_t i = 0; i < count; i++) {
         if (!has_pair(first, count, &write->pairs[i]))
             return walk_refuse(w, "event nobody wrote",
-                               "revision %" PRId64 " lacks what was written to key %" PRId64,
+                               "revision %" PRId64 " lacks the write to key %" PRId64 PRId64,
                                revision, write->pairs[i].key);
     }
     if (write->revision != 0 && write->revision != revision)
         return walk_refuse(w, "event at another revision",
-                           "of revision %" PRId64 ", the write's is %" PRId64, revision,
-                           write->revision);
+                           "event has revision %" PRId64 ", but its write has %" PRId64 PRId64,
+                           revision, write->revision);
     write->revision = revision;
     write->seen_by |= bit;
     watcher->newest = revision;
@@ -191,7 +192,7 @@ static bool skip_take(struct check_walk *w, struct watcher *watcher, const struc
 {
     struct skip *skip = walk_alloc(w, sizeof *skip);
     if (!skip || e->value->kind != EDN_INTEGER)
-        return skip && walk_malformed(w, "a :skip has a revision");
+        return skip && walk_malformed(w, ":skip requires a revision");
     *skip = (struct skip){ watcher->skips, watcher->newest, e->value->integer };
     watcher->skips = skip;
     if (watcher->newest < skip->until - 1)

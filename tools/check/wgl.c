@@ -140,8 +140,8 @@ static void place(struct search *s, struct entry *e, uint64_t state_before, bool
     }
 }
 
-/* Puts the operation placed last back into the list. Operations must come back in the reverse order
- * of their removal. */
+/* Puts the most recently placed operation back into the list. Operations must be restored in
+ * reverse order of removal. */
 static struct entry *unplace(struct search *s, uint64_t *ret_state)
 {
     struct placed *last = &s->placed[--s->placed_count];
@@ -173,12 +173,13 @@ static void stuck_note(struct search *s, struct entry *e)
         s->stuck = e;
 }
 
-/* The next operation that may be placed after `e`, which is the last one tried, or the head. NULL:
+/* Returns the next candidate after `e`, which is the last one tried or the list head, or NULL if
  * there are no more.
- * By default these are the operations up to the next completion, in the order of invocation. With
- * unknown_last, those of known outcome come first, then those of unknown outcome, newest first.
- * Which order is faster depends on the history: on whether most operations of unknown outcome took
- * effect at once, late or never. */
+ *
+ * By default, the candidates are the operations invoked before the next completion, in invocation
+ * order. With unknown_last, those of known outcome come first, then those of unknown outcome,
+ * newest first. Which order is faster depends on whether most operations of unknown outcome took
+ * effect promptly, late or never. */
 static struct entry *choice_after(struct search *s, struct entry *e)
 {
     if (s->unknown_last && e != &s->head && !e->end)
@@ -192,7 +193,7 @@ static struct entry *choice_after(struct search *s, struct entry *e)
     return s->unknown_last ? unknown_before(s, e) : NULL;
 }
 
-/* Goes back to the last point with another choice. NULL: there is none. */
+/* Backtracks to the last point with another candidate, and returns that candidate or NULL. */
 static struct entry *go_back(struct search *s, uint64_t *ret_state)
 {
     struct entry *next = NULL;
@@ -210,8 +211,8 @@ static bool is_read(const struct search *s, const struct entry *e)
     return e->end && s->model->is_read && s->model->is_read(s->model->owner, s->ops[e->op].id);
 }
 
-/* Whether the next operation to complete could never be placed after e. False when that operation
- * is e's own. */
+/* Returns whether placing e makes the next operation to complete impossible. Returns false if that
+ * operation is e itself. */
 static bool is_dead_end(const struct search *s, const struct entry *e, uint64_t after)
 {
     if (!s->model->is_too_late)
@@ -222,9 +223,9 @@ static bool is_dead_end(const struct search *s, const struct entry *e, uint64_t 
     return next != e->end && s->model->is_too_late(s->model->owner, s->ops[next->op].id, after);
 }
 
-/* Places e if the model allows it: CHECK_TRIED_NEW. Otherwise another choice must be tried
- * (CHECK_TRIED_BEFORE). is_final: there is no other choice and the search must go back, since e has
- * no better place than this one, from which everything was tried. */
+/* Places e if the model allows it, and returns CHECK_TRIED_NEW. CHECK_TRIED_BEFORE means that
+ * another candidate must be tried. *is_final is set if the search must backtrack instead, because
+ * this is the best position for e and it has been fully explored. */
 static enum check_tried_answer entry_try(struct search *s, struct entry *e, uint64_t *state,
                                          bool *is_final)
 {
@@ -310,8 +311,8 @@ static bool states_gather(struct window *w, const struct check_tried *tried)
     return true;
 }
 
-/* Takes the operations that end after `from`. Those that end after the stuck one get an unknown
- * outcome. Returns their number. */
+/* Selects the operations that end after `from`, and returns their number. Those that end after the
+ * stuck one are treated as having an unknown outcome. */
 static size_t window_take(const struct window *w, uint64_t from)
 {
     size_t count = 0;
@@ -341,8 +342,8 @@ static bool window_fails(struct window *w, uint64_t from)
     return fails;
 }
 
-/* Finds the latest start from which the window still fails, by bisection. The later the start, the
- * fewer operations the window holds and the less likely it fails. */
+/* Bisects for the latest start from which the window still fails. A later start means fewer
+ * operations, and so a lower chance of failing. */
 static void window_find(const struct search *s, struct check_wgl_result *result)
 {
     struct window w = {
@@ -367,7 +368,7 @@ static void window_find(const struct search *s, struct check_wgl_result *result)
     free(w.part);
 }
 
-/* Runs one search, with one order of choices. */
+/* Runs one search, with one candidate order. */
 static enum check_verdict attempt(const struct check_wgl_op *ops, size_t count,
                                   const struct check_model *model,
                                   const struct check_wgl_budget *budget, bool unknown_last,

@@ -1,10 +1,11 @@
-/* wgl.h: whether the model allows some order of these operations in which each takes effect at a
- * moment between its invocation and its completion. The algorithm is Wing and Gong's (1993) with
- * Lowe's (2017) set of visited configurations: the operations placed so far and the state after
- * them.
+/* wgl.h: the linearizability search. It looks for an order that the model allows, in which each
+ * operation takes effect between its invocation and its completion. The algorithm is Wing and
+ * Gong's (1993) with Lowe's (2017) cache of visited configurations: the operations placed so far
+ * and the state after them.
  *
- * The search is exponential in the worst case, so it has a budget; when that is used up the answer
- * is CHECK_UNKNOWN.
+ * The search is exponential in the worst case, so it has a budget, and returns CHECK_UNKNOWN when
+ * that is exhausted.
+ *
  * Thread: any. Owner: nothing is kept. */
 #ifndef TOOLS_CHECK_WGL_H
 #define TOOLS_CHECK_WGL_H
@@ -14,26 +15,26 @@
 
 #include "tools/check/report.h"
 
-/* An array of these is ordered by invoke_i. */
+/* Arrays of these must be sorted by invoke_i. */
 struct check_wgl_op {
-    uint64_t invoke_i; /* positions in time; no two are equal */
+    uint64_t invoke_i; /* logical times; all distinct */
     uint64_t end_i;    /* UINT64_MAX: unknown outcome; may take effect at any later time or never */
     uint32_t id;       /* for the model */
 };
 
-/* A state is a number; a model with larger states numbers them. */
+/* A state is an integer; models with larger states intern them. */
 struct check_model {
     void *owner;
     uint64_t initial;
     const bool *has_failed; /* a step ran out of memory: there will be no verdict */
-    /* Applies the operation to this state. False: in this state it cannot have had its answer. */
+    /* Applies the operation to this state. Returns false if its result is impossible in this
+     * state. */
     bool (*step)(void *owner, uint32_t id, uint64_t state, uint64_t *ret_state);
-    /* Whether the operation is impossible in this state and in every state that can follow. It
-     * spares the search branches that would fail later. NULL: the model cannot tell. */
+    /* Returns whether the operation is impossible in this state and all its successors, which lets
+     * the search prune early. May be NULL. */
     bool (*is_too_late)(void *owner, uint32_t id, uint64_t state);
-    /* Whether the operation is like a read: where it leaves the state unchanged, it would do so in
-     * every later state, too. Such a place is then as good as any later one. NULL: no operation
-     * is. */
+    /* Returns whether the operation is read-only, so that it leaves every state unchanged. Placing
+     * it as early as possible is then as good as any later position. May be NULL. */
     bool (*is_read)(void *owner, uint32_t id);
 };
 
@@ -44,12 +45,11 @@ struct check_wgl_budget {
 
 struct check_wgl_result {
     enum check_verdict verdict;
-    /* When CHECK_INVALID: the operation that cannot be placed, and the shortest run of operations
-     * before it that rules it out, from any state that the search had reached. */
+    /* If CHECK_INVALID, the counterexample: the operation that cannot be placed, and the shortest
+     * window of operations before it that rules it out from every state that the search reached. */
     size_t stuck;        /* index into ops */
     size_t window_count; /* operations in the window, the stuck one included */
-    uint64_t window_i;   /* the window holds the operations that end after this and begin before the
-                          * stuck one ends */
+    uint64_t window_i;   /* the window's ops end after this, and begin before `stuck` ends */
 };
 
 struct check_wgl_budget check_wgl_budget_usual(void);

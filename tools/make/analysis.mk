@@ -2,7 +2,7 @@
 
 .PHONY: compile_commands.json tidy test-clang test-tsan coverage coverage-raft
 
-# Its readers are based on clang, which does not know gcc's own warnings.
+# The tools that read this file are based on clang, which does not know gcc-specific warnings.
 compile_commands.json: $(GEN_H) ## the compilation database, for clangd and clang-tidy
 	@tools/make/compile-commands $(CC) $(CPPFLAGS) $(LLHTTP_CPPFLAGS) \
 		$(filter-out $(GCC_WARN),$(CFLAGS)) $(CLANG_WARN) >$@
@@ -49,7 +49,7 @@ $(B)/tests/unit/raft: $(call objects,base raft tests/unit/raft $(wildcard tests/
 COVERAGE_BUILD = $(BUILD) COVERAGE=1 CC=gcc
 COVERAGE_RESET = find build/cov -name '*.gcda' -delete
 
-# A test that fails here, usually because the build is slow, does not prevent the report.
+# A test failure, usually caused by the slow instrumented build, does not prevent the report.
 coverage: private B := build/cov
 coverage: deps ## coverage by directory: all tests, or T= as for unit or e2e; FILES=DIRECTORY MISSED=1
 	+@$(COVERAGE_BUILD) binaries \

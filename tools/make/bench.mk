@@ -23,7 +23,7 @@ bench-compare: all ## compare throughput, latency and CPU time with etcd
 		$(if $(CORES),--cores $(CORES)) $(if $(BASE_PORT),--base-port $(BASE_PORT)) \
 		$(if $(WRITE),--write $(WRITE)) $(if $(TLS),--tls)
 
-# It measures whole members in the simulator.
+# This program measures complete members in the simulator.
 $(B)/tests/perf/operations: private LDFLAGS += $(SIM_WRAP)
 $(B)/tests/perf/operations: private LDLIBS += -lcriterion
 $(B)/tests/perf/operations: $(call objects,tests/perf) $(call without_main,$(SIM_O)) \

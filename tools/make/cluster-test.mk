@@ -16,7 +16,7 @@ disaster: e2e-tools ## lose all disks under load, and restore from the archive
 
 netns: ZONES := aabbc
 netns: e2e-tools ## measure failover when a zone, a host or a link fails: ZONES=aabbc T=NAME
-	@HOLDFAST_BUILD=$(B) jepsen/scenes --zones $(ZONES) $(T)
+	@HOLDFAST_BUILD=$(B) jepsen/scenarios --zones $(ZONES) $(T)
 
 small: e2e-tools ## end-to-end tests on one core with little memory and disk: T=test_watch.py
 	@HOLDFAST_BUILD=$(B) tools/make/small env $(PYTEST) tests/e2e/$(T)

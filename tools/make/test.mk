@@ -7,7 +7,7 @@ PYTEST = HOLDFAST_BUILD=$(B) $(PYTHON) -m pytest -q -p no:cacheprovider -c tests
 deps: ## install the compiler, the libraries and the test tools
 	@tools/make/deps build test
 
-check: deps ## the edit-and-test loop: at most 3 minutes
+check: deps ## quick tests for the edit-and-test loop: at most 3 minutes
 	+@$(BUILD) unit-bin sim-bin e2e-bin
 	@tests/run check
 
@@ -15,7 +15,7 @@ test: deps ## every layer, with sanitizers: at most 10 minutes from a clean clon
 	+@$(BUILD) SAN=1 unit-bin crash-bin fuzz-bin sim-bin e2e-bin
 	@tests/run test
 
-test-slow: deps ## the rest of what CI runs
+test-slow: deps ## the remaining tests that CI runs
 	+@$(BUILD) unit-bin crash-bin sim-bin e2e-bin
 	+@$(BUILD) SAN=1 unit-bin sim-bin e2e-bin
 	@tests/run slow
@@ -36,7 +36,7 @@ SIM_O     := $(call objects,tests/sim) $(call without_main,$(CHECK_O))
 # The simulator intercepts LMDB's commits and directory operations (tests/sim/disk.c), so that those
 # of a crashed process have no effect.
 SIM_WRAP  := -Wl,--wrap=mdb_txn_commit -Wl,--wrap=rename -Wl,--wrap=rmdir
-# These put a stand-in for the next release into a program (tests/support/next_release.h).
+# These link a stand-in for the next release into a program (tests/support/next_release.h).
 NEXT_WRAP := -Wl,--wrap=machine_level_max -Wl,--wrap=machine_level_needed
 NEXT_O    := $(call support,next_release)
 
@@ -54,7 +54,7 @@ $(B)/tests/unit/sim: $(UNIT_SIM_O) $(call without_main,$(SIM_O))
 $(B)/tests/unit/sim: private LDFLAGS += $(SIM_WRAP)
 $(B)/tests/unit/library $(B)/tests/unit/sim: private LDFLAGS += $(NEXT_WRAP)
 $(B)/tests/unit/library $(B)/tests/unit/sim: $(NEXT_O)
-# Criterion starts the program again for each test, so relocating it would take most of the time.
+# Criterion re-executes the program for each test, so relocation would dominate the run time.
 $(UNIT): private LDFLAGS += -no-pie
 $(UNIT): private LDLIBS := $(LIB) $(LDLIBS) -lcriterion
 $(UNIT): $(B)/tests/libsupport.a $(CLIENT_O) $(LIB)
@@ -69,7 +69,7 @@ $(B)/holdfast-sim: private LDFLAGS += $(SIM_WRAP) $(NEXT_WRAP)
 $(B)/holdfast-sim: $(SIM_O) $(NEXT_O) $(call support,fake_disk counts_check) $(LIB)
 	$(LINK)
 
-# It exports its own open, pwrite, fdatasync and so on, which LMDB then calls instead of libc's.
+# This program exports its own open, pwrite, fdatasync and so on, which LMDB calls instead of libc's.
 $(B)/tests/crash/crash_images: private LDFLAGS += -rdynamic
 $(B)/tests/crash/crash_images: $(call objects,tests/crash) \
 		$(call support,store_model store_rig inline_io counts_check rows_model) $(LIB)
@@ -138,9 +138,9 @@ e2e: deps ## end-to-end tests: all, or T=test_watch.py, or T=test_watch.py::TEST
 	+@$(BUILD) e2e-bin
 	@$(PYTEST) tests/e2e/$(T)
 
-# STEPS= limits the run by events instead of SECONDS=. CLIENTS= sets their number, WITHOUT= lists
-# faults to leave out, MINIMISE=1 shortens a failing run, and HISTORY=FILE records the clients'
-# operations for holdfast-check.
+# STEPS= limits the run by events instead of SECONDS=. CLIENTS= sets the number of clients,
+# WITHOUT= lists faults to leave out, MINIMISE=1 shortens a failing run, and HISTORY=FILE records
+# the clients' operations for holdfast-check.
 sim: SEED    := 1
 sim: NODES   := 3
 sim: PROFILE := usual
@@ -153,7 +153,7 @@ sim: ## one simulator run: SEED=1 NODES=3 PROFILE=usual; TRACE=1 prints its even
 		$(if $(MINIMISE),--minimise) $(if $(HISTORY),--history $(HISTORY))
 
 scenario: T := all
-scenario: ## simulator scenarios: all, or T=NAME; T=list names them
+scenario: ## simulator scenarios: all, or T=NAME; T=list lists them
 	+@$(BUILD) sim-bin
 	@$(B)/holdfast-sim --scenario $(T)
 

@@ -1,4 +1,4 @@
-"""What an operator does to a cluster at work."""
+"""Maintenance operations on a live cluster."""
 
 import json
 import os
@@ -11,7 +11,7 @@ COMPACTIONS = 5
 
 @fault
 def compaction(lab, _):
-    """Of all that was before, a few times."""
+    """Compacts up to the current revision, several times."""
     revisions = []
     for _ in range(COMPACTIONS):
         out = lab.ctl(lab.endpoints, "get", "jepsen/healed", "-w", "json")
@@ -22,45 +22,45 @@ def compaction(lab, _):
 
 
 @fault
-def defragmentation(lab, chance):
-    nodes = some(chance, lab.nodes, chance.randint(1, len(lab.nodes)))
+def defragmentation(lab, rng):
+    nodes = some(rng, lab.nodes, rng.randint(1, len(lab.nodes)))
     done = [n for n in nodes if lab.ctl(n.endpoint, "defrag", timeout_s=10) is not None]
     yield f"{names(done)}, of {names(nodes)}"
 
 
 @fault
-def snapshot(lab, chance):
-    """Of a member, to a file; one that was saved is whole."""
-    node, = some(chance, lab.nodes, 1)
+def snapshot(lab, rng):
+    """Saves a snapshot of a member and, if that succeeds, verifies it."""
+    node, = some(rng, lab.nodes, 1)
     path = os.path.join(lab.directory, "snapshot.db")
     is_saved = lab.ctl(node.endpoint, "snapshot", "save", path, timeout_s=10) is not None
     if is_saved:
-        assert lab.ctl(node.endpoint, "snapshot", "status", path), f"{path} is damaged"
+        assert lab.ctl(node.endpoint, "snapshot", "status", path), f"{path} is corrupt"
         os.remove(path)
     yield node.name if is_saved else f"{node.name}: refused"
 
 
-@fault(needs="archive", is_ours=True)
+@fault(needs="archive", holdfast_only=True)
 def restore(lab, _):
-    """Of the archive, while the members add to it."""
-    before, said = lab.copies.drill()
-    assert before, f"the archive cannot be restored: {said}"
+    """Runs a restore drill while the cluster is writing to the archive."""
+    before, output = lab.recovery.drill()
+    assert before, f"the archive cannot be restored: {output}"
     yield f"revision {before}"
 
 
-@fault(needs="archive", is_ours=True)
-def standby_lost(lab, chance):
-    """It goes on where it was."""
-    standby = chance.choice(lab.copies.standbys)
+@fault(needs="archive", holdfast_only=True)
+def standby_lost(lab, rng):
+    """Kills a standby, which must resume where it left off."""
+    standby = rng.choice(lab.recovery.standbys)
     standby.kill()
     yield standby.name
     standby.start()
 
 
 @fault(needs="secrets")
-def passwords(lab, chance):
-    """The operator's. Nobody gets in with the old one."""
-    old, new = lab.operator.passwords[0], str(chance.random())
+def passwords(lab, rng):
+    """Rotates the operator's password, and checks that the old one is rejected."""
+    old, new = lab.operator.passwords[0], str(rng.random())
     is_changed = lab.ctl(lab.endpoints, "user", "passwd", OPERATOR, "--interactive=false",
                          stdin=new + "\n") is not None
     lab.operator.passwords = [new] if is_changed else [old, new]
@@ -71,19 +71,19 @@ def passwords(lab, chance):
 
 
 @fault(needs="secrets")
-def certificates(lab, chance):
-    """Of all hosts; some members are killed, so that there are new connections at once."""
+def certificates(lab, rng):
+    """Rotates the certificate of all hosts, and kills some members to force new connections."""
     lab.tls.renew()
-    nodes = some(chance, lab.nodes)
+    nodes = some(rng, lab.nodes)
     kill(nodes)
     yield names(nodes)
 
 
 @fault
-def move_leader(lab, chance):
-    """To a member of the cluster's choice, a few times."""
+def move_leader(lab, rng):
+    """Transfers leadership to a random member, several times."""
     moved = []
-    for node in chance.sample(lab.nodes, 3):
+    for node in rng.sample(lab.nodes, 3):
         leaders = lab.leaders()
         member = lab.members().get(node.name)
         if leaders and member and lab.ctl(leaders[0].endpoint, "move-leader",
