@@ -31,6 +31,7 @@ TIMEOUT_S = 60  # time allowed for a response after all faults have healed
 SPARES = 2  # two concurrent faults may need one each
 STANDBYS = 3
 EXIT_TIMEOUT_S = 10  # a process that takes longer to exit is blocked on its disk
+# The log lines in which holdfastd and etcd report a change of role.
 ROLE = re.compile(r'"role":"([\w-]+)","term":(\d+)|became ([\w-]+) at term (\d+)')
 CLONE_NEWNET = 0x40000000
 

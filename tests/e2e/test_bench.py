@@ -178,7 +178,7 @@ def test_tls_handshake_timeout():
         result = run([BENCH, f"--endpoints={endpoint}", "--insecure-skip-tls-verify",
                       "--connections=3", "get"], check=False)
     assert result.returncode == 1
-    assert b"the TLS handshake takes too long" in result.stderr
+    assert b"the TLS handshake timed out" in result.stderr
 
 
 def test_overload_rejects_requests_but_keeps_the_leader():

@@ -35,8 +35,8 @@ def test_stale_read_from_standard_input():
     assert (code, err) == (VIOLATED, "")
     assert out.splitlines() == [
         "not linearizable as cas-register",
-        "no place for: at 3 process 1 2..3 read nil",
-        "the shortest run that fails has 2 operations:",
+        "cannot linearize: at 3 process 1 2..3 read nil",
+        "the shortest counterexample has 2 operations:",
         "  at 1 process 0 0..1 write 1",
         "  at 3 process 1 2..3 read nil",
     ]
@@ -49,15 +49,15 @@ def test_not_decided():
     text += "".join(f"{{:type :invoke :f :read :process 99}}{{:type :ok :f :read :value {i} :process 99}}"
                     for i in range(2))
     code, out, _ = check("--steps", "1000", "--model", "cas-register", "-", text=text)
-    assert (code, out) == (UNDECIDED, "not decided: budget exceeded\n")
+    assert (code, out) == (UNDECIDED, "inconclusive: budget exceeded\n")
 
 
 def test_bad_input_is_reported_with_its_position():
     code, out, err = check("--model", "txn", "-", text="{:type :invoke, :process 0\n")
     assert (code, out) == (USAGE, "")
-    assert err == "holdfast-check: -: line 1:1: the form does not end\n"
+    assert err == "holdfast-check: -: line 1:1: unterminated form\n"
     code, _, err = check("--model", "txn", "/nonexistent")
-    assert code == USAGE and err == "holdfast-check: /nonexistent: cannot be read\n"
+    assert code == USAGE and err == "holdfast-check: /nonexistent: cannot read file\n"
 
 
 def test_usage():

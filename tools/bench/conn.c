@@ -83,7 +83,7 @@ void bench_conn_done(struct bench_conn *c)
 
 void bench_conn_fail(struct bench_conn *c, const char *why)
 {
-    IGNORE(snprintf(c->why, sizeof c->why, "%s", why) < 0, "a cut text still says enough");
+    IGNORE(snprintf(c->why, sizeof c->why, "%s", why) < 0, "truncation is harmless");
     bool was_up = c->state == BENCH_CONN_UP;
     bench_conn_hang_up(c);
     for (size_t i = 0; i < c->call_count; i++) {

@@ -76,7 +76,7 @@ static bool workload_set(void *owner, const char *word, struct error *error)
 {
     struct bench_options *options = owner;
     if (options->workload != BENCH_WORKLOAD_COUNT)
-        return error_set(error, "one workload at a time: %s or %s",
+        return error_set(error, "more than one workload given: %s and %s",
                          bench_workloads[options->workload].name, word);
     for (size_t i = 0; i < BENCH_WORKLOAD_COUNT; i++) {
         if (strcmp(bench_workloads[i].name, word) == 0) {
@@ -99,11 +99,11 @@ static bool pids_parse(struct bench_options *options, struct error *error)
             return error_set(error, "--server-pids: at most %d processes are allowed",
                              BENCH_PIDS_MAX);
         if (size >= sizeof digits)
-            return error_set(error, "--server-pids \"%s\": process ids are wanted", at);
+            return error_set(error, "--server-pids \"%s\": expected process IDs", at);
         memcpy(digits, at, size);
         digits[size] = '\0';
         if (!number_parse_int(digits, 10, &pid, &why) || pid < 1 || pid > INT32_MAX)
-            return error_set(error, "--server-pids \"%s\": process ids are wanted", at);
+            return error_set(error, "--server-pids \"%s\": expected process IDs", at);
         options->pids[options->pid_count++] = (pid_t)pid;
         at += size + (at[size] == ',');
     }
@@ -139,12 +139,12 @@ static bool check(const struct bench_options *o, struct error *error)
     if (strlen(o->key_prefix) > BENCH_KEY_BYTES_MAX)
         return error_set(error, "--key-prefix: at most %d bytes are allowed", BENCH_KEY_BYTES_MAX);
     if (o->connections * o->in_flight > BENCH_CALLS_MAX)
-        return error_set(error, "--connections times --in-flight: %d calls at most",
+        return error_set(error, "--connections times --in-flight must not exceed %d",
                          BENCH_CALLS_MAX);
     if ((o->workload == BENCH_TXN || o->workload == BENCH_KUBERNETES) &&
         o->keys < o->connections * o->in_flight)
         return error_set(
-            error, "%s: each call in flight has keys of its own: --keys must be at least %llu",
+            error, "%s: each in-flight request needs its own keys, so --keys must be at least %llu",
             bench_workloads[o->workload].name, (unsigned long long)(o->connections * o->in_flight));
     if (o->workload == BENCH_LOG_IN && o->user_name.size == 0)
         return error_set(error, "log-in needs --user name:password");
@@ -159,7 +159,7 @@ bool bench_flags_parse(struct bench_options *ret_options, char *const *argv, int
         return false;
     if (!o.help) {
         if (o.workload == BENCH_WORKLOAD_COUNT)
-            return error_set(error, "which workload? --help lists them");
+            return error_set(error, "no workload given; --help lists them");
         if (!pids_parse(&o, error) || !user_parse(&o, error) || !check(&o, error))
             return false;
     }

@@ -72,7 +72,7 @@ static const char *verdict(const struct bench_call *call, uint32_t reset, char *
         written = snprintf(text, size, "stream reset: %s", nghttp2_http2_strerror(reset));
     else
         written = snprintf(text, size, "HTTP status %d without a gRPC status", call->http_status);
-    IGNORE(written < 0, "a cut text still says enough");
+    IGNORE(written < 0, "truncation is harmless");
     return text;
 }
 

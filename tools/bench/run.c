@@ -282,7 +282,7 @@ static void count_missing(struct run *r)
             continue;
         int size =
             error_set(&result->missing_why, "%s: %s", c->endpoint->authority, missing_text(c));
-        IGNORE(size < 0, "a cut text still says enough");
+        IGNORE(size < 0, "truncation is harmless");
         return;
     }
 }
@@ -563,7 +563,7 @@ static bool run_until_over(struct run *r, struct error *error)
     int size = error_set(error, "%s",
                          is_interrupted ? "interrupted during the warm-up"
                                         : r->result->missing_why.message);
-    IGNORE(size < 0, "a cut text still says enough");
+    IGNORE(size < 0, "truncation is harmless");
     return false;
 }
 

@@ -38,7 +38,7 @@ void bench_tally_success(struct bench_tally *t, uint64_t start_ns, uint64_t now_
 void bench_tally_error(struct bench_tally *t, const char *text)
 {
     char cut[BENCH_ERROR_KIND_BYTES];
-    IGNORE(snprintf(cut, sizeof cut, "%s", text) < 0, "a cut text still says enough");
+    IGNORE(snprintf(cut, sizeof cut, "%s", text) < 0, "truncation is harmless");
     t->error_count++;
     size_t i = 0;
     while (i < t->error_kinds && strcmp(t->errors[i].text, cut) != 0)

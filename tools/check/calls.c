@@ -136,7 +136,8 @@ static void report_fill(const struct check_calls *c, const struct check_wgl_op *
     report->rule = "not linearizable";
     report->op = stuck->id;
     check_call_describe(c, &c->calls[stuck->id], line, sizeof line);
-    buffer_add_format(&t, "no place for: %s\nthe shortest run that fails has %zu operations:", line,
+    buffer_add_format(&t,
+                      "cannot linearize: %s\nthe shortest counterexample has %zu operations:", line,
                       found->window_count);
     size_t left = found->window_count;
     for (size_t i = 0; i < count && left > 0; i++) {

@@ -48,7 +48,7 @@ static enum check_verdict refuse(const struct check_calls *calls, const char *ru
     check_call_describe(calls, first, lines[0], LINE_BYTES);
     check_call_describe(calls, second, lines[1], LINE_BYTES);
     IGNORE(snprintf(report->text, sizeof report->text, "%s\n%s", lines[0], lines[1]) < 0,
-           "a cut text still says enough");
+           "truncation is harmless");
     report->rule = rule;
     report->op = (uint32_t)(second - calls->calls);
     return CHECK_INVALID;
@@ -87,7 +87,7 @@ static enum check_verdict order_judge(const struct check_calls *calls,
                 newest = ended[k];
         }
         if (newest && begun[i]->revision < newest->revision + check_clock_is_moved(calls, begun[i]))
-            return refuse(calls, "revision went back", newest, begun[i], report);
+            return refuse(calls, "revision went backwards", newest, begun[i], report);
     }
     return CHECK_VALID;
 }

@@ -180,7 +180,7 @@ static struct edn *string_read(struct edn_reader *r)
     size_t at = r->at++;
     while (peek(r, 0) != '"') {
         if (peek(r, 0) < 0)
-            return fail(r, at, "the string does not end");
+            return fail(r, at, "unterminated string");
         r->at += peek(r, 0) == '\\' && peek(r, 1) >= 0 ? 2 : 1;
     }
     r->at++;
@@ -228,7 +228,7 @@ static struct edn *row_read(struct edn_reader *r, enum edn_kind kind, size_t ope
     const struct edn **link = &e->first;
     while (nothing_skip(r) && peek(r, 0) != end) {
         if (peek(r, 0) < 0)
-            return fail(r, at, "the form does not end");
+            return fail(r, at, "unterminated form");
         struct edn *child = form_read(r);
         if (!child)
             return NULL;
@@ -241,7 +241,7 @@ static struct edn *row_read(struct edn_reader *r, enum edn_kind kind, size_t ope
     r->at++;
     e->text.size = r->at - at;
     if (kind == EDN_MAP && e->count % 2 != 0)
-        return fail(r, at, "a key without a value");
+        return fail(r, at, "map key without a value");
     return e;
 }
 
@@ -251,7 +251,7 @@ static struct edn *tagged_read(struct edn_reader *r)
         return row_read(r, EDN_SET, 2, '}');
     r->at++;
     if (token_take(r).size == 0)
-        return fail(r, r->at - 1, "a tag has a name");
+        return fail(r, r->at - 1, "tag without a name");
     return form_read(r);
 }
 
@@ -259,7 +259,7 @@ static struct edn *form_dispatch(struct edn_reader *r)
 {
     switch (peek(r, 0)) {
     case -1:
-        return fail(r, r->at, "the text ends too early");
+        return fail(r, r->at, "unexpected end of input");
     case '(':
         return row_read(r, EDN_LIST, 1, ')');
     case '[':
@@ -310,7 +310,7 @@ const struct edn *edn_next(struct edn_reader *r)
     if (peek(r, 0) >= 0)
         return form_read(r);
     if (r->is_enclosed)
-        fail(r, r->at, "the history does not end");
+        fail(r, r->at, "unterminated history");
     return NULL;
 }
 

@@ -78,7 +78,7 @@ static bool part_take(struct load *l, struct check_call *txn, const struct edn *
 {
     const struct edn *f = edn_child(e, 0), *value = edn_child(e, 2);
     if (!edn_is_row(e) || e->count != 3)
-        return refuse(l, e, "a step of a transaction is [f key value]");
+        return refuse(l, e, "a transaction step must be [f key value]");
     struct check_call *part = check_calls_part(l->calls, txn);
     if (!part)
         return refuse(l, e, "out of memory");
@@ -90,7 +90,7 @@ static bool part_take(struct load *l, struct check_call *txn, const struct edn *
         return list_take(l, value, &part->is);
     }
     if (!edn_is_keyword(f, "w") && !edn_is_keyword(f, "append"))
-        return refuse(l, e, "a step of a transaction is :r, :w or :append");
+        return refuse(l, e, "a transaction step must be :r, :w or :append");
     part->kind = edn_is_keyword(f, "w") ? CALL_WRITE : CALL_APPEND;
     return list_take(l, value, &part->to);
 }
@@ -98,7 +98,7 @@ static bool part_take(struct load *l, struct check_call *txn, const struct edn *
 static bool txn_take(struct load *l, struct check_call *call, const struct edn *value)
 {
     if (!edn_is_row(value))
-        return refuse(l, value, "the value of a :txn is a row of steps");
+        return refuse(l, value, "the :value of a :txn must be a list of steps");
     call->kind = CALL_TXN;
     call->parts = (struct check_part){ 0 };
     for (const struct edn *e = value->first; e; e = e->next) {
@@ -111,7 +111,7 @@ static bool txn_take(struct load *l, struct check_call *call, const struct edn *
 static bool number_take(struct load *l, const struct edn *e, int64_t *ret)
 {
     if (!e || e->kind != EDN_INTEGER)
-        return refuse(l, e, "a counter has whole numbers");
+        return refuse(l, e, "counter values must be integers");
     *ret = e->integer;
     return true;
 }
@@ -119,7 +119,7 @@ static bool number_take(struct load *l, const struct edn *e, int64_t *ret)
 static bool cas_take(struct load *l, struct check_call *call, const struct edn *pair)
 {
     if (!edn_is_row(pair) || pair->count != 2)
-        return refuse(l, pair, "the value of a :cas is [old new]");
+        return refuse(l, pair, "the :value of a :cas must be [old new]");
     call->kind = CALL_CAS;
     return value_take(l, edn_child(pair, 0), &call->is) &&
            value_take(l, edn_child(pair, 1), &call->to);
@@ -154,7 +154,7 @@ static bool single_take(struct load *l, struct check_call *call, const struct ed
         return value_take(l, edn_is_keyword(f, "write") ? value : NULL, &call->to);
     }
     if (!edn_is_keyword(f, "read"))
-        return refuse(l, at, "an :f that this model does not know");
+        return refuse(l, at, "unsupported :f for this model");
     call->kind = CALL_READ;
     call->is_number = l->kind == CHECK_COUNTER;
     call->is_anything = value->kind == EDN_NIL && l->kind == CHECK_COUNTER;
@@ -203,7 +203,7 @@ static bool operation_take(struct load *l, struct check_call *call, const struct
     static const struct edn nil = { .kind = EDN_NIL };
     const struct edn *f = edn_get(op, "f"), *value = edn_get(op, "value");
     if (!f || f->kind != EDN_KEYWORD)
-        return refuse(l, op, "an operation has a keyword :f");
+        return refuse(l, op, "an operation must have a keyword :f");
     if (!value && edn_is_keyword(f, "txn"))
         return refuse(l, op, ":txn has no :value");
     bool is_taken = edn_is_keyword(f, "txn") ? txn_take(l, call, value)
@@ -211,7 +211,7 @@ static bool operation_take(struct load *l, struct check_call *call, const struct
     if (is_taken && l->kind == CHECK_TXN && call->key != 0 && call->kind != CALL_ADD)
         is_taken = single_to_txn(l, call);
     if (is_taken && !kind_fits(l, call))
-        return refuse(l, op, "an :f that this model does not know");
+        return refuse(l, op, "unsupported :f for this model");
     return is_taken;
 }
 
@@ -221,7 +221,7 @@ static bool invoke_take(struct load *l, const struct edn *op, uint64_t process)
 {
     l->is_answered = false;
     if (map_get(&l->open, process))
-        return refuse(l, op, "the process has not completed what it invoked before");
+        return refuse(l, op, "the process already has an operation in progress");
     struct check_call *call = check_calls_add(l->calls);
     if (!call || !map_put(&l->open, process, (void *)(uintptr_t)l->calls->count))
         return refuse(l, op, "too many processes, or out of memory");
@@ -236,7 +236,7 @@ static bool end_take(struct load *l, const struct edn *op, uint64_t process)
     const struct edn *type = edn_get(op, "type"), *revision = edn_get(op, "revision");
     size_t place = (uintptr_t)map_remove(&l->open, process);
     if (place == 0)
-        return refuse(l, op, "a completion of nothing that was invoked");
+        return refuse(l, op, "completion without an invocation");
     struct check_call *call = &l->calls->calls[place - 1];
     if (edn_is_keyword(type, "info"))
         return true;
@@ -255,7 +255,7 @@ static bool end_take(struct load *l, const struct edn *op, uint64_t process)
 static bool event_take(struct load *l, const struct edn *op)
 {
     if (op->kind != EDN_MAP)
-        return refuse(l, op, "an operation is a map");
+        return refuse(l, op, "an operation must be a map");
     const struct edn *type = edn_get(op, "type"), *process = edn_get(op, "process");
     if (!process || process->kind != EDN_INTEGER)
         return true;
@@ -267,7 +267,7 @@ static bool event_take(struct load *l, const struct edn *op)
         return invoke_take(l, op, (uint64_t)process->integer);
     if (edn_is_keyword(type, "ok") || edn_is_keyword(type, "fail") || edn_is_keyword(type, "info"))
         return end_take(l, op, (uint64_t)process->integer);
-    return refuse(l, op, "the :type is :invoke, :ok, :fail or :info");
+    return refuse(l, op, ":type must be :invoke, :ok, :fail or :info");
 }
 
 bool check_load(struct check_calls *calls, enum check_model_kind kind, struct slice text,

@@ -150,7 +150,7 @@ static enum exit_status answer(const struct options *o, struct slice text)
     case CHECK_UNKNOWN:
         break;
     }
-    printf("not decided: %s\n", report.rule);
+    printf("inconclusive: %s\n", report.rule);
     return EXIT_UNDECIDED;
 }
 
@@ -168,7 +168,7 @@ int main(int argc, char **argv)
     size_t size = 0;
     char *text = file_read(o.file, &size);
     if (!text) {
-        fprintf(stderr, "holdfast-check: %s: cannot be read\n", o.file);
+        fprintf(stderr, "holdfast-check: %s: cannot read file\n", o.file);
         return EXIT_USAGE;
     }
     enum exit_status status = answer(&o, slice_of(text, size));

@@ -285,7 +285,7 @@ bool check_replay_op(struct check_replay *r, uint32_t i, bool branch)
     bool knows_answer = op->end == CHECK_OK;
     char state[400];
     if (!compares_check(r, op, branch))
-        return check_refuse(h, r->report, "compare against its state", i,
+        return check_refuse(h, r->report, "compare contradicts state", i,
                             "at revision %" PRId64 " its compares cannot evaluate to %s",
                             r->revision, branch ? "true" : "false");
     struct check_part part = op->branches[branch ? 1 : 0];
@@ -293,7 +293,7 @@ bool check_replay_op(struct check_replay *r, uint32_t i, bool branch)
         const struct check_step *s = &h->steps[part.first + n];
         keys_describe(r, s->key, s->key_end, state, sizeof state);
         if (!step_check(r, s, knows_answer))
-            return check_refuse(h, r->report, "answer against its state", i,
+            return check_refuse(h, r->report, "response contradicts state", i,
                                 "step %" PRIu32 " does not match the state at revision %" PRId64
                                 ":%s",
                                 n, r->revision, state);

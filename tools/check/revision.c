@@ -170,7 +170,7 @@ static bool evidence_take(struct order *o, uint32_t reader, const struct check_s
     if (i == CHECK_OP_SEVERAL)
         return true;
     if (i == CHECK_OP_NONE)
-        return check_refuse(h, report, "value nobody wrote", reader, "in key %" PRIu32 PRIu32,
+        return check_refuse(h, report, "value never written", reader, "in key %" PRIu32 PRIu32,
                             seen->key);
     const struct check_op *op = &h->ops[i];
     bool puts[2] = { branch_puts(h, op, false, seen), branch_puts(h, op, true, seen) };
@@ -249,7 +249,7 @@ static bool real_time_check(struct order *o)
                                     " completed before its invocation, at revision %" PRId64 PRId64,
                                     newest_op, newest);
             if (op->at_revision > 0 && op->at_revision < compacted)
-                return check_refuse(h, o->report, "compacted past read", i,
+                return check_refuse(h, o->report, "compacted revision read", i,
                                     "revision %" PRId64 " was compacted", compacted);
         }
     }
@@ -286,7 +286,7 @@ static bool sessions_check(struct order *o)
         if (op->invoke_i == e) {
             needed[i] = *at;
         } else if (op->revision < needed[i]) {
-            is_sound = check_refuse(h, o->report, "endpoint fell back", i,
+            is_sound = check_refuse(h, o->report, "endpoint revision went backwards", i,
                                     "it had already responded at revision %" PRId64, needed[i]);
         } else if (op->revision > *at) {
             *at = op->revision;

@@ -69,7 +69,7 @@ bool walk_numbers(struct check_walk *w, const struct edn *row, uint32_t count, i
         return walk_malformed(w, "unsupported :value for this model");
     for (const struct edn *e = row->first; e; e = e->next) {
         if (e->kind != EDN_INTEGER)
-            return walk_malformed(w, "a whole number is missing");
+            return walk_malformed(w, "expected an integer");
         *ret++ = e->integer;
     }
     return true;
@@ -102,13 +102,13 @@ static bool event_pair(struct check_walk *w, struct map *opens, struct check_eve
     struct open *open = map_remove(opens, e->process);
     if (e->end == CHECK_OPEN) {
         if (open)
-            return walk_malformed(w, "the process has not completed what it invoked before");
+            return walk_malformed(w, "the process already has an operation in progress");
         open = walk_alloc(w, sizeof *open);
         if (!open || !map_put(opens, e->process, open))
             return walk_malformed(w, "too many processes, or out of memory");
         *open = (struct open){ e->i, e->ns };
     } else if (!open) {
-        return walk_malformed(w, "a completion of nothing that was invoked");
+        return walk_malformed(w, "completion without an invocation");
     }
     e->invoke_i = open->i;
     e->invoke_ns = open->ns;
@@ -122,7 +122,7 @@ static bool form_take(struct check_walk *w, const struct check_walk_model *model
     const struct edn *process = edn_get(form, "process");
     w->event = e;
     if (form->kind != EDN_MAP)
-        return walk_malformed(w, "an operation is a map");
+        return walk_malformed(w, "an operation must be a map");
     if (!process || process->kind != EDN_INTEGER)
         return true;
     e->process = (uint64_t)process->integer;
@@ -132,7 +132,7 @@ static bool form_take(struct check_walk *w, const struct check_walk_model *model
     e->revision = (int64_t)number_of(form, "revision");
     e->ns = number_of(form, "time");
     if (!end_of(edn_get(form, "type"), &e->end))
-        return walk_malformed(w, "the :type is :invoke, :ok, :fail or :info");
+        return walk_malformed(w, ":type must be :invoke, :ok, :fail or :info");
     return event_pair(w, opens, e) && model->take(w, e);
 }
 

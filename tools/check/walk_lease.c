@@ -18,8 +18,8 @@ static bool look_take(struct check_walk *w, const struct check_event *e, struct 
     if (is_there && lease->has_ended)
         return walk_refuse(w, "expired lease reappeared", "lease %" PRId64, lease->id);
     if (!is_there && !lease->has_ended && e->ns < lease->until_ns)
-        return walk_refuse(w, "lease ended early", "lease %" PRId64 " by %" PRIu64 " ms", lease->id,
-                           (lease->until_ns - e->ns) / 1000000);
+        return walk_refuse(w, "lease expired early", "lease %" PRId64 " by %" PRIu64 " ms",
+                           lease->id, (lease->until_ns - e->ns) / 1000000);
     lease->has_ended = !is_there;
     return true;
 }
@@ -29,7 +29,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
     int64_t at[2];
     bool is_new, is_look = edn_is_keyword(e->f, "look");
     if (!is_look && !edn_is_keyword(e->f, "grant") && !edn_is_keyword(e->f, "renew"))
-        return walk_malformed(w, "an :f that this model does not know");
+        return walk_malformed(w, "unsupported :f for this model");
     if (e->end != CHECK_OK)
         return true;
     if (!walk_numbers(w, e->value, 2, at))
@@ -44,7 +44,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
     if (is_look)
         return look_take(w, e, lease, at[1] > 0);
     if (lease->has_ended)
-        return walk_refuse(w, "ended lease renewed", "lease %" PRId64, lease->id);
+        return walk_refuse(w, "expired lease renewed", "lease %" PRId64, lease->id);
     uint64_t until_ns = e->invoke_ns + (uint64_t)at[1] * 1000000000;
     lease->until_ns = until_ns > lease->until_ns ? until_ns : lease->until_ns;
     return true;
@@ -54,7 +54,7 @@ static bool finish(struct check_walk *w)
 {
     for (const struct lease *lease = w->state; lease; lease = lease->next) {
         if (!lease->has_ended)
-            return walk_refuse(w, "lease never ended", "lease %" PRId64, lease->id);
+            return walk_refuse(w, "lease never expired", "lease %" PRId64, lease->id);
     }
     return true;
 }

@@ -20,7 +20,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
     int64_t at[2];
     bool is_work = edn_is_keyword(e->f, "work");
     if (!is_work && !edn_is_keyword(e->f, "acquire") && !edn_is_keyword(e->f, "release"))
-        return walk_malformed(w, "an :f that this model does not know");
+        return walk_malformed(w, "unsupported :f for this model");
     if (e->end != CHECK_OK || edn_is_keyword(e->f, "release"))
         return true;
     if (e->revision == 0)
@@ -66,7 +66,7 @@ static bool finish(struct check_walk *w)
         const struct deed *d = deeds[i];
         bool is_other = !holder || holder->lock != d->lock;
         if (!is_other && d->token < holder->token)
-            return walk_refuse(w, "two hold the lock",
+            return walk_refuse(w, "mutual exclusion violated",
                                "lock %" PRId64 ": token %" PRId64 " at revision %" PRId64
                                " (line %zu), after token %" PRId64 " at revision %" PRId64
                                " (line %zu)",

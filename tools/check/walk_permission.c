@@ -37,7 +37,7 @@ static bool try_take(struct check_walk *w, const struct check_event *e)
     bool is_allowed = at[1] != 0;
     if (p->is_open || e->invoke_i < p->since_i || is_allowed == p->is_granted)
         return true;
-    return walk_refuse(w, is_allowed ? "revoked permission works" : "granted permission refused",
+    return walk_refuse(w, is_allowed ? "revoked permission allowed" : "granted permission denied",
                        "permission %" PRId64, at[0]);
 }
 
@@ -47,7 +47,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
         return e->end != CHECK_OK || try_take(w, e);
     bool grants = edn_is_keyword(e->f, "grant");
     if (!grants && !edn_is_keyword(e->f, "revoke"))
-        return walk_malformed(w, "an :f that this model does not know");
+        return walk_malformed(w, "unsupported :f for this model");
     return change_take(w, e, grants);
 }
 

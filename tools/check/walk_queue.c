@@ -36,7 +36,7 @@ static bool dequeue_take(struct check_walk *w, const struct check_event *e, stru
     if (e->end != CHECK_OK)
         return true;
     if (element->is_out)
-        return walk_refuse(w, "element taken twice", "%" PRId64, element->number);
+        return walk_refuse(w, "element dequeued twice", "%" PRId64, element->number);
     if (element->has_failed)
         return walk_refuse(w, "failed enqueue seen", "element %" PRId64, element->number);
     element->is_out = true;
@@ -56,7 +56,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
         return true;
     }
     if (!is_enqueue && !edn_is_keyword(e->f, "dequeue"))
-        return walk_malformed(w, "an :f that this model does not know");
+        return walk_malformed(w, "unsupported :f for this model");
     if (e->value->kind != EDN_INTEGER)
         return walk_malformed(w, "queue elements must be integers");
     struct element *element = walk_known(w, (uint64_t)e->value->integer, sizeof *element, &is_new);
@@ -66,7 +66,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
         *element = (struct element){ .next = s->elements, .number = e->value->integer };
         s->elements = element;
         if (!is_enqueue)
-            return walk_refuse(w, "element nobody enqueued", "%" PRId64, element->number);
+            return walk_refuse(w, "element never enqueued", "%" PRId64, element->number);
     }
     return is_enqueue ? enqueue_take(w, e, element) : dequeue_take(w, e, element);
 }
@@ -106,7 +106,7 @@ static bool finish(struct check_walk *w)
             outs[count++] = e;
     }
     return order_check(w, outs, count) &&
-           (!is_left || walk_undecided(w, "nobody found the queue empty"));
+           (!is_left || walk_undecided(w, "the queue was never drained"));
 }
 
 const struct check_walk_model check_walk_queue = {

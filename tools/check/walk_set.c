@@ -56,7 +56,7 @@ static bool add_take(struct check_walk *w, const struct check_event *e)
     if (!walk_numbers(w, e->value, 2, at))
         return false;
     if (!are_small(at[0], at[1]))
-        return walk_malformed(w, "a number is not below 2^32");
+        return walk_malformed(w, "numbers must be below 2^32");
     struct set *set = set_of(w, at[0]);
     struct element *element = set ? element_of(w, set, at[0], at[1]) : NULL;
     if (!element)
@@ -85,14 +85,14 @@ static bool read_take(struct check_walk *w, const struct check_event *e)
         struct element *element =
             map_get(&w->known, (uint64_t)number->integer << 32 | (uint64_t)each->integer);
         if (each->kind != EDN_INTEGER || !are_small(0, each->integer) || !element)
-            return walk_refuse(w, "element nobody added", "%.*s in set %" PRId64,
+            return walk_refuse(w, "element never added", "%.*s in set %" PRId64,
                                (int)each->text.size, (const char *)each->text.data,
                                number->integer);
         if (element->has_failed)
             return walk_refuse(w, "failed add seen", "element %" PRId64 " of set %" PRId64,
                                each->integer, number->integer);
         if (element->read_i == e->i)
-            return walk_refuse(w, "element twice", "%" PRId64 " in one read of set %" PRId64,
+            return walk_refuse(w, "duplicate element", "%" PRId64 " in one read of set %" PRId64,
                                each->integer, number->integer);
         element->read_i = e->i;
     }
@@ -114,7 +114,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
     if (edn_is_keyword(e->f, "add"))
         return add_take(w, e);
     if (!edn_is_keyword(e->f, "read"))
-        return walk_malformed(w, "an :f that this model does not know");
+        return walk_malformed(w, "unsupported :f for this model");
     return e->end != CHECK_OK || read_take(w, e);
 }
 

@@ -27,7 +27,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
     struct state *s = w->state ? w->state : walk_alloc(w, sizeof *s);
     w->state = s;
     if (!edn_is_keyword(e->f, "generate"))
-        return walk_malformed(w, "an :f that this model does not know");
+        return walk_malformed(w, "unsupported :f for this model");
     struct asked *asked = s ? walk_known(w, process_id(e->process), sizeof *asked, NULL) : NULL;
     if (!asked)
         return false;
@@ -36,16 +36,16 @@ static bool take(struct check_walk *w, const struct check_event *e)
     if (e->end != CHECK_OK)
         return true;
     if (e->value->kind != EDN_INTEGER)
-        return walk_malformed(w, "a whole number is missing");
+        return walk_malformed(w, "expected an integer");
     struct number *number = walk_known(w, (uint64_t)e->value->integer, sizeof *number, &is_new);
     if (!number)
         return false;
     if (!is_new)
-        return walk_refuse(w, "number given twice", "%" PRId64 ", first at line %zu",
+        return walk_refuse(w, "duplicate number", "%" PRId64 ", first at line %zu",
                            e->value->integer, number->line);
     number->line = e->line;
     if (e->value->integer <= asked->newest)
-        return walk_refuse(w, "number went back",
+        return walk_refuse(w, "number went backwards",
                            "%" PRId64 ", after %" PRId64 " had been returned", e->value->integer,
                            asked->newest);
     s->newest = e->value->integer > s->newest ? e->value->integer : s->newest;

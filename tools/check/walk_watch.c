@@ -151,13 +151,13 @@ static bool revision_take(struct check_walk *w, struct state *s, struct watcher 
         count++;
         revision = event[0];
         if (revision <= watcher->newest)
-            return walk_refuse(w, "event again or late",
+            return walk_refuse(w, "duplicate or out-of-order event",
                                "revision %" PRId64 ", after the watcher had seen %" PRId64,
                                revision, watcher->newest);
         if (event[2] == 0)
             continue;
         if (!value || (write && value->write != write))
-            return walk_refuse(w, "event nobody wrote",
+            return walk_refuse(w, "event never written",
                                "value %" PRId64 " of key %" PRId64 " at revision %" PRId64,
                                event[2], event[1], revision);
         write = value->write;
@@ -174,7 +174,7 @@ static bool revision_take(struct check_walk *w, struct state *s, struct watcher 
                            write->count, revision);
     for (uint32_t i = 0; i < count; i++) {
         if (!has_pair(first, count, &write->pairs[i]))
-            return walk_refuse(w, "event nobody wrote",
+            return walk_refuse(w, "event never written",
                                "revision %" PRId64 " lacks the write to key %" PRId64 PRId64,
                                revision, write->pairs[i].key);
     }
@@ -210,7 +210,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
         return e->end == CHECK_OPEN ? write_begin(w, s, e) : write_end(w, e);
     bool is_skip = edn_is_keyword(e->f, "skip");
     if (!is_skip && !edn_is_keyword(e->f, "watch"))
-        return walk_malformed(w, "an :f that this model does not know");
+        return walk_malformed(w, "unsupported :f for this model");
     struct watcher *watcher = watcher_of(w, s, e->process);
     if (!watcher)
         return false;

@@ -86,9 +86,9 @@ Test(bench_flags, errors_identify_the_mistake)
     static const struct {
         const char *line, *text;
     } rows[] = {
-        { "--quiet", "which workload? --help lists them" },
+        { "--quiet", "no workload given; --help lists them" },
         { "fly", "unknown workload \"fly\"; --help lists them" },
-        { "put get", "one workload at a time: put or get" },
+        { "put get", "more than one workload given: put and get" },
         { "put --second 3", "unknown flag --second; did you mean --seconds?" },
         { "put --colour-of-the-sky", "unknown flag --colour-of-the-sky; see --help" },
         { "put --seconds", "--seconds needs a value" },
@@ -97,12 +97,12 @@ Test(bench_flags, errors_identify_the_mistake)
         { "put --connections 0", "--connections \"0\": expected a number from 1 to 10000" },
         { "put --keys 1000 --key-bytes 2", "--keys 1000 do not fit in --key-bytes 2 digits" },
         { "put --connections 10000 --in-flight 1000",
-          "--connections times --in-flight: 1048576 calls at most" },
+          "--connections times --in-flight must not exceed 1048576" },
         { "txn --keys 63",
-          "txn: each call in flight has keys of its own: --keys must be at least 64" },
+          "txn: each in-flight request needs its own keys, so --keys must be at least 64" },
         { "put --user ann", "--user needs a password: --user name:password" },
         { "log-in", "log-in needs --user name:password" },
-        { "put --server-pids 1,x", "--server-pids \"x\": process ids are wanted" },
+        { "put --server-pids 1,x", "--server-pids \"x\": expected process IDs" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct bench_options o;

@@ -94,10 +94,14 @@ Test(check_edn, errors_include_their_location)
         const char *text;
         const char *error;
     } rows[] = {
-        { "{:a", "1:1: the form does not end" },  { "\n {:a [1 2}", "2:10: unexpected character" },
-        { "{:a}", "1:1: a key without a value" }, { "\"abc", "1:1: the string does not end" },
-        { "{:a # 1}", "1:5: a tag has a name" },  { "{:a #_}", "1:7: unexpected character" },
-        { "#_", "1:3: the text ends too early" }, { "[{}", "1:4: the history does not end" },
+        { "{:a", "1:1: unterminated form" },
+        { "\n {:a [1 2}", "2:10: unexpected character" },
+        { "{:a}", "1:1: map key without a value" },
+        { "\"abc", "1:1: unterminated string" },
+        { "{:a # 1}", "1:5: tag without a name" },
+        { "{:a #_}", "1:7: unexpected character" },
+        { "#_", "1:3: unexpected end of input" },
+        { "[{}", "1:4: unterminated history" },
         { "}", "1:1: unexpected character" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

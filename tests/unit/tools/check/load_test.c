@@ -215,8 +215,8 @@ Test(check_load, reports_the_shortest_failing_window)
         NULL,
     };
     cr_assert_eq(check_events(CHECK_CAS_REGISTER, events), CHECK_INVALID);
-    cr_assert_str_eq(report.text, "no place for: at 9 process 1 8..9 read 1\n"
-                                  "the shortest run that fails has 2 operations:\n"
+    cr_assert_str_eq(report.text, "cannot linearize: at 9 process 1 8..9 read 1\n"
+                                  "the shortest counterexample has 2 operations:\n"
                                   "  at 7 process 0 6..7 write 3\n"
                                   "  at 9 process 1 8..9 read 1");
 }
@@ -282,38 +282,38 @@ Test(check_load, errors_include_their_location)
         const char *text;
         const char *error;
     } bad[] = {
-        { CHECK_CAS_REGISTER, "1 2", "line 1: an operation is a map" },
+        { CHECK_CAS_REGISTER, "1 2", "line 1: an operation must be a map" },
         { CHECK_CAS_REGISTER, "\n{:process 0 :f :read}",
-          "line 2: the :type is :invoke, :ok, :fail or :info" },
+          "line 2: :type must be :invoke, :ok, :fail or :info" },
         { CHECK_CAS_REGISTER, "{:process 0 :type :ok :f :read :value 1}",
-          "line 1: a completion of nothing that was invoked" },
+          "line 1: completion without an invocation" },
         { CHECK_CAS_REGISTER,
           "{:process 0 :type :invoke :f :read}\n{:process 0 :type :invoke :f :read}",
-          "line 2: the process has not completed what it invoked before" },
+          "line 2: the process already has an operation in progress" },
         { CHECK_CAS_REGISTER, "{:process 0 :type :invoke :f :add :value 1}",
-          "line 1: an :f that this model does not know" },
+          "line 1: unsupported :f for this model" },
         { CHECK_CAS_REGISTER, "{:process 0 :type :invoke :f :jump :value 1}",
-          "line 1: an :f that this model does not know" },
+          "line 1: unsupported :f for this model" },
         { CHECK_CAS_REGISTER, "{:process 0 :type :invoke :f :cas :value 1}",
-          "line 1: the value of a :cas is [old new]" },
+          "line 1: the :value of a :cas must be [old new]" },
         { CHECK_CAS_REGISTER, "{:process 0 :type :invoke :f :cas}",
-          "line 1: the value of a :cas is [old new]" },
+          "line 1: the :value of a :cas must be [old new]" },
         { CHECK_CAS_REGISTER, "{:process 0 :type :invoke :value 1}",
-          "line 1: an operation has a keyword :f" },
+          "line 1: an operation must have a keyword :f" },
         { CHECK_COUNTER, "{:process 0 :type :invoke :f :add :value :x}",
-          "line 1: a counter has whole numbers" },
+          "line 1: counter values must be integers" },
         { CHECK_COUNTER, "{:process 0 :type :invoke :f :add}",
-          "line 1: a counter has whole numbers" },
+          "line 1: counter values must be integers" },
         { CHECK_TXN, "{:process 0 :type :invoke :f :txn}", "line 1: a :txn has a :value" },
         { CHECK_TXN, "{:process 0 :type :invoke :f :txn :value 1}",
-          "line 1: the value of a :txn is a row of steps" },
+          "line 1: the :value of a :txn must be a list of steps" },
         { CHECK_TXN, "{:process 0 :type :invoke :f :txn :value [[:r 1]]}",
-          "line 1: a step of a transaction is [f key value]" },
+          "line 1: a transaction step must be [f key value]" },
         { CHECK_TXN, "{:process 0 :type :invoke :f :txn :value [[:x 1 2]]}",
-          "line 1: a step of a transaction is :r, :w or :append" },
+          "line 1: a transaction step must be :r, :w or :append" },
         { CHECK_TXN, "{:process 0 :type :invoke :f :read}",
-          "line 1: an :f that this model does not know" },
-        { CHECK_TXN, "{:process 0 :type :invoke", "line 1:1: the form does not end" },
+          "line 1: unsupported :f for this model" },
+        { CHECK_TXN, "{:process 0 :type :invoke", "line 1:1: unterminated form" },
     };
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         struct check_calls calls;

@@ -88,7 +88,7 @@ Test(check_revision, detects_a_stale_read)
     /* still invalid if this endpoint already returned a newer revision */
     h->ops[stale].session = 7;
     h->ops[stale - 1].session = 7;
-    expect("endpoint fell back");
+    expect("endpoint revision went backwards");
 }
 
 Test(check_revision, detects_an_old_value_at_a_new_revision)
@@ -98,7 +98,7 @@ Test(check_revision, detects_an_old_value_at_a_new_revision)
     put("b");
     size_t op = get(1);
     *seen_of(op) = *seen_of(old);
-    expect("answer against its state");
+    expect("response contradicts state");
 }
 
 Test(check_revision, detects_a_lost_update)
@@ -108,7 +108,7 @@ Test(check_revision, detects_a_lost_update)
     size_t op = get(1);
     step_of(op)->seen_count = 0;
     step_of(op)->count = 0;
-    expect("answer against its state");
+    expect("response contradicts state");
 }
 
 /* Two compares against the same version both succeed. */
@@ -122,7 +122,7 @@ Test(check_revision, detects_two_conflicting_compares_that_succeed)
     h->ops[second].succeeded = true;
     h->ops[second].revision = 4;
     history_maker_end(m, second, CHECK_OK);
-    expect("compare against its state");
+    expect("compare contradicts state");
 }
 
 Test(check_revision, detects_a_failed_write_that_is_visible)
@@ -190,7 +190,7 @@ Test(check_revision, detects_an_indeterminate_write_that_ignored_its_compare)
     history_maker_effect(m, op);
     h->ops[op].compares.count = 1;
     get(1);
-    expect("compare against its state");
+    expect("compare contradicts state");
 }
 
 Test(check_revision, an_indeterminate_write_may_apply_late_or_never)
@@ -251,7 +251,7 @@ Test(check_revision, detects_a_value_that_was_never_written)
     put("a");
     size_t op = get(1);
     seen_of(op)->value = check_history_value(h, slice_of_text("z"));
-    expect("value nobody wrote");
+    expect("value never written");
 }
 
 Test(check_revision, checks_versions_and_create_revisions)
@@ -260,11 +260,11 @@ Test(check_revision, checks_versions_and_create_revisions)
     put("b");
     size_t op = get(1);
     seen_of(op)->version = 1;
-    expect("answer against its state");
+    expect("response contradicts state");
     seen_of(op)->version = 2;
     expect(NULL);
     seen_of(op)->create_revision = 3;
-    expect("answer against its state");
+    expect("response contradicts state");
 }
 
 Test(check_revision, checks_the_number_of_deleted_keys)
@@ -275,7 +275,7 @@ Test(check_revision, checks_the_number_of_deleted_keys)
     put("b");
     expect(NULL);
     step_of(op)->count = 2;
-    expect("answer against its state");
+    expect("response contradicts state");
 }
 
 /* The previous value that a put or delete returns is checked like a read. */
@@ -292,14 +292,14 @@ Test(check_revision, checks_previous_values)
     expect(NULL);
     step_of(op)->seen_count = 0;
     step_of(op)->count = 0;
-    expect("answer against its state");
+    expect("response contradicts state");
     step_of(op)->seen_count = 1;
     step_of(op)->count = 1;
     size_t gone = history_maker_delete(m, 0, 0);
     step_of(gone)->prev = true;
     cr_assert(check_history_see(h, step_of(gone), &first));
     history_maker_finish(m, gone);
-    expect("answer against its state");
+    expect("response contradicts state");
 }
 
 Test(check_revision, checks_every_kind_of_compare)
@@ -330,7 +330,7 @@ Test(check_revision, checks_every_kind_of_compare)
                                      .key = 0,
                                      .operand = rows[i].operand };
         history_maker_end(m, op, CHECK_OK);
-        expect(rows[i].holds ? NULL : "compare against its state");
+        expect(rows[i].holds ? NULL : "compare contradicts state");
     }
 }
 
@@ -358,7 +358,7 @@ Test(check_revision, checks_historical_reads_against_compactions)
     }
     h->next_i -= 2;
     h->ops[op].at_revision = 2;
-    expect("compacted past read");
+    expect("compacted revision read");
 }
 
 /* ---- randomized ---- */
