@@ -26,7 +26,7 @@ WORKLOADS = {
     "lock": Workload("lock", "writes that are not fenced by the lock's key"),
     "election": Workload("lock", "writes that are not fenced by the leader's key"),
     "lease": Workload("lease", "expiry that is early by less than one request's latency"),
-    "permission": Workload("permission", "authorization of requests that are concurrent with a permission change"),
+    "permission": Workload("permission", "errors in requests that overlap a permission change"),
 }
 PORCUPINE_MODELS = {"register", "txn"}
 GO_WORKLOADS = {"register", "set", "watch", "lock", "election", "unique"}

@@ -12,13 +12,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#define CLOCK_STANDS INT64_MIN
+#define CLOCK_FROZEN INT64_MIN
 
-enum { STANDS_AT_S = 1700000000, NS_PER_S = 1000000000 };
+enum { FROZEN_AT_S = 1700000000, NS_PER_S = 1000000000 };
 
 struct setting {
-    int64_t difference_ms;
-    int64_t slower;
+    int64_t offset_ms;
+    int64_t slowdown;
 };
 
 static const volatile struct setting *setting;
@@ -35,11 +35,11 @@ static void __attribute__((constructor)) clock_open(void)
         close(fd);
 }
 
-static void day_change(struct timespec *now)
+static void realtime_adjust(struct timespec *now)
 {
-    int64_t ms = setting->difference_ms;
-    if (ms == CLOCK_STANDS) {
-        *now = (struct timespec){ .tv_sec = STANDS_AT_S };
+    int64_t ms = setting->offset_ms;
+    if (ms == CLOCK_FROZEN) {
+        *now = (struct timespec){ .tv_sec = FROZEN_AT_S };
         return;
     }
     int64_t ns = now->tv_nsec + ms % 1000 * 1000000;
@@ -48,17 +48,17 @@ static void day_change(struct timespec *now)
 }
 
 /* Advances the monotonic clock from its last reading, at the current rate. */
-static void monotonic_change(struct timespec *now)
+static void monotonic_adjust(struct timespec *now)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-    static int64_t real_ns, behind_ns; /* as of the last call */
+    static int64_t real_ns, lag_ns; /* as of the last call */
     pthread_mutex_lock(&lock);
     int64_t ns = now->tv_sec * NS_PER_S + now->tv_nsec;
-    int64_t slower = setting->slower;
-    if (slower > 1 && real_ns > 0 && ns > real_ns)
-        behind_ns += (ns - real_ns) - (ns - real_ns) / slower;
+    int64_t slowdown = setting->slowdown;
+    if (slowdown > 1 && real_ns > 0 && ns > real_ns)
+        lag_ns += (ns - real_ns) - (ns - real_ns) / slowdown;
     real_ns = ns > real_ns ? ns : real_ns;
-    ns = real_ns - behind_ns;
+    ns = real_ns - lag_ns;
     pthread_mutex_unlock(&lock);
     *now = (struct timespec){ .tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S };
 }
@@ -71,8 +71,8 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     if (rc != 0 || !setting)
         return rc;
     if (clock == CLOCK_REALTIME)
-        day_change(now);
+        realtime_adjust(now);
     else if (clock == CLOCK_MONOTONIC)
-        monotonic_change(now);
+        monotonic_adjust(now);
     return 0;
 }

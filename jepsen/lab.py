@@ -42,8 +42,8 @@ def why_not():
         os.close(os.open("/dev/net/tun", os.O_RDWR))
     except OSError as error:
         return f"needs TUN devices: /dev/net/tun: {error.strerror}"
-    tried = subprocess.run([*unshare(), "true"], capture_output=True, text=True)
-    return None if tried.returncode == 0 else f"needs namespaces: {tried.stderr.strip()}"
+    probe = subprocess.run([*unshare(), "true"], capture_output=True, text=True)
+    return None if probe.returncode == 0 else f"needs namespaces: {tried.stderr.strip()}"
 
 
 def unshare():

@@ -68,7 +68,7 @@ static uint32_t host_count;
 static struct packet *heap[PACKETS_MAX]; /* min-heap by due time */
 static size_t heap_count;
 static uint64_t packet_number;
-static struct prng chance;
+static struct prng rng;
 
 static uint64_t now_us(void)
 {
@@ -181,7 +181,7 @@ static uint64_t later(uint64_t a, uint64_t b)
 
 static void carry(struct link *link, uint32_t to, const uint8_t *bytes, size_t size)
 {
-    if (link->loss > 0 && prng_below(&chance, LOSS_ALL) < link->loss)
+    if (link->loss > 0 && prng_below(&rng, LOSS_ALL) < link->loss)
         return;
     if (link->delay_us == 0 && link->jitter_us == 0 && link->kbit == 0 && link->queued_bytes == 0) {
         deliver(to, bytes, size);
@@ -194,8 +194,8 @@ static void carry(struct link *link, uint32_t to, const uint8_t *bytes, size_t s
         return;
     link->free_us =
         later(now_us(), link->free_us) + (link->kbit > 0 ? size * 8 * 1000 / link->kbit : 0);
-    link->last_us = later(link->last_us, link->free_us + link->delay_us +
-                                             prng_below(&chance, link->jitter_us + 1));
+    link->last_us = later(link->last_us,
+                          link->free_us + link->delay_us + prng_below(&rng, link->jitter_us + 1));
     *p = (struct packet){
         .due_us = link->last_us, .number = packet_number++, .link = link, .to = to, .size = size
     };
@@ -294,7 +294,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: wire HOSTS SEED\n");
         return 2;
     }
-    chance = prng_seeded(strtoull(argv[2], NULL, 10));
+    rng = prng_seeded(strtoull(argv[2], NULL, 10));
     for (uint32_t i = 1; i <= host_count; i++)
         host_open(i);
     putchar('\n');

@@ -79,7 +79,7 @@ static int64_t before_read(struct worker *w, struct plan *plan)
 }
 
 /* Formats the operation's :value, including the lists read once they are known. */
-static void value_make(struct worker *w, const struct plan *plan, bool is_answered)
+static void value_make(struct worker *w, const struct plan *plan, bool has_response)
 {
     buffer_truncate(&w->value, 0);
     for (uint32_t i = 0; i < plan->count; i++) {
@@ -87,7 +87,7 @@ static void value_make(struct worker *w, const struct plan *plan, bool is_answer
         buffer_add_format(&w->value, "%s", i == 0 ? "[" : " ");
         if (p->element != 0)
             buffer_add_format(&w->value, "[:append %" PRIu64 " %" PRIu64 "]", p->key, p->element);
-        else if (is_answered && p->mod != 0)
+        else if (has_response && p->mod != 0)
             buffer_add_format(&w->value, "[:r %" PRIu64 " %s]]", p->key, list_text(&p->before));
         else
             buffer_add_format(&w->value, "[:r %" PRIu64 " nil]", p->key);

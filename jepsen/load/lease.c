@@ -73,7 +73,7 @@ static void renew(struct worker *w, struct lease *lease)
     op_end(w, ttl > 0 ? OP_OK : OP_FAIL, 0);
 }
 
-static void look(struct worker *w, struct lease *lease)
+static void poll_key(struct worker *w, struct lease *lease)
 {
     struct client_error error;
     value_set(w, lease, 0);
@@ -104,7 +104,7 @@ static void step(struct worker *w)
     else if (lease->renewals_left > 0 && below(w, 4) == 0)
         renew(w, lease);
     else
-        look(w, lease);
+        poll_key(w, lease);
 }
 
 /* Polls until all leases have expired. */
@@ -114,7 +114,7 @@ static void finish(struct worker *w)
     uint64_t until_ms = client_now_ms() + FINISH_MS;
     for (int i = 0; i < LEASES; i++) {
         while (leases[i].is_granted && client_now_ms() < until_ms) {
-            look(w, &leases[i]);
+            poll_key(w, &leases[i]);
             pause_ms(FINISH_PAUSE_MS);
         }
     }

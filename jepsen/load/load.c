@@ -16,7 +16,7 @@ uint64_t load_number(struct load *l)
 
 uint32_t below(struct worker *w, uint32_t bound)
 {
-    return (uint32_t)prng_below(&w->chance, bound);
+    return (uint32_t)prng_below(&w->rng, bound);
 }
 
 void pause_ms(uint32_t ms)
@@ -77,11 +77,11 @@ void op_invoke(struct worker *w, const char *f)
 {
     w->f = f;
     w->op_count++;
-    buffer_truncate(&w->asked, 0);
+    buffer_truncate(&w->invoked, 0);
     ASSERT(!w->value.has_overflowed);
-    buffer_add(&w->asked, buffer_slice(&w->value));
+    buffer_add(&w->invoked, buffer_slice(&w->value));
     pthread_mutex_lock(&w->load->lock);
-    event_write(w, "invoke", &w->asked, 0);
+    event_write(w, "invoke", &w->invoked, 0);
     pthread_mutex_unlock(&w->load->lock);
 }
 
@@ -89,7 +89,7 @@ void op_end(struct worker *w, enum op_end end, int64_t revision)
 {
     static const char *const types[] = { [OP_OK] = "ok", [OP_FAIL] = "fail", [OP_INFO] = "info" };
     pthread_mutex_lock(&w->load->lock);
-    event_write(w, types[end], end == OP_OK ? &w->value : &w->asked, revision);
+    event_write(w, types[end], end == OP_OK ? &w->value : &w->invoked, revision);
     w->load->ends[end]++;
     pthread_mutex_unlock(&w->load->lock);
     if (end == OP_INFO)

@@ -33,14 +33,14 @@ struct worker {
     uint64_t process; /* changes after an unknown outcome, as in Jepsen */
     uint64_t op_count;
     struct client *client;
-    struct client *elsewhere; /* prefers the next endpoint, so usually another member */
-    bool is_logged_in;        /* both clients, if authentication is enabled */
-    struct prng chance;
+    struct client *other_client; /* prefers the next endpoint, so usually another member */
+    bool is_logged_in;           /* both clients, if authentication is enabled */
+    struct prng rng;
     pthread_t thread;
     const char *f;
-    struct buffer asked; /* the operation's :value at invocation */
-    struct buffer value; /* built by the workload for op_invoke and op_end */
-    void *own;           /* private to the workload */
+    struct buffer invoked; /* the operation's :value at invocation */
+    struct buffer value;   /* built by the workload for op_invoke and op_end */
+    void *own;             /* private to the workload */
 };
 
 struct workload {

@@ -95,13 +95,13 @@ static bool is_held(struct worker *w, struct held *held)
 {
     struct client_error error;
     Etcdserverpb__RangeResponse *r = kv_range(w, held->key, NULL, &error);
-    bool is_there = r && r->n_kvs > 0;
-    if (is_there) {
+    bool exists = r && r->n_kvs > 0;
+    if (exists) {
         held->token = r->kvs[0]->create_revision;
         held->revision = r->header->revision;
     }
     response_free(r);
-    return is_there;
+    return exists;
 }
 
 /* ---- holding the lock ---- */

@@ -26,12 +26,12 @@ static void client_renew(struct worker *w)
 {
     const char *user = load.workload->user ? load.workload->user(w->number) : LOAD_USER;
     uint32_t first = below(w, (uint32_t)load.endpoint_count);
-    bool is_logged_in, is_elsewhere;
+    bool is_logged_in, is_other_logged_in;
     client_close(w->client);
-    client_close(w->elsewhere);
+    client_close(w->other_client);
     w->client = load_client(&load, first, user, &is_logged_in);
-    w->elsewhere = load_client(&load, first + 1, user, &is_elsewhere);
-    w->is_logged_in = is_logged_in && is_elsewhere;
+    w->other_client = load_client(&load, first + 1, user, &is_other_logged_in);
+    w->is_logged_in = is_logged_in && is_other_logged_in;
 }
 
 static void *steps_run(void *argument)
@@ -94,8 +94,8 @@ static bool load_open(char **argv)
         w->load = &load;
         w->number = i;
         w->process = i;
-        w->asked = w->value = buffer_growable(BUFFER_UNCAPPED); /* bounded by the responses */
-        w->chance = prng_seeded(load.seed * WORKERS_MAX + i);
+        w->invoked = w->value = buffer_growable(BUFFER_UNCAPPED); /* bounded by the responses */
+        w->rng = prng_seeded(load.seed * WORKERS_MAX + i);
         client_renew(w);
     }
     return load.history != NULL;
@@ -106,8 +106,8 @@ static void load_close(void)
     for (uint32_t i = 0; i < load.worker_count; i++) {
         struct worker *w = &load.workers[i];
         client_close(w->client);
-        client_close(w->elsewhere);
-        buffer_done(&w->asked);
+        client_close(w->other_client);
+        buffer_done(&w->invoked);
         buffer_done(&w->value);
     }
     pthread_mutex_destroy(&load.lock);

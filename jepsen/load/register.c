@@ -43,10 +43,10 @@ static void read_step(struct worker *w, const struct key *key)
 }
 
 /* Reads from another member right after a write, to expose stale reads. */
-static void read_elsewhere(struct worker *w, const struct key *key)
+static void read_from_other(struct worker *w, const struct key *key)
 {
     struct client *here = w->client;
-    w->client = w->elsewhere;
+    w->client = w->other_client;
     read_step(w, key);
     w->client = here;
 }
@@ -58,7 +58,7 @@ static void write_step(struct worker *w, const struct key *key)
     buffer_truncate(&w->value, 0);
     buffer_add_format(&w->value, "[%" PRIu64 " %s]", key->number, value);
     if (op_put(w, "write", key->name, value) && below(w, 2) == 0)
-        read_elsewhere(w, key);
+        read_from_other(w, key);
 }
 
 /* Runs a compare-and-set whose expected value comes from an unrecorded read just before it. */
@@ -67,12 +67,12 @@ static void cas_step(struct worker *w, const struct key *key)
     struct client_error error;
     char old[VALUE_BYTES_MAX], new[VALUE_BYTES_MAX];
     Etcdserverpb__RangeResponse *before = kv_range(w, key->name, NULL, &error);
-    bool is_there = before && before->n_kvs > 0;
-    if (is_there)
+    bool exists = before && before->n_kvs > 0;
+    if (exists)
         snprintf(old, sizeof old, "%.*s", (int)before->kvs[0]->value.len,
                  (const char *)before->kvs[0]->value.data);
     response_free(before);
-    if (!is_there)
+    if (!exists)
         return;
     snprintf(new, sizeof new, "%" PRIu64, load_number(w->load));
     buffer_truncate(&w->value, 0);

@@ -16,16 +16,16 @@ enum {
     WAIT_MS = 200, /* for the next message */
     STREAM_MESSAGES = 200,
     PROGRESS_ONE_IN = 20,
-    REST_ONE_IN = 4,
-    REST_MS_MAX = 2000,
-    LATER_ONE_IN = 8,
-    LATER_MAX = 20,     /* revisions */
+    PAUSE_ONE_IN = 4,
+    PAUSE_MS_MAX = 2000,
+    SKIP_ONE_IN = 8,
+    SKIP_MAX = 20,      /* revisions */
     LONG_ONE_IN = 4,    /* some values are large, so that backlogs are large */
     LONG_BYTES = 12000, /* a number padded with spaces */
     FINISH_MS = 60000,
 };
 
-static const char prefix[] = "watch/", prefix_end[] = "watch0", end_mark[] = "watch/end";
+static const char prefix[] = "watch/", prefix_end[] = "watch0", sentinel[] = "watch/end";
 
 struct watcher {
     struct client_stream *stream;
@@ -94,7 +94,7 @@ static void stream_close(struct watcher *own)
     own->stream = NULL;
 }
 
-static void progress_ask(struct watcher *own)
+static void progress_send(struct watcher *own)
 {
     Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
@@ -119,8 +119,8 @@ static void events_record(struct worker *w, struct watcher *own,
         const Mvccpb__Event *event = r->events[i];
         const Mvccpb__KeyValue *kv = event->kv;
         own->next = kv->mod_revision + 1;
-        if (kv->key.len >= strlen(end_mark) &&
-            memcmp(kv->key.data, end_mark, strlen(end_mark)) == 0)
+        if (kv->key.len >= strlen(sentinel) &&
+            memcmp(kv->key.data, sentinel, strlen(sentinel)) == 0)
             continue;
         buffer_add_format(&w->value, "%s[%" PRId64 " %.*s ", is_first ? "[" : " ", kv->mod_revision,
                           (int)(kv->key.len - strlen(prefix)),
@@ -173,7 +173,7 @@ static void watch_some(struct worker *w, struct watcher *own)
         return;
     }
     if (below(w, PROGRESS_ONE_IN) == 0)
-        progress_ask(own);
+        progress_send(own);
     switch (client_stream_next(own->stream, client_now_ms() + WAIT_MS, &response, &error)) {
     case CLIENT_STREAM_MESSAGE:
         message_take(w, own, (const Etcdserverpb__WatchResponse *)response);
@@ -199,12 +199,12 @@ static struct watcher *watcher_of(struct worker *w)
     return w->own;
 }
 
-static void begin_later(struct worker *w, struct watcher *own)
+static void pause_or_skip(struct worker *w, struct watcher *own)
 {
-    if (below(w, REST_ONE_IN) == 0)
-        pause_ms(below(w, REST_MS_MAX));
-    else if (below(w, LATER_ONE_IN) == 0)
-        skip_to(w, own, own->next + 1 + below(w, LATER_MAX));
+    if (below(w, PAUSE_ONE_IN) == 0)
+        pause_ms(below(w, PAUSE_MS_MAX));
+    else if (below(w, SKIP_ONE_IN) == 0)
+        skip_to(w, own, own->next + 1 + below(w, SKIP_MAX));
 }
 
 static void step(struct worker *w)
@@ -215,7 +215,7 @@ static void step(struct worker *w)
     }
     struct watcher *own = watcher_of(w);
     if (!own->stream)
-        begin_later(w, own);
+        pause_or_skip(w, own);
     watch_some(w, own);
 }
 
@@ -229,7 +229,7 @@ static void finish(struct worker *w)
     Etcdserverpb__PutResponse *r = NULL;
     uint64_t until_ms = client_now_ms() + FINISH_MS;
     while (!r && client_now_ms() < until_ms)
-        r = kv_put(w, end_mark, "", 0, &error);
+        r = kv_put(w, sentinel, "", 0, &error);
     while (r && own->next <= r->header->revision && client_now_ms() < until_ms)
         watch_some(w, own);
     response_free(r);

@@ -238,8 +238,8 @@ static void clients_check(struct run *r)
     if (!r->clients || sim_lessees_have_keys(r->sim->lessees))
         return;
     struct check_report report;
-    const struct check_wgl_budget budget = check_wgl_budget_usual();
-    enum check_verdict verdict = check_judge(workload_history(r->clients), 1, &budget, &report);
+    const struct check_wgl_budget budget = check_wgl_budget_default();
+    enum check_verdict verdict = check_all(workload_history(r->clients), 1, &budget, &report);
     if (verdict == CHECK_INVALID)
         sim_fail(r->sim, "clients: %s: %s", report.rule, report.text);
     if (workload_counters(r->clients)->malformed > 0)

@@ -108,26 +108,26 @@ static void fail_errno(struct bench_conn *c, const char *what, int error)
 
 /* ---- connecting ---- */
 
-static void greeted(struct bench_conn *c)
+static void on_handshake_done(struct bench_conn *c)
 {
     if (!bench_session_open(&c->session, c)) {
         bench_conn_fail(c, "connection lost: out of memory");
         return;
     }
     c->state = BENCH_CONN_UP;
-    c->is_leaving = false;
+    c->is_draining = false;
     c->wants_out = false;
     watch(c, EPOLLIN, EPOLL_CTL_MOD);
     mark(c);
     c->env->on_up(c->env->owner, c);
 }
 
-static void greet(struct bench_conn *c)
+static void handshake(struct bench_conn *c)
 {
-    enum wire_handshake greeting = client_socket_handshake(&c->socket);
-    if (greeting == WIRE_HANDSHAKE_DONE)
-        greeted(c);
-    else if (greeting == WIRE_HANDSHAKE_FAILED)
+    enum wire_handshake status = client_socket_handshake(&c->socket);
+    if (status == WIRE_HANDSHAKE_DONE)
+        on_handshake_done(c);
+    else if (status == WIRE_HANDSHAKE_FAILED)
         bench_conn_fail(c, "cannot connect: the TLS handshake failed");
 }
 
@@ -138,9 +138,9 @@ static void connected(struct bench_conn *c)
         bench_conn_fail(c, "cannot connect: out of memory");
         return;
     }
-    c->state = BENCH_CONN_GREETING;
+    c->state = BENCH_CONN_HANDSHAKE;
     watch(c, EPOLLIN, EPOLL_CTL_MOD);
-    greet(c);
+    handshake(c);
 }
 
 void bench_conn_dial(struct bench_conn *c, const struct bench_endpoint *endpoint)
@@ -178,7 +178,7 @@ static void on_connected(struct bench_conn *c)
 
 /* ---- sending ---- */
 
-uint8_t *bench_conn_out_room(struct bench_conn *c, size_t size)
+uint8_t *bench_conn_out_extend(struct bench_conn *c, size_t size)
 {
     return buffer_extend(&c->out, size);
 }
@@ -287,8 +287,8 @@ void bench_conn_on_events(struct bench_conn *c, uint32_t events)
         on_connected(c);
         return;
     }
-    if (c->state == BENCH_CONN_GREETING) {
-        greet(c);
+    if (c->state == BENCH_CONN_HANDSHAKE) {
+        handshake(c);
         return;
     }
     if (c->state == BENCH_CONN_UP && (events & (EPOLLIN | EPOLLHUP | EPOLLERR)))
@@ -301,7 +301,7 @@ void bench_conn_on_events(struct bench_conn *c, uint32_t events)
 
 void bench_conn_begin(struct bench_conn *c, struct bench_call *call)
 {
-    ASSERT(c->state == BENCH_CONN_UP && !c->is_leaving);
+    ASSERT(c->state == BENCH_CONN_UP && !c->is_draining);
     mark(c);
     bench_session_submit(&c->session, call);
 }

@@ -37,8 +37,8 @@ struct bench_call {
     bool in_flight;
     uint64_t start_ns; /* the scheduled start time */
     uint64_t begun_ns;
-    uint64_t rests_until_ns; /* after an error, no new request before this */
-    bool counts;             /* for the run: whether the call is measured */
+    uint64_t backoff_until_ns; /* after an error, no new request before this */
+    bool counts;               /* for the run: whether the call is measured */
 
     struct slice path;
     struct slice request;
@@ -91,7 +91,7 @@ struct bench_conn_env {
 enum bench_conn_state {
     BENCH_CONN_DOWN,
     BENCH_CONN_CONNECTING,
-    BENCH_CONN_GREETING, /* in the TLS handshake */
+    BENCH_CONN_HANDSHAKE, /* in the TLS handshake */
     BENCH_CONN_UP
 };
 
@@ -107,7 +107,7 @@ struct bench_conn {
     enum bench_conn_state state;
     struct client_socket socket;
     struct bench_session session;
-    bool is_leaving;                 /* GOAWAY received: start no new calls */
+    bool is_draining;                /* GOAWAY received: start no new calls */
     bool wants_out;                  /* the socket is full */
     char why[BENCH_CALL_TEXT_BYTES]; /* why the connection is down */
 
@@ -144,7 +144,7 @@ void bench_conn_flush(struct bench_conn *c);
 void bench_conn_fail(struct bench_conn *c, const char *why);
 
 /* Appends `size` bytes to the output, for the session to fill. Returns NULL if out of memory. */
-uint8_t *bench_conn_out_room(struct bench_conn *c, size_t size);
+uint8_t *bench_conn_out_extend(struct bench_conn *c, size_t size);
 
 /* Closes the connection without notifying the handler. Its memory is kept for the next dial. */
 void bench_conn_hang_up(struct bench_conn *c);

@@ -24,10 +24,10 @@ static void on_check(void *owner, struct grpc_call *call, struct slice message)
     (void)owner;
     (void)message;
     static const uint8_t serving[] = { 1 << 3, 1 }; /* HealthCheckResponse, status SERVING */
-    uint8_t *room = grpc_call_send(call, sizeof serving);
-    if (room)
-        memcpy(room, serving, sizeof serving);
-    grpc_call_finish(call, room ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
+    uint8_t *space = grpc_call_send(call, sizeof serving);
+    if (space)
+        memcpy(space, serving, sizeof serving);
+    grpc_call_finish(call, space ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
 }
 
 static void on_turn_end(void *owner)

@@ -28,8 +28,7 @@ static const struct flag *const flags[] = {
     OPTION(in_flight, "in-flight", FLAG_UINT, "4", "maximum concurrent requests per connection",
            .min = 1, .max = 10000),
     OPTION(rate, "rate", FLAG_UINT, "0",
-           "open loop: total requests/s, with latency measured from the scheduled start; 0: closed "
-           "loop",
+           "open loop: total requests/s, timed from their scheduled start; 0: closed loop",
            .max = 10000000),
     OPTION(seconds, "seconds", FLAG_UINT, "10", "duration of the measurement", .min = 1,
            .max = 86400),
@@ -146,7 +145,7 @@ static bool check(const struct bench_options *o, struct error *error)
         return error_set(
             error, "%s: each in-flight request needs its own keys, so --keys must be at least %llu",
             bench_workloads[o->workload].name, (unsigned long long)(o->connections * o->in_flight));
-    if (o->workload == BENCH_LOG_IN && o->user_name.size == 0)
+    if (o->workload == BENCH_LOGIN && o->user_name.size == 0)
         return error_set(error, "log-in needs --user name:password");
     return true;
 }

@@ -34,7 +34,7 @@ enum { BENCH_EXIT_OK = 0, BENCH_EXIT_FAILED = 1, BENCH_EXIT_USAGE = 2 };
     X(LEASE, "lease", "grants leases 1 to --keys, then exits")                       \
     X(KEEP_ALIVE, "keep-alive", "renews random leases; run lease first")             \
     X(LOCK, "lock", "acquires and releases one of --keys locks; run lease first")    \
-    X(LOG_IN, "log-in", "logins as --user")                                          \
+    X(LOGIN, "log-in", "logins as --user")                                           \
     X(ECHO, "echo", "grpc.health.v1.Health/Check: RPC overhead without the store")   \
     X(LIMIT, "limit", "no server: the disk and network latency that a put cannot avoid")
 

@@ -114,7 +114,7 @@ static void *follow(void *owner)
 struct followers {
     struct follower items[FOLLOWERS];
     struct pollfd fds[FOLLOWERS];
-    uint64_t answered[FOLLOWERS];
+    uint64_t responses[FOLLOWERS];
     nfds_t count;
 };
 
@@ -149,7 +149,7 @@ static void followers_start(struct followers *f, nfds_t count, const char *dir)
     close(listener);
 }
 
-static void followers_ask(const struct followers *f)
+static void followers_send(const struct followers *f)
 {
     for (nfds_t i = 0; i < f->count; i++) {
         if (write(f->fds[i].fd, "a", 1) != 1)
@@ -163,7 +163,7 @@ static void followers_await_one(struct followers *f, uint64_t rounds)
 {
     for (;;) {
         for (nfds_t i = 0; i < f->count; i++) {
-            if (f->answered[i] >= rounds)
+            if (f->responses[i] >= rounds)
                 return;
         }
         if (poll(f->fds, f->count, -1) < 0)
@@ -171,7 +171,7 @@ static void followers_await_one(struct followers *f, uint64_t rounds)
         for (nfds_t i = 0; i < f->count; i++) {
             char byte;
             if ((f->fds[i].revents & POLLIN) && read(f->fds[i].fd, &byte, 1) == 1)
-                f->answered[i]++;
+                f->responses[i]++;
         }
     }
 }
@@ -203,7 +203,7 @@ static void measure_round(uint64_t rounds, struct bench_hist *times)
     followers_start(&followers, 1, NULL);
     for (uint64_t i = 0; i < rounds; i++) {
         uint64_t start_ns = bench_now_ns();
-        followers_ask(&followers);
+        followers_send(&followers);
         followers_await_one(&followers, i + 1);
         bench_hist_add(times, bench_now_ns() - start_ns);
     }
@@ -217,7 +217,7 @@ static void measure_total(uint64_t rounds, const char *dir, struct bench_hist *t
     followers_start(&followers, FOLLOWERS, dir);
     for (uint64_t i = 0; i < rounds; i++) {
         uint64_t start_ns = bench_now_ns();
-        followers_ask(&followers);
+        followers_send(&followers);
         disk_write(&disk);
         followers_await_one(&followers, i + 1);
         bench_hist_add(times, bench_now_ns() - start_ns);

@@ -26,7 +26,7 @@ static const struct slice path_grant = PATH("/etcdserverpb.Lease/LeaseGrant");
 static const struct slice path_keep_alive = PATH("/etcdserverpb.Lease/LeaseKeepAlive");
 static const struct slice path_lock = PATH("/v3lockpb.Lock/Lock");
 static const struct slice path_unlock = PATH("/v3lockpb.Lock/Unlock");
-static const struct slice path_log_in = PATH("/etcdserverpb.Auth/Authenticate");
+static const struct slice path_login = PATH("/etcdserverpb.Auth/Authenticate");
 static const struct slice path_check = PATH("/grpc.health.v1.Health/Check");
 
 /* ---- opening ---- */
@@ -143,7 +143,7 @@ static bool put_next(struct bench_load *l, struct bench_slot *s, uint64_t key,
         !bench_request_put(&s->put, &l->keys, slice_of(l->value, l->options->value_bytes)))
         return false;
     s->is_read = false;
-    bench_request_aim(&s->put, &l->keys, key);
+    bench_request_set_key(&s->put, &l->keys, key);
     *r = (struct bench_load_request){ path_put, bench_request_bytes(&s->put) };
     return true;
 }
@@ -169,7 +169,7 @@ static bool read_next(struct bench_load *l, struct bench_slot *s, uint64_t key,
     if (!s->other.bytes.data && !read_template(l, s))
         return false;
     s->is_read = l->options->workload != BENCH_COUNT;
-    bench_request_aim(&s->other, &l->keys, key);
+    bench_request_set_key(&s->other, &l->keys, key);
     *r = (struct bench_load_request){ path_range, bench_request_bytes(&s->other) };
     return true;
 }
@@ -241,14 +241,14 @@ static bool lock_next(struct bench_load *l, size_t slot, struct bench_load_reque
     return true;
 }
 
-static bool log_in_next(const struct bench_load *l, struct bench_slot *s,
-                        struct bench_load_request *r)
+static bool login_next(const struct bench_load *l, struct bench_slot *s,
+                       struct bench_load_request *r)
 {
     const struct bench_options *o = l->options;
     if (!s->other.bytes.data &&
-        !bench_request_log_in(&s->other, o->user_name, slice_of_text(o->password)))
+        !bench_request_login(&s->other, o->user_name, slice_of_text(o->password)))
         return false;
-    *r = (struct bench_load_request){ path_log_in, bench_request_bytes(&s->other) };
+    *r = (struct bench_load_request){ path_login, bench_request_bytes(&s->other) };
     return true;
 }
 
@@ -293,8 +293,8 @@ bool bench_load_next(struct bench_load *l, size_t slot, struct bench_load_reques
         return keep_alive_next(l, s, ret_request);
     case BENCH_LOCK:
         return lock_next(l, slot, ret_request);
-    case BENCH_LOG_IN:
-        return log_in_next(l, s, ret_request);
+    case BENCH_LOGIN:
+        return login_next(l, s, ret_request);
     case BENCH_ECHO:
         return echo_next(s, ret_request);
     case BENCH_LIMIT:
@@ -307,12 +307,12 @@ bool bench_load_next(struct bench_load *l, size_t slot, struct bench_load_reques
 
 /* ---- responses ---- */
 
-static enum bench_outcome txn_answer(struct bench_load *l, const struct bench_slot *s,
-                                     struct slice message)
+static enum bench_outcome txn_response(struct bench_load *l, const struct bench_slot *s,
+                                       struct slice message)
 {
-    struct bench_answer_txn txn;
-    if (!bench_answer_txn(message, &txn))
-        return BENCH_NOT_UNDERSTOOD;
+    struct bench_response_txn txn;
+    if (!bench_response_txn(message, &txn))
+        return BENCH_MALFORMED;
     if (!txn.succeeded)
         l->revisions[s->key] = txn.mod_revision;
     else
@@ -320,13 +320,13 @@ static enum bench_outcome txn_answer(struct bench_load *l, const struct bench_sl
     return txn.succeeded ? BENCH_DONE : BENCH_COMPARE_FAILED;
 }
 
-enum bench_outcome bench_load_answer(struct bench_load *l, size_t slot, struct slice message)
+enum bench_outcome bench_load_response(struct bench_load *l, size_t slot, struct slice message)
 {
     struct bench_slot *s = &l->slots[slot];
     s->has_lock = l->options->workload == BENCH_LOCK && !s->has_lock;
     if (l->options->workload == BENCH_KEEP_ALIVE)
-        return bench_answer_is_alive(message) ? BENCH_DONE : BENCH_DONE_EMPTY;
+        return bench_response_is_alive(message) ? BENCH_DONE : BENCH_DONE_EMPTY;
     if (has_revisions(l) && !s->is_read)
-        return txn_answer(l, s, message);
-    return s->is_read && !bench_answer_has_key(message) ? BENCH_DONE_EMPTY : BENCH_DONE;
+        return txn_response(l, s, message);
+    return s->is_read && !bench_response_has_key(message) ? BENCH_DONE_EMPTY : BENCH_DONE;
 }

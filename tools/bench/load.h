@@ -57,17 +57,17 @@ bool bench_load_next(struct bench_load *l, size_t slot, struct bench_load_reques
 bool bench_load_watches(const struct bench_load *l, uint64_t first, uint64_t count,
                         struct bench_request *ret_request) MUST_USE;
 
-/* Returns how many leading bytes of a response bench_load_answer needs. */
+/* Returns how many leading bytes of a response bench_load_response needs. */
 size_t bench_load_head_bytes(const struct bench_load *l);
 
 enum bench_outcome {
     BENCH_DONE,
     BENCH_DONE_EMPTY,     /* the read found no key */
     BENCH_COMPARE_FAILED, /* the slot now knows the key's revision */
-    BENCH_NOT_UNDERSTOOD,
+    BENCH_MALFORMED,
 };
 
 /* Interprets the response to the slot's last request. The call must have succeeded. */
-enum bench_outcome bench_load_answer(struct bench_load *l, size_t slot, struct slice message);
+enum bench_outcome bench_load_response(struct bench_load *l, size_t slot, struct slice message);
 
 #endif

@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "tools/client/client.h"
 
-enum { DIAL_MS = 2000, ANSWER_BYTES_MAX = 64 << 10 };
+enum { DIAL_MS = 2000, RESPONSE_BYTES_MAX = 64 << 10 };
 
 static bool fail(struct error *error, const char *reason)
 {
@@ -35,7 +35,7 @@ static bool open_client(struct client **ret_client, const struct bench_options *
                                     .is_default = o->skips_verify },
                            .dial_timeout_ms = DIAL_MS,
                            .call_timeout_ms = (uint32_t)o->call_timeout_ms,
-                           .receive_bytes_max = ANSWER_BYTES_MAX,
+                           .receive_bytes_max = RESPONSE_BYTES_MAX,
                        },
                        error);
 }
@@ -61,8 +61,8 @@ static bool authenticate(struct client *client, const struct bench_options *o, c
     return size <= BENCH_TOKEN_BYTES_MAX || fail(why, "the server's token is too long");
 }
 
-bool bench_log_in(const struct bench_options *options, char ret_token[BENCH_TOKEN_BYTES_MAX + 1],
-                  struct error *why)
+bool bench_login(const struct bench_options *options, char ret_token[BENCH_TOKEN_BYTES_MAX + 1],
+                 struct error *why)
 {
     struct client *client = NULL;
     struct client_error error;

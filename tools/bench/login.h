@@ -8,7 +8,7 @@
 
 /* Logs in at one of the endpoints; the options must name a user. On failure, returns false and sets
  * `error`. */
-bool bench_log_in(const struct bench_options *options, char ret_token[BENCH_TOKEN_BYTES_MAX + 1],
-                  struct error *error) MUST_USE;
+bool bench_login(const struct bench_options *options, char ret_token[BENCH_TOKEN_BYTES_MAX + 1],
+                 struct error *error) MUST_USE;
 
 #endif

@@ -123,11 +123,11 @@ static bool on_watched(struct bench_session *s, struct bench_call *call, struct 
     return bench_session_word(s, NGHTTP2_WINDOW_UPDATE, call->stream_id, size);
 }
 
-static void on_answered(struct bench_call *call, struct slice bytes)
+static void on_response_data(struct bench_call *call, struct slice bytes)
 {
     if (call->received < call->head_capacity && bytes.size > 0) {
-        size_t room = call->head_capacity - call->received;
-        memcpy(call->head + call->received, bytes.data, bytes.size < room ? bytes.size : room);
+        size_t space = call->head_capacity - call->received;
+        memcpy(call->head + call->received, bytes.data, bytes.size < space ? bytes.size : space);
     }
     call->received += bytes.size;
 }
@@ -141,7 +141,7 @@ static const char *on_data(struct bench_session *s, struct frame *f)
     if (call && call->watch && !on_watched(s, call, f->payload))
         return no_memory;
     if (call && !call->watch)
-        on_answered(call, f->payload);
+        on_response_data(call, f->payload);
     if (s->unacknowledged >= ACKNOWLEDGE_BYTES) {
         if (!bench_session_word(s, NGHTTP2_WINDOW_UPDATE, 0, (uint32_t)s->unacknowledged))
             return no_memory;
@@ -277,7 +277,7 @@ static const char *on_goaway(struct bench_session *s, const struct frame *f)
     if (f->payload.size < 8)
         return bad_frame;
     uint32_t last_id = get_be32(f->payload.data) & ID_MASK;
-    s->conn->is_leaving = true;
+    s->conn->is_draining = true;
     for (size_t i = 0; i < s->conn->call_count; i++) {
         struct bench_call *call = &s->conn->calls[i];
         if (call->in_flight && (call->stream_id == 0 || call->stream_id > last_id))
@@ -311,8 +311,8 @@ static const char *on_reset(struct bench_session *s, const struct frame *f)
 
 static const char *on_frame(struct bench_session *s, struct frame *f)
 {
-    bool goes_on = f->type == NGHTTP2_CONTINUATION;
-    if (goes_on ? s->block_id == 0 || f->id != s->block_id : s->block_id != 0)
+    bool is_continuation = f->type == NGHTTP2_CONTINUATION;
+    if (is_continuation ? s->block_id == 0 || f->id != s->block_id : s->block_id != 0)
         return bad_frame;
     switch (f->type) {
     case NGHTTP2_DATA:

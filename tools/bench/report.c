@@ -41,16 +41,16 @@ void bench_progress_show(struct bench_progress *p, const struct bench_tally *t, 
             (double)(t->latency.count - p->operations) / seconds,
             us(bench_hist_at(&t->latency, 0.5)), us(bench_hist_at(&t->latency, 0.99)),
             (unsigned long long)t->error_count);
-    p->is_there = true;
+    p->is_shown = true;
     p->shown_ns = now_ns;
     p->operations = t->latency.count;
 }
 
 void bench_progress_clear(struct bench_progress *p)
 {
-    if (p->is_there)
+    if (p->is_shown)
         fprintf(stderr, "\r\033[K");
-    p->is_there = false;
+    p->is_shown = false;
 }
 
 /* ---- text ---- */

@@ -12,7 +12,7 @@
 struct bench_progress {
     uint64_t shown_ns;
     uint64_t operations;
-    bool is_there; /* a progress line is shown and will be overwritten */
+    bool is_shown; /* a progress line is shown and will be overwritten */
 };
 
 /* Updates a progress line on stderr once a second, if stderr is a terminal. */

@@ -231,7 +231,7 @@ bool bench_request_unlock(struct bench_request *r, const struct bench_keys *keys
     return request_end(r);
 }
 
-bool bench_request_log_in(struct bench_request *r, struct slice user, struct slice password)
+bool bench_request_login(struct bench_request *r, struct slice user, struct slice password)
 {
     if (!request_begin(r, user.size + password.size))
         return false;
@@ -280,7 +280,7 @@ bool bench_request_watches(struct bench_request *r, const struct bench_keys *key
     return is_made;
 }
 
-void bench_request_aim(struct bench_request *r, const struct bench_keys *keys, uint64_t number)
+void bench_request_set_key(struct bench_request *r, const struct bench_keys *keys, uint64_t number)
 {
     ASSERT(r->digits_at > 0);
     put_digits(r->bytes.data + r->digits_at, keys->digits, number);

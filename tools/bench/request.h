@@ -70,14 +70,14 @@ bool bench_request_lock(struct bench_request *r, const struct bench_keys *keys,
 bool bench_request_unlock(struct bench_request *r, const struct bench_keys *keys,
                           const struct bench_lock *lock);
 
-bool bench_request_log_in(struct bench_request *r, struct slice user, struct slice password);
+bool bench_request_login(struct bench_request *r, struct slice user, struct slice password);
 
 /* Builds one create request per watch, concatenated. */
 bool bench_request_watches(struct bench_request *r, const struct bench_keys *keys,
                            const struct bench_watches *watches);
 
 /* Writes the number into the key of a put or range. */
-void bench_request_aim(struct bench_request *r, const struct bench_keys *keys, uint64_t number);
+void bench_request_set_key(struct bench_request *r, const struct bench_keys *keys, uint64_t number);
 
 static inline struct slice bench_request_bytes(const struct bench_request *r)
 {

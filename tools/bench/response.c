@@ -49,23 +49,23 @@ static bool find(struct slice message, uint32_t number, struct field *ret_field)
     return false;
 }
 
-bool bench_answer_has_key(struct slice message)
+bool bench_response_has_key(struct slice message)
 {
     struct field kvs;
     return find(message, 2, &kvs);
 }
 
-bool bench_answer_is_alive(struct slice message)
+bool bench_response_is_alive(struct slice message)
 {
     struct field ttl;
     return find(message, 3, &ttl) && ttl.value > 0;
 }
 
-bool bench_answer_txn(struct slice message, struct bench_answer_txn *ret_txn)
+bool bench_response_txn(struct slice message, struct bench_response_txn *ret_txn)
 {
     struct field field;
     struct field header;
-    struct bench_answer_txn txn = { 0 };
+    struct bench_response_txn txn = { 0 };
     if (!find(message, 1, &header) || !find(header.bytes, 3, &field))
         return false;
     txn.revision = field.value;

@@ -29,9 +29,9 @@ static const uint64_t ns_per_s = 1000000000;
 static const uint64_t tick_ns = 100000000;       /* interval between timeout checks */
 static const uint64_t start_ns_max = 5000000000; /* longest wait for the next connection */
 static const uint64_t dial_ns_max = 1000000000;
-static const uint64_t redial_rest_ns = 50000000; /* backoff after a failed dial */
-static const uint64_t error_rest_ns = 10000000;
-static const uint64_t alone_ns_max =
+static const uint64_t redial_backoff_ns = 50000000; /* backoff after a failed dial */
+static const uint64_t error_backoff_ns = 10000000;
+static const uint64_t outage_ns_max =
     60000000000; /* longest wait without a server when the number of operations is fixed */
 
 enum phase { PHASE_DIAL, PHASE_WARM_UP, PHASE_MEASURE, PHASE_OVER };
@@ -60,7 +60,7 @@ struct run {
     uint8_t *heads;
     struct watched_conn *watched; /* an entry for each connection, or NULL */
     struct list free;             /* calls that may start, longest idle first */
-    struct list resting;          /* calls backing off after an error, ordered by deadline */
+    struct list backoff;          /* calls backing off after an error, ordered by deadline */
 
     enum phase phase;
     uint64_t phase_end_ns; /* UINT64_MAX: the phase ends when all operations are done */
@@ -87,17 +87,17 @@ static void on_interrupt(int number)
 
 /* ---- calls ---- */
 
-static void call_rest(struct run *r, struct bench_call *call)
+static void call_back_off(struct run *r, struct bench_call *call)
 {
-    call->rests_until_ns = r->env.now_ns + error_rest_ns;
-    list_push_back(&r->resting, &call->link);
+    call->backoff_until_ns = r->env.now_ns + error_backoff_ns;
+    list_push_back(&r->backoff, &call->link);
 }
 
 static const char *outcome_text(struct run *r, struct bench_call *call)
 {
     size_t kept = call->received < call->head_capacity ? call->received : call->head_capacity;
     struct slice message = slice_of(call->head + GRPC_PREFIX_BYTES, kept - GRPC_PREFIX_BYTES);
-    switch (bench_load_answer(&r->load, call->slot, message)) {
+    switch (bench_load_response(&r->load, call->slot, message)) {
     case BENCH_DONE:
         return NULL;
     case BENCH_DONE_EMPTY:
@@ -106,7 +106,7 @@ static const char *outcome_text(struct run *r, struct bench_call *call)
         return NULL;
     case BENCH_COMPARE_FAILED:
         return "compare-failed";
-    case BENCH_NOT_UNDERSTOOD:
+    case BENCH_MALFORMED:
         break;
     }
     return "malformed response";
@@ -119,7 +119,7 @@ static void on_end(void *owner, struct bench_call *call, const char *error)
         bench_tally_error(&r->result->tally, error ? error : "the server closed a watch stream");
         return;
     }
-    bool rests = error != NULL;
+    bool backs_off = error != NULL;
     /* With a fixed number of operations, count those that started during the measurement.
      * Otherwise, count those that complete during it. */
     if (r->total == 0)
@@ -135,8 +135,8 @@ static void on_end(void *owner, struct bench_call *call, const char *error)
     }
     if (call->conn->state != BENCH_CONN_UP)
         return;
-    if (rests)
-        call_rest(r, call);
+    if (backs_off)
+        call_back_off(r, call);
     else
         list_push_back(&r->free, &call->link);
 }
@@ -164,7 +164,7 @@ static void on_down(void *owner, struct bench_conn *conn, bool was_up)
         list_remove(&conn->calls[i].link);
     r->up_count -= was_up;
     conn->endpoint_index = (conn->endpoint_index + 1) % r->endpoint_count;
-    conn->redial_ns = was_up ? 0 : r->env.now_ns + redial_rest_ns;
+    conn->redial_ns = was_up ? 0 : r->env.now_ns + redial_backoff_ns;
 }
 
 static bool may_begin(const struct run *r)
@@ -178,7 +178,7 @@ static struct bench_call *free_call(struct run *r)
 {
     while (!list_is_empty(&r->free)) {
         struct bench_call *call = LIST_ENTRY(r->free.next, struct bench_call, link);
-        if (call->conn->state == BENCH_CONN_UP && !call->conn->is_leaving)
+        if (call->conn->state == BENCH_CONN_UP && !call->conn->is_draining)
             return call;
         list_remove(&call->link); /* on_up puts it back when its connection is up again */
     }
@@ -266,7 +266,7 @@ static void count_unfinished(struct run *r)
 
 static const char *missing_text(const struct bench_conn *c)
 {
-    if (c->state == BENCH_CONN_GREETING)
+    if (c->state == BENCH_CONN_HANDSHAKE)
         return "cannot connect: the TLS handshake timed out";
     return c->why[0] != '\0' ? c->why : "cannot connect: timed out";
 }
@@ -315,7 +315,7 @@ static void phase_advance(struct run *r)
 {
     uint64_t now_ns = r->env.now_ns;
     bool is_due = now_ns >= r->phase_end_ns;
-    bool is_done = r->total > 0 && (r->ended >= r->total || now_ns - r->last_up_ns > alone_ns_max);
+    bool is_done = r->total > 0 && (r->ended >= r->total || now_ns - r->last_up_ns > outage_ns_max);
     if (is_interrupted && r->phase == PHASE_MEASURE)
         measure_end(r);
     else if (is_interrupted)
@@ -355,9 +355,9 @@ static bool has_calls(const struct bench_conn *c)
 
 /* Closes a drained connection immediately, as gRPC clients do. Otherwise the delay would be
  * measured as a server stall. */
-static void leave_if_drained(struct bench_conn *c)
+static void close_if_drained(struct bench_conn *c)
 {
-    if (c->state == BENCH_CONN_UP && c->is_leaving && !has_calls(c))
+    if (c->state == BENCH_CONN_UP && c->is_draining && !has_calls(c))
         bench_conn_fail(c, "connection lost: GOAWAY");
 }
 
@@ -373,16 +373,16 @@ static void tick(struct run *r)
             bench_conn_cancel(call->conn, call, "DEADLINE_EXCEEDED");
     }
     for (size_t i = 0; i < r->conn_count; i++)
-        leave_if_drained(&r->conns[i]);
+        close_if_drained(&r->conns[i]);
     if (r->phase == PHASE_MEASURE && !r->options->quiet)
         bench_progress_show(&r->progress, &r->result->tally, r->env.now_ns);
 }
 
-static void wake_rested(struct run *r)
+static void resume_after_backoff(struct run *r)
 {
-    while (!list_is_empty(&r->resting)) {
-        struct bench_call *call = LIST_ENTRY(r->resting.next, struct bench_call, link);
-        if (call->rests_until_ns > r->env.now_ns)
+    while (!list_is_empty(&r->backoff)) {
+        struct bench_call *call = LIST_ENTRY(r->backoff.next, struct bench_call, link);
+        if (call->backoff_until_ns > r->env.now_ns)
             return;
         list_remove(&call->link);
         list_push_back(&r->free, &call->link);
@@ -395,12 +395,12 @@ static struct timespec wait_time(const struct run *r)
     uint64_t until_ns = r->tick_due_ns;
     if (r->phase_end_ns < until_ns)
         until_ns = r->phase_end_ns;
-    if (r->up_count < r->conn_count && r->env.now_ns + error_rest_ns < until_ns)
-        until_ns = r->env.now_ns + error_rest_ns;
-    if (!list_is_empty(&r->resting)) {
-        uint64_t rested_ns = LIST_ENTRY(r->resting.next, struct bench_call, link)->rests_until_ns;
-        if (rested_ns < until_ns)
-            until_ns = rested_ns;
+    if (r->up_count < r->conn_count && r->env.now_ns + error_backoff_ns < until_ns)
+        until_ns = r->env.now_ns + error_backoff_ns;
+    if (!list_is_empty(&r->backoff)) {
+        uint64_t resume_ns = LIST_ENTRY(r->backoff.next, struct bench_call, link)->backoff_until_ns;
+        if (resume_ns < until_ns)
+            until_ns = resume_ns;
     }
     if (may_begin(r) && !list_is_empty(&r->free) && bench_pace_next_ns(&r->pace) < until_ns)
         until_ns = bench_pace_next_ns(&r->pace);
@@ -416,7 +416,7 @@ static void turn(struct run *r)
     ASSERT(count >= 0 || errno == EINTR);
     for (int i = 0; i < count; i++) {
         bench_conn_on_events(events[i].data.ptr, events[i].events);
-        leave_if_drained(events[i].data.ptr);
+        close_if_drained(events[i].data.ptr);
         begin_calls(r);
     }
     r->env.now_ns = bench_now_ns();
@@ -427,7 +427,7 @@ static void turn(struct run *r)
         redial(r);
     if (r->env.now_ns >= r->tick_due_ns)
         tick(r);
-    wake_rested(r);
+    resume_after_backoff(r);
     begin_calls(r);
 }
 
@@ -500,7 +500,7 @@ static bool open_parts(struct run *r, struct error *error)
 {
     if (!open_endpoints(r, error))
         return false;
-    if (r->options->user_name.size > 0 && !bench_log_in(r->options, r->token, error))
+    if (r->options->user_name.size > 0 && !bench_login(r->options, r->token, error))
         return false;
     r->env.token = slice_of_text(r->token);
     size_t slots = r->options->connections * r->options->in_flight;
@@ -580,7 +580,7 @@ bool bench_run(const struct bench_options *options, struct bench_result *result,
     r->env.on_down = on_down;
     r->env.owner = r;
     list_init(&r->free);
-    list_init(&r->resting);
+    list_init(&r->backoff);
     r->env.epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     bool ok = false;
     if (r->env.epoll_fd < 0)

@@ -26,12 +26,12 @@ void bench_frame_head(uint8_t *to, size_t size, uint8_t type, uint8_t flags, uin
 
 bool bench_session_control(struct bench_session *s, const struct bench_control *frame)
 {
-    uint8_t *room = bench_conn_out_room(s->conn, BENCH_FRAME_HEAD_BYTES + frame->payload.size);
-    if (!room)
+    uint8_t *space = bench_conn_out_extend(s->conn, BENCH_FRAME_HEAD_BYTES + frame->payload.size);
+    if (!space)
         return false;
-    bench_frame_head(room, frame->payload.size, frame->type, frame->flags, frame->id);
+    bench_frame_head(space, frame->payload.size, frame->type, frame->flags, frame->id);
     if (frame->payload.size > 0)
-        memcpy(room + BENCH_FRAME_HEAD_BYTES, frame->payload.data, frame->payload.size);
+        memcpy(space + BENCH_FRAME_HEAD_BYTES, frame->payload.data, frame->payload.size);
     return true;
 }
 
@@ -63,10 +63,10 @@ static bool preface(struct bench_session *s)
     uint8_t *at = put_setting(settings, NGHTTP2_SETTINGS_ENABLE_PUSH, 0);
     at = put_setting(at, NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, INT32_MAX);
     at = put_setting(at, NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1);
-    uint8_t *room = bench_conn_out_room(s->conn, magic.size);
-    if (!room)
+    uint8_t *space = bench_conn_out_extend(s->conn, magic.size);
+    if (!space)
         return false;
-    memcpy(room, magic.data, magic.size);
+    memcpy(space, magic.data, magic.size);
     struct bench_control frame = { .type = NGHTTP2_SETTINGS,
                                    .payload = slice_of(settings, (size_t)(at - settings)) };
     return bench_session_control(s, &frame) &&
@@ -164,15 +164,15 @@ static bool write_headers(struct bench_session *s, struct bench_call *call)
 {
     struct bench_conn *c = s->conn;
     if (!stream_open(s, call)) {
-        c->is_leaving = true; /* stream ids are exhausted, so reconnect */
+        c->is_draining = true; /* stream ids are exhausted, so reconnect */
         return true;
     }
-    uint8_t *room = bench_conn_out_room(c, BENCH_FRAME_HEAD_BYTES + BENCH_BLOCK_BYTES_MAX);
-    if (!room)
+    uint8_t *space = bench_conn_out_extend(c, BENCH_FRAME_HEAD_BYTES + BENCH_BLOCK_BYTES_MAX);
+    if (!space)
         return false;
     struct bench_common common = { slice_of_text(c->endpoint->authority), c->env->token };
-    size_t size = bench_hpack_request(s, call->path, &common, room + BENCH_FRAME_HEAD_BYTES);
-    bench_frame_head(room, size, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, call->stream_id);
+    size_t size = bench_hpack_request(s, call->path, &common, space + BENCH_FRAME_HEAD_BYTES);
+    bench_frame_head(space, size, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, call->stream_id);
     buffer_truncate(&c->out, c->out.size - (BENCH_BLOCK_BYTES_MAX - size));
     return true;
 }
@@ -193,13 +193,13 @@ static bool write_data(struct bench_session *s, struct bench_call *call, size_t 
     *ret_size = size;
     if (size == 0)
         return true;
-    uint8_t *room = bench_conn_out_room(s->conn, BENCH_FRAME_HEAD_BYTES + size);
-    if (!room)
+    uint8_t *space = bench_conn_out_extend(s->conn, BENCH_FRAME_HEAD_BYTES + size);
+    if (!space)
         return false;
     bool is_last = size == left && !call->watch;
-    bench_frame_head(room, size, NGHTTP2_DATA, is_last ? NGHTTP2_FLAG_END_STREAM : 0,
+    bench_frame_head(space, size, NGHTTP2_DATA, is_last ? NGHTTP2_FLAG_END_STREAM : 0,
                      call->stream_id);
-    memcpy(room + BENCH_FRAME_HEAD_BYTES, call->request.data + call->sent, size);
+    memcpy(space + BENCH_FRAME_HEAD_BYTES, call->request.data + call->sent, size);
     call->sent += size;
     call->window -= (int64_t)size;
     s->window -= (int64_t)size;
@@ -227,7 +227,7 @@ bool bench_session_pump(struct bench_session *s, size_t bytes_max, bool *ret_mor
     *ret_more = false;
     while (node != &s->unsent && s->window > 0) {
         struct bench_call *call = LIST_ENTRY(node, struct bench_call, unsent);
-        if (call->stream_id == 0 && (s->open_count >= s->open_max || s->conn->is_leaving))
+        if (call->stream_id == 0 && (s->open_count >= s->open_max || s->conn->is_draining))
             return true;
         if (s->conn->out.size >= bytes_max) {
             *ret_more = true;

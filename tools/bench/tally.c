@@ -14,7 +14,7 @@ void bench_tally_begin(struct bench_tally *t, uint64_t now_ns)
     t->gap_from_ns = now_ns;
 }
 
-static void look_at_gap(struct bench_tally *t, uint64_t now_ns)
+static void gap_update(struct bench_tally *t, uint64_t now_ns)
 {
     if (now_ns - t->last_ns > t->gap_ns) {
         t->gap_ns = now_ns - t->last_ns;
@@ -27,7 +27,7 @@ void bench_tally_success(struct bench_tally *t, uint64_t start_ns, uint64_t now_
 {
     uint64_t ns = now_ns - start_ns;
     bench_hist_add(&t->latency, ns);
-    look_at_gap(t, now_ns);
+    gap_update(t, now_ns);
     uint64_t i = (now_ns - t->begin_ns) / ((uint64_t)BENCH_INTERVAL_MS * NS_PER_MS);
     struct bench_interval *at = &t->intervals[i < BENCH_INTERVALS ? i : BENCH_INTERVALS - 1];
     at->operations++;
@@ -55,5 +55,5 @@ void bench_tally_error(struct bench_tally *t, const char *text)
 
 void bench_tally_end(struct bench_tally *t, uint64_t now_ns)
 {
-    look_at_gap(t, now_ns);
+    gap_update(t, now_ns);
 }

@@ -7,8 +7,8 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "tools/check/clock.h"
-#include "tools/check/finds.h"
 #include "tools/check/models.h"
+#include "tools/check/observed.h"
 
 enum { CAPACITY_FIRST = 256, WINDOW_LINES_MAX = 24, VALUE_BYTES_MAX = 60 };
 
@@ -57,7 +57,7 @@ struct check_call *check_calls_part(struct check_calls *c, struct check_call *tx
 
 /* ---- formatting ---- */
 
-static void say_value(struct buffer *t, const struct check_calls *c, int64_t value)
+static void add_value(struct buffer *t, const struct check_calls *c, int64_t value)
 {
     struct slice bytes = check_history_bytes(&c->values, (uint32_t)value);
     size_t shown = bytes.size < VALUE_BYTES_MAX ? bytes.size : VALUE_BYTES_MAX;
@@ -68,14 +68,14 @@ static void say_value(struct buffer *t, const struct check_calls *c, int64_t val
                           (const char *)bytes.data + (bytes.size - shown));
 }
 
-static void say_call(struct buffer *t, const struct check_calls *c, const struct check_call *call,
+static void add_call(struct buffer *t, const struct check_calls *c, const struct check_call *call,
                      bool names_key)
 {
     static const char *const names[] = { "read", "write", "cas", "add", "append", "txn" };
     buffer_add_format(t, "%s", names[call->kind]);
     if (names_key && call->kind != CALL_TXN) {
         buffer_add_format(t, " ");
-        say_value(t, c, call->key);
+        add_value(t, c, call->key);
     }
     if (call->kind == CALL_READ || call->kind == CALL_CAS) {
         buffer_add_format(t, " ");
@@ -84,30 +84,30 @@ static void say_call(struct buffer *t, const struct check_calls *c, const struct
         else if (call->is_number)
             buffer_add_format(t, "%" PRId64, call->is);
         else
-            say_value(t, c, call->is);
+            add_value(t, c, call->is);
     }
     if (call->kind == CALL_ADD) {
         buffer_add_format(t, " %" PRId64, call->to);
     } else if (call->kind != CALL_READ && call->kind != CALL_TXN) {
         buffer_add_format(t, " ");
-        say_value(t, c, call->to);
+        add_value(t, c, call->to);
     }
     for (uint32_t i = 0; i < call->parts.count; i++) {
         buffer_add_format(t, i > 0 ? ", " : " ");
-        say_call(t, c, &c->parts[call->parts.first + i], true);
+        add_call(t, c, &c->parts[call->parts.first + i], true);
     }
 }
 
 void check_call_describe(const struct check_calls *c, const struct check_call *call, char *to,
-                         size_t room)
+                         size_t capacity)
 {
-    struct buffer t = buffer_text(to, room);
+    struct buffer t = buffer_text(to, capacity);
     buffer_add_format(&t, "at %" PRIu64 " process %" PRId64 " %" PRIu64 "..", call->where,
                       call->process, call->invoke_i);
     if (call->end_i != UINT64_MAX)
         buffer_add_format(&t, "%" PRIu64, call->end_i);
     buffer_add_format(&t, " ");
-    say_call(&t, c, call, call->key != 0);
+    add_call(&t, c, call, call->key != 0);
     if (call->revision > 0)
         buffer_add_format(&t, " revision %" PRId64, call->revision);
 }
@@ -150,10 +150,10 @@ static void report_fill(const struct check_calls *c, const struct check_wgl_op *
     }
 }
 
-static enum check_verdict part_judge(struct check_calls *c, const struct check_wgl_op *ops,
-                                     size_t count, struct check_models *models,
-                                     const struct check_wgl_budget *budget,
-                                     struct check_report *report)
+static enum check_verdict partition_check(struct check_calls *c, const struct check_wgl_op *ops,
+                                          size_t count, struct check_models *models,
+                                          const struct check_wgl_budget *budget,
+                                          struct check_report *report)
 {
     struct check_wgl_result found;
     check_models_restart(models);
@@ -175,14 +175,14 @@ static enum check_verdict worse(enum check_verdict a, enum check_verdict b)
 
 /* Collects the calls that have an effect or a response, sorted into partitions that are checked
  * separately. Returns the number of calls. */
-static size_t parts_gather(const struct check_calls *c, enum check_model_kind kind,
-                           const struct check_models *models, const struct check_finds *finds,
-                           struct keyed *all)
+static size_t partitions_gather(const struct check_calls *c, enum check_model_kind kind,
+                                const struct check_models *models,
+                                const struct check_observed *observed, struct keyed *all)
 {
     size_t count = 0;
     for (size_t i = 0; i < c->count; i++) {
         const struct check_call *call = &c->calls[i];
-        if (!check_finds_is_idle(finds, c, call))
+        if (!check_observed_can_drop(observed, c, call))
             all[count++] = (struct keyed){
                 .op = { call->invoke_i, call->end_i, (uint32_t)i },
                 .key = kind == CHECK_TXN ? check_groups_of(&models->groups, c, call) : call->key,
@@ -192,21 +192,21 @@ static size_t parts_gather(const struct check_calls *c, enum check_model_kind ki
     return count;
 }
 
-enum check_verdict check_calls_judge(struct check_calls *c, enum check_model_kind kind,
-                                     const struct check_wgl_budget *budget,
-                                     struct check_report *report)
+enum check_verdict check_calls_verify(struct check_calls *c, enum check_model_kind kind,
+                                      const struct check_wgl_budget *budget,
+                                      struct check_report *report)
 {
     *report = (struct check_report){ .verdict = CHECK_UNKNOWN, .op = UINT32_MAX };
     struct keyed *all = malloc((c->count + 1) * sizeof *all);
     struct check_wgl_op *ops = malloc((c->count + 1) * sizeof *ops);
     struct check_models models;
-    struct check_finds finds;
+    struct check_observed observed;
     size_t count = 0;
-    bool is_open = check_finds_open(&finds, c);
+    bool is_open = check_observed_open(&observed, c);
     if (check_models_open(&models, c, kind, budget->memory_bytes) && is_open && all && ops) {
         bool has_revisions = kind == CHECK_REGISTER || kind == CHECK_TXN;
         report->verdict = has_revisions ? check_clock(c, report) : CHECK_VALID;
-        count = parts_gather(c, kind, &models, &finds, all);
+        count = partitions_gather(c, kind, &models, &observed, all);
     } else {
         report->rule = "out of memory";
     }
@@ -215,10 +215,11 @@ enum check_verdict check_calls_judge(struct check_calls *c, enum check_model_kin
         uint32_t key = all[i].key;
         while (i < count && all[i].key == key)
             ops[n++] = all[i++].op;
-        report->verdict = worse(report->verdict, part_judge(c, ops, n, &models, budget, report));
+        report->verdict =
+            worse(report->verdict, partition_check(c, ops, n, &models, budget, report));
     }
     check_models_close(&models);
-    check_finds_close(&finds);
+    check_observed_close(&observed);
     free(all);
     free(ops);
     return report->verdict;

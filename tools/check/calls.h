@@ -58,12 +58,12 @@ enum check_model_kind {
 };
 
 /* Checks each key separately or, for CHECK_TXN, each group of keys linked by transactions. */
-enum check_verdict check_calls_judge(struct check_calls *c, enum check_model_kind kind,
-                                     const struct check_wgl_budget *budget,
-                                     struct check_report *ret_report);
+enum check_verdict check_calls_verify(struct check_calls *c, enum check_model_kind kind,
+                                      const struct check_wgl_budget *budget,
+                                      struct check_report *ret_report);
 
 /* Formats one call as text. */
 void check_call_describe(const struct check_calls *c, const struct check_call *call, char *to,
-                         size_t room);
+                         size_t capacity);
 
 #endif

@@ -12,9 +12,8 @@ static bool has_unknown(const struct check_history *h)
     return false;
 }
 
-enum check_verdict check_judge(const struct check_history *h, int64_t base_revision,
-                               const struct check_wgl_budget *budget,
-                               struct check_report *ret_report)
+enum check_verdict check_all(const struct check_history *h, int64_t base_revision,
+                             const struct check_wgl_budget *budget, struct check_report *ret_report)
 {
     struct check_calls calls;
     enum check_verdict verdict = check_revision(h, base_revision, ret_report);
@@ -22,7 +21,7 @@ enum check_verdict check_judge(const struct check_history *h, int64_t base_revis
         return verdict;
     bool is_loaded = check_calls_open(&calls) && check_keys_load(&calls, h);
     if (is_loaded)
-        verdict = check_calls_judge(&calls, CHECK_REGISTER, budget, ret_report);
+        verdict = check_calls_verify(&calls, CHECK_REGISTER, budget, ret_report);
     check_calls_close(&calls);
     if (is_loaded)
         return verdict;

@@ -11,8 +11,8 @@
 #include "tools/check/calls.h"
 
 /* Returns CHECK_UNKNOWN if no violation was found but the search for a key exceeded its budget. */
-enum check_verdict check_judge(const struct check_history *h, int64_t base_revision,
-                               const struct check_wgl_budget *budget,
-                               struct check_report *ret_report);
+enum check_verdict check_all(const struct check_history *h, int64_t base_revision,
+                             const struct check_wgl_budget *budget,
+                             struct check_report *ret_report);
 
 #endif

@@ -7,7 +7,7 @@
 
 enum { LINE_BYTES = 300 };
 
-bool check_clock_is_moved(const struct check_calls *calls, const struct check_call *c)
+bool check_clock_advances(const struct check_calls *calls, const struct check_call *c)
 {
     bool makes = (c->kind == CALL_WRITE || c->kind == CALL_CAS) && c->to != 0;
     for (uint32_t i = 0; i < c->parts.count && !makes; i++) {
@@ -40,9 +40,9 @@ static int by_end(const void *a, const void *b)
     return order((*x)->end_i, (*y)->end_i);
 }
 
-static enum check_verdict refuse(const struct check_calls *calls, const char *rule,
-                                 const struct check_call *first, const struct check_call *second,
-                                 struct check_report *report)
+static enum check_verdict violation(const struct check_calls *calls, const char *rule,
+                                    const struct check_call *first, const struct check_call *second,
+                                    struct check_report *report)
 {
     char lines[2][LINE_BYTES];
     check_call_describe(calls, first, lines[0], LINE_BYTES);
@@ -54,26 +54,26 @@ static enum check_verdict refuse(const struct check_calls *calls, const char *ru
     return CHECK_INVALID;
 }
 
-static enum check_verdict uses_judge(const struct check_calls *calls,
-                                     const struct check_call **answers, size_t count,
-                                     struct check_report *report)
+static enum check_verdict uniqueness_check(const struct check_calls *calls,
+                                           const struct check_call **responses, size_t count,
+                                           struct check_report *report)
 {
     const struct check_call *last = NULL; /* the previous write */
-    qsort(answers, count, sizeof *answers, by_revision);
+    qsort(responses, count, sizeof *responses, by_revision);
     for (size_t i = 0; i < count; i++) {
-        if (!check_clock_is_moved(calls, answers[i]))
+        if (!check_clock_advances(calls, responses[i]))
             continue;
         /* Calls with the same invocation are one transaction, split by key (keys.h). */
-        if (last && last->revision == answers[i]->revision &&
-            last->invoke_i != answers[i]->invoke_i)
-            return refuse(calls, "two writes with one revision", last, answers[i], report);
-        last = answers[i];
+        if (last && last->revision == responses[i]->revision &&
+            last->invoke_i != responses[i]->invoke_i)
+            return violation(calls, "two writes with one revision", last, responses[i], report);
+        last = responses[i];
     }
     return CHECK_VALID;
 }
 
 /* Compares each response with the highest revision returned before its call was invoked. */
-static enum check_verdict order_judge(const struct check_calls *calls,
+static enum check_verdict order_check(const struct check_calls *calls,
                                       const struct check_call **begun,
                                       const struct check_call **ended, size_t count,
                                       struct check_report *report)
@@ -86,8 +86,8 @@ static enum check_verdict order_judge(const struct check_calls *calls,
             if (!newest || ended[k]->revision > newest->revision)
                 newest = ended[k];
         }
-        if (newest && begun[i]->revision < newest->revision + check_clock_is_moved(calls, begun[i]))
-            return refuse(calls, "revision went backwards", newest, begun[i], report);
+        if (newest && begun[i]->revision < newest->revision + check_clock_advances(calls, begun[i]))
+            return violation(calls, "revision went backwards", newest, begun[i], report);
     }
     return CHECK_VALID;
 }
@@ -107,9 +107,9 @@ enum check_verdict check_clock(const struct check_calls *calls, struct check_rep
         count++;
     }
     if (verdict == CHECK_VALID)
-        verdict = uses_judge(calls, begun, count, report);
+        verdict = uniqueness_check(calls, begun, count, report);
     if (verdict == CHECK_VALID)
-        verdict = order_judge(calls, begun, ended, count, report);
+        verdict = order_check(calls, begun, ended, count, report);
     free(begun);
     free(ended);
     return verdict;

@@ -9,7 +9,7 @@
 #include "tools/check/calls.h"
 
 /* Returns whether the call definitely created its revision. A delete may have been a no-op. */
-bool check_clock_is_moved(const struct check_calls *calls, const struct check_call *c);
+bool check_clock_advances(const struct check_calls *calls, const struct check_call *c);
 
 /* Fills the report when the verdict is not CHECK_VALID. */
 enum check_verdict check_clock(const struct check_calls *calls, struct check_report *report);

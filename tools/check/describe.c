@@ -35,7 +35,7 @@ static void add_compares(struct buffer *out, const struct check_history *h,
 }
 
 static void add_step(struct buffer *out, const struct check_history *h, const struct check_step *s,
-                     bool is_answered)
+                     bool has_response)
 {
     static const char *const kinds[] = { "get", "put", "delete" };
     buffer_add_format(out, "; %s %" PRIu32, kinds[s->kind], s->key);
@@ -46,10 +46,10 @@ static void add_step(struct buffer *out, const struct check_history *h, const st
     if (s->kind == CHECK_PUT) {
         buffer_add_format(out, " = ");
         add_value(out, h, s->value);
-    } else if (is_answered) {
+    } else if (has_response) {
         buffer_add_format(out, " -> %" PRId64 "%s", s->count, s->more ? " more" : "");
     }
-    for (uint32_t i = 0; is_answered && i < s->seen_count; i++) {
+    for (uint32_t i = 0; has_response && i < s->seen_count; i++) {
         const struct check_seen *seen = &h->seen[s->seen_first + i];
         buffer_add_format(out, " [%" PRIu32 ": ", seen->key);
         add_value(out, h, seen->value);

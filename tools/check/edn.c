@@ -30,13 +30,12 @@ void edn_close(struct edn_reader *r)
 
 /* ---- errors ---- */
 
-static void place_of(const struct edn_reader *r, size_t at, size_t *ret_timeline,
-                     size_t *ret_column)
+static void position_of(const struct edn_reader *r, size_t at, size_t *ret_line, size_t *ret_column)
 {
-    *ret_timeline = *ret_column = 1;
+    *ret_line = *ret_column = 1;
     for (size_t i = 0; i < at && i < r->source.size; i++) {
         if (r->source.data[i] == '\n') {
-            ++*ret_timeline;
+            ++*ret_line;
             *ret_column = 1;
         } else {
             ++*ret_column;
@@ -48,17 +47,17 @@ size_t edn_line(struct edn_reader *r, const struct edn *e)
 {
     size_t at = (size_t)(e->text.data - r->source.data);
     if (at < r->line_at)
-        r->line_at = r->timeline_count = 0;
+        r->line_at = r->line_count = 0;
     for (; r->line_at < at; r->line_at++)
-        r->timeline_count += r->source.data[r->line_at] == '\n';
-    return r->timeline_count + 1;
+        r->line_count += r->source.data[r->line_at] == '\n';
+    return r->line_count + 1;
 }
 
 /* Records the first error. Always returns NULL. */
 static struct edn *fail(struct edn_reader *r, size_t at, const char *what)
 {
     size_t line, column;
-    place_of(r, at, &line, &column);
+    position_of(r, at, &line, &column);
     if (!error_is_set(&r->error))
         error_set(&r->error, "%zu:%zu: %s", line, column, what);
     return NULL;
@@ -206,7 +205,7 @@ static struct edn *character_read(struct edn_reader *r)
 static struct edn *form_read(struct edn_reader *r);
 
 /* Skips whitespace, comments and #_ forms. Returns false on an error. */
-static bool nothing_skip(struct edn_reader *r)
+static bool ignored_skip(struct edn_reader *r)
 {
     space_skip(r);
     while (peek(r, 0) == '#' && peek(r, 1) == '_') {
@@ -218,7 +217,8 @@ static bool nothing_skip(struct edn_reader *r)
     return true;
 }
 
-static struct edn *row_read(struct edn_reader *r, enum edn_kind kind, size_t opening, int end)
+static struct edn *collection_read(struct edn_reader *r, enum edn_kind kind, size_t opening,
+                                   int end)
 {
     size_t at = r->at;
     struct edn *e = node_new(r, kind, at);
@@ -226,7 +226,7 @@ static struct edn *row_read(struct edn_reader *r, enum edn_kind kind, size_t ope
         return NULL;
     r->at += opening;
     const struct edn **link = &e->first;
-    while (nothing_skip(r) && peek(r, 0) != end) {
+    while (ignored_skip(r) && peek(r, 0) != end) {
         if (peek(r, 0) < 0)
             return fail(r, at, "unterminated form");
         struct edn *child = form_read(r);
@@ -248,7 +248,7 @@ static struct edn *row_read(struct edn_reader *r, enum edn_kind kind, size_t ope
 static struct edn *tagged_read(struct edn_reader *r)
 {
     if (peek(r, 1) == '{')
-        return row_read(r, EDN_SET, 2, '}');
+        return collection_read(r, EDN_SET, 2, '}');
     r->at++;
     if (token_take(r).size == 0)
         return fail(r, r->at - 1, "tag without a name");
@@ -261,11 +261,11 @@ static struct edn *form_dispatch(struct edn_reader *r)
     case -1:
         return fail(r, r->at, "unexpected end of input");
     case '(':
-        return row_read(r, EDN_LIST, 1, ')');
+        return collection_read(r, EDN_LIST, 1, ')');
     case '[':
-        return row_read(r, EDN_VECTOR, 1, ']');
+        return collection_read(r, EDN_VECTOR, 1, ']');
     case '{':
-        return row_read(r, EDN_MAP, 1, '}');
+        return collection_read(r, EDN_MAP, 1, '}');
     case '"':
         return string_read(r);
     case '\\':
@@ -282,7 +282,7 @@ static struct edn *form_read(struct edn_reader *r)
     if (r->depth == EDN_DEPTH_MAX)
         return fail(r, r->at, "nesting is too deep");
     r->depth++;
-    struct edn *e = nothing_skip(r) ? form_dispatch(r) : NULL;
+    struct edn *e = ignored_skip(r) ? form_dispatch(r) : NULL;
     r->depth--;
     return e;
 }
@@ -293,12 +293,12 @@ const struct edn *edn_next(struct edn_reader *r)
         return NULL;
     edn_close(r);
     r->node_count = 0;
-    if (!nothing_skip(r))
+    if (!ignored_skip(r))
         return NULL;
     if (!r->began && (peek(r, 0) == '[' || peek(r, 0) == '(')) {
         r->is_enclosed = true;
         r->at++;
-        if (!nothing_skip(r))
+        if (!ignored_skip(r))
             return NULL;
     }
     r->began = true;
@@ -341,7 +341,7 @@ const struct edn *edn_child(const struct edn *e, uint32_t i)
     return child;
 }
 
-bool edn_is_row(const struct edn *e)
+bool edn_is_collection(const struct edn *e)
 {
     return e && (e->kind == EDN_LIST || e->kind == EDN_VECTOR || e->kind == EDN_SET);
 }

@@ -48,8 +48,8 @@ struct edn_reader {
     bool began;
     struct edn_chunk *chunks; /* newest first */
     size_t node_count;
-    size_t line_at, timeline_count; /* cached result of edn_line */
-    struct error error;             /* unset: no error */
+    size_t line_at, line_count; /* cached result of edn_line */
+    struct error error;         /* unset: no error */
 };
 
 void edn_open(struct edn_reader *r, struct slice source);
@@ -65,7 +65,7 @@ bool edn_is_keyword(const struct edn *e, const char *text);   /* NULL is not a k
 const struct edn *edn_child(const struct edn *e, uint32_t i); /* NULL: there is no such child */
 
 /* Returns whether the form is a list, a vector or a set. */
-bool edn_is_row(const struct edn *e);
+bool edn_is_collection(const struct edn *e);
 
 /* Returns the 1-based line on which the form begins. This is cheap if forms are passed in source
  * order. */

@@ -32,19 +32,19 @@ bool check_groups_open(struct check_groups *g, const struct check_calls *c)
     g->parents = malloc(count * sizeof *g->parents);
     g->places = calloc(count, sizeof *g->places);
     uint32_t *counts = calloc(count, sizeof *counts + sizeof(bool));
-    bool has_room = g->parents && g->places && counts;
-    for (uint32_t k = 0; has_room && k < count; k++)
+    bool ok = g->parents && g->places && counts;
+    for (uint32_t k = 0; ok && k < count; k++)
         g->parents[k] = k;
-    for (size_t i = 0; has_room && i < c->count; i++) {
+    for (size_t i = 0; ok && i < c->count; i++) {
         struct check_part parts = c->calls[i].parts;
         for (uint32_t n = 1; n < parts.count; n++)
             g->parents[root_of(g, c->parts[parts.first + n].key)] =
                 root_of(g, c->parts[parts.first].key);
     }
-    if (has_room)
+    if (ok)
         places_give(g, c, counts);
     free(counts);
-    return has_room;
+    return ok;
 }
 
 void check_groups_close(struct check_groups *g)

@@ -34,21 +34,21 @@ static bool version_put(struct keys *k, uint32_t key, int64_t revision, uint32_t
 static bool versions_gather(struct keys *k)
 {
     const struct check_history *h = k->history;
-    bool has_room = true;
-    for (size_t i = 0; i < h->op_count && has_room; i++) {
+    bool ok = true;
+    for (size_t i = 0; i < h->op_count && ok; i++) {
         const struct check_op *op = &h->ops[i];
         struct check_part part = check_op_branch(op);
-        for (uint32_t n = 0; op->end == CHECK_OK && n < part.count && has_room; n++) {
+        for (uint32_t n = 0; op->end == CHECK_OK && n < part.count && ok; n++) {
             const struct check_step *s = &h->steps[part.first + n];
             if (s->kind == CHECK_PUT)
-                has_room = version_put(k, s->key, op->revision, s->value);
-            for (uint32_t j = 0; j < s->seen_count && has_room; j++) {
+                ok = version_put(k, s->key, op->revision, s->value);
+            for (uint32_t j = 0; j < s->seen_count && ok; j++) {
                 const struct check_seen *seen = &h->seen[s->seen_first + j];
-                has_room = version_put(k, seen->key, seen->mod_revision, seen->value);
+                ok = version_put(k, seen->key, seen->mod_revision, seen->value);
             }
         }
     }
-    return has_room;
+    return ok;
 }
 
 /* ---- one operation on one key ---- */
@@ -89,26 +89,26 @@ static void get_take(const struct keys *k, const struct check_step *s, uint32_t 
 }
 
 static void step_take(const struct keys *k, const struct check_step *s, uint32_t key,
-                      bool is_answered, struct effect *e)
+                      bool has_response, struct effect *e)
 {
     if (key < s->key || key >= s->key_end)
         return;
     switch (s->kind) {
     case CHECK_GET:
-        if (is_answered)
+        if (has_response)
             get_take(k, s, key, e);
         break;
     case CHECK_PUT:
-        if (is_answered && s->prev)
+        if (has_response && s->prev)
             get_take(k, s, key, e);
         e->has_write = true;
         e->write = s->value;
         break;
     case CHECK_DELETE:
-        if (is_answered && s->count == 0) {
+        if (has_response && s->count == 0) {
             effect_read(e, 0);
         } else {
-            if (is_answered && s->prev)
+            if (has_response && s->prev)
                 get_take(k, s, key, e);
             e->has_write = true;
             e->write = 0;
@@ -192,17 +192,17 @@ bool check_keys_load(struct check_calls *calls, const struct check_history *h)
     struct keys k = { .calls = calls, .history = h };
     k.values = calloc(h->value_count + 1, sizeof *k.values);
     map_init(&k.versions, hash_seed_fixed(1), 2 * (h->step_count + h->seen_count) + 1);
-    bool has_room = k.values && versions_gather(&k);
-    for (uint32_t key = 0; key < h->key_count && has_room; key++) {
+    bool ok = k.values && versions_gather(&k);
+    for (uint32_t key = 0; key < h->key_count && ok; key++) {
         uint32_t name;
-        has_room = key_name(&k, key, &name);
+        ok = key_name(&k, key, &name);
         size_t first = calls->count;
-        for (size_t i = 0; i < h->op_count && has_room; i++)
-            has_room = op_take(&k, i, key);
-        for (size_t i = first; i < calls->count && has_room; i++)
+        for (size_t i = 0; i < h->op_count && ok; i++)
+            ok = op_take(&k, i, key);
+        for (size_t i = first; i < calls->count && ok; i++)
             calls->calls[i].key = name;
     }
     map_done(&k.versions);
     free(k.values);
-    return has_room;
+    return ok;
 }

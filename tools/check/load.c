@@ -15,7 +15,7 @@ struct load {
     struct check_calls *calls;
     enum check_model_kind kind;
     struct edn_reader reader;
-    bool is_answered;     /* the form is a completion, so the value read is known */
+    bool has_response;    /* the form is a completion, so the value read is known */
     struct map open;      /* process -> 1 + index of its open call */
     uint64_t i, next_i;   /* event number; equals Jepsen's :index if none is skipped */
     const struct edn *op; /* the form being read */
@@ -23,7 +23,7 @@ struct load {
 };
 
 /* Records the first error. Always returns false. */
-static bool refuse(struct load *l, const struct edn *at, const char *what)
+static bool parse_error(struct load *l, const struct edn *at, const char *what)
 {
     size_t line = edn_line(&l->reader, at && at->text.data ? at : l->op);
     if (!error_is_set(l->error))
@@ -38,16 +38,16 @@ static bool refuse(struct load *l, const struct edn *at, const char *what)
 static bool value_take(struct load *l, const struct edn *e, int64_t *ret_value)
 {
     *ret_value = 0;
-    if (!e || e->kind == EDN_NIL || (edn_is_row(e) && e->count == 0))
+    if (!e || e->kind == EDN_NIL || (edn_is_collection(e) && e->count == 0))
         return true;
     *ret_value = check_history_value(&l->calls->values, e->text);
-    return *ret_value != 0 || refuse(l, e, "out of memory");
+    return *ret_value != 0 || parse_error(l, e, "out of memory");
 }
 
 /* Interns a list in the canonical form "[1 2]", whatever its separators in the source. */
 static bool list_take(struct load *l, const struct edn *e, int64_t *ret_value)
 {
-    if (!edn_is_row(e) || e->count == 0)
+    if (!edn_is_collection(e) || e->count == 0)
         return value_take(l, e, ret_value);
     struct buffer text = buffer_growable(BUFFER_UNCAPPED); /* about as long as its source */
     for (const struct edn *child = e->first; child; child = child->next) {
@@ -58,7 +58,7 @@ static bool list_take(struct load *l, const struct edn *e, int64_t *ret_value)
                      ? check_history_value(&l->calls->values, buffer_slice(&text))
                      : 0;
     buffer_done(&text);
-    return *ret_value != 0 || refuse(l, e, "out of memory");
+    return *ret_value != 0 || parse_error(l, e, "out of memory");
 }
 
 static bool key_take(struct load *l, const struct edn *e, uint32_t *ret_key)
@@ -77,28 +77,28 @@ static bool key_take(struct load *l, const struct edn *e, uint32_t *ret_key)
 static bool part_take(struct load *l, struct check_call *txn, const struct edn *e)
 {
     const struct edn *f = edn_child(e, 0), *value = edn_child(e, 2);
-    if (!edn_is_row(e) || e->count != 3)
-        return refuse(l, e, "a transaction step must be [f key value]");
+    if (!edn_is_collection(e) || e->count != 3)
+        return parse_error(l, e, "a transaction step must be [f key value]");
     struct check_call *part = check_calls_part(l->calls, txn);
     if (!part)
-        return refuse(l, e, "out of memory");
+        return parse_error(l, e, "out of memory");
     if (!key_take(l, edn_child(e, 1), &part->key))
         return false;
     if (edn_is_keyword(f, "r")) {
         part->kind = CALL_READ;
-        part->is_anything = !l->is_answered;
+        part->is_anything = !l->has_response;
         return list_take(l, value, &part->is);
     }
     if (!edn_is_keyword(f, "w") && !edn_is_keyword(f, "append"))
-        return refuse(l, e, "a transaction step must be :r, :w or :append");
+        return parse_error(l, e, "a transaction step must be :r, :w or :append");
     part->kind = edn_is_keyword(f, "w") ? CALL_WRITE : CALL_APPEND;
     return list_take(l, value, &part->to);
 }
 
 static bool txn_take(struct load *l, struct check_call *call, const struct edn *value)
 {
-    if (!edn_is_row(value))
-        return refuse(l, value, "the :value of a :txn must be a list of steps");
+    if (!edn_is_collection(value))
+        return parse_error(l, value, "the :value of a :txn must be a list of steps");
     call->kind = CALL_TXN;
     call->parts = (struct check_part){ 0 };
     for (const struct edn *e = value->first; e; e = e->next) {
@@ -111,15 +111,15 @@ static bool txn_take(struct load *l, struct check_call *call, const struct edn *
 static bool number_take(struct load *l, const struct edn *e, int64_t *ret)
 {
     if (!e || e->kind != EDN_INTEGER)
-        return refuse(l, e, "counter values must be integers");
+        return parse_error(l, e, "counter values must be integers");
     *ret = e->integer;
     return true;
 }
 
 static bool cas_take(struct load *l, struct check_call *call, const struct edn *pair)
 {
-    if (!edn_is_row(pair) || pair->count != 2)
-        return refuse(l, pair, "the :value of a :cas must be [old new]");
+    if (!edn_is_collection(pair) || pair->count != 2)
+        return parse_error(l, pair, "the :value of a :cas must be [old new]");
     call->kind = CALL_CAS;
     return value_take(l, edn_child(pair, 0), &call->is) &&
            value_take(l, edn_child(pair, 1), &call->to);
@@ -129,8 +129,8 @@ static bool cas_take(struct load *l, struct check_call *call, const struct edn *
 static const struct edn *key_split(struct load *l, struct check_call *call, const struct edn *value,
                                    bool is_cas)
 {
-    bool is_keyed =
-        edn_is_row(value) && value->count == 2 && (!is_cas || edn_is_row(edn_child(value, 1)));
+    bool is_keyed = edn_is_collection(value) && value->count == 2 &&
+                    (!is_cas || edn_is_collection(edn_child(value, 1)));
     if (!is_keyed)
         return value;
     return key_take(l, edn_child(value, 0), &call->key) ? edn_child(value, 1) : NULL;
@@ -154,7 +154,7 @@ static bool single_take(struct load *l, struct check_call *call, const struct ed
         return value_take(l, edn_is_keyword(f, "write") ? value : NULL, &call->to);
     }
     if (!edn_is_keyword(f, "read"))
-        return refuse(l, at, "unsupported :f for this model");
+        return parse_error(l, at, "unsupported :f for this model");
     call->kind = CALL_READ;
     call->is_number = l->kind == CHECK_COUNTER;
     call->is_anything = value->kind == EDN_NIL && l->kind == CHECK_COUNTER;
@@ -174,7 +174,7 @@ static bool single_to_txn(struct load *l, struct check_call *call)
             continue;
         struct check_call *part = check_calls_part(l->calls, call);
         if (!part)
-            return refuse(l, l->op, "out of memory");
+            return parse_error(l, l->op, "out of memory");
         part->kind = is_write ? CALL_WRITE : CALL_READ;
         part->key = single.key;
         part->is = single.is;
@@ -203,15 +203,15 @@ static bool operation_take(struct load *l, struct check_call *call, const struct
     static const struct edn nil = { .kind = EDN_NIL };
     const struct edn *f = edn_get(op, "f"), *value = edn_get(op, "value");
     if (!f || f->kind != EDN_KEYWORD)
-        return refuse(l, op, "an operation must have a keyword :f");
+        return parse_error(l, op, "an operation must have a keyword :f");
     if (!value && edn_is_keyword(f, "txn"))
-        return refuse(l, op, ":txn has no :value");
+        return parse_error(l, op, ":txn has no :value");
     bool is_taken = edn_is_keyword(f, "txn") ? txn_take(l, call, value)
                                              : single_take(l, call, f, value ? value : &nil);
     if (is_taken && l->kind == CHECK_TXN && call->key != 0 && call->kind != CALL_ADD)
         is_taken = single_to_txn(l, call);
     if (is_taken && !kind_fits(l, call))
-        return refuse(l, op, "unsupported :f for this model");
+        return parse_error(l, op, "unsupported :f for this model");
     return is_taken;
 }
 
@@ -219,12 +219,12 @@ static bool operation_take(struct load *l, struct check_call *call, const struct
 
 static bool invoke_take(struct load *l, const struct edn *op, uint64_t process)
 {
-    l->is_answered = false;
+    l->has_response = false;
     if (map_get(&l->open, process))
-        return refuse(l, op, "the process already has an operation in progress");
+        return parse_error(l, op, "the process already has an operation in progress");
     struct check_call *call = check_calls_add(l->calls);
     if (!call || !map_put(&l->open, process, (void *)(uintptr_t)l->calls->count))
-        return refuse(l, op, "too many processes, or out of memory");
+        return parse_error(l, op, "too many processes, or out of memory");
     call->invoke_i = l->i;
     call->where = edn_line(&l->reader, op);
     call->process = (int64_t)process;
@@ -236,7 +236,7 @@ static bool end_take(struct load *l, const struct edn *op, uint64_t process)
     const struct edn *type = edn_get(op, "type"), *revision = edn_get(op, "revision");
     size_t place = (uintptr_t)map_remove(&l->open, process);
     if (place == 0)
-        return refuse(l, op, "completion without an invocation");
+        return parse_error(l, op, "completion without an invocation");
     struct check_call *call = &l->calls->calls[place - 1];
     if (edn_is_keyword(type, "info"))
         return true;
@@ -248,14 +248,14 @@ static bool end_take(struct load *l, const struct edn *op, uint64_t process)
     if (revision && revision->kind == EDN_INTEGER && revision->integer > 0)
         call->revision = revision->integer;
     call->end_i = l->i;
-    l->is_answered = true;
+    l->has_response = true;
     return operation_take(l, call, op);
 }
 
 static bool event_take(struct load *l, const struct edn *op)
 {
     if (op->kind != EDN_MAP)
-        return refuse(l, op, "an operation must be a map");
+        return parse_error(l, op, "an operation must be a map");
     const struct edn *type = edn_get(op, "type"), *process = edn_get(op, "process");
     if (!process || process->kind != EDN_INTEGER)
         return true;
@@ -267,7 +267,7 @@ static bool event_take(struct load *l, const struct edn *op)
         return invoke_take(l, op, (uint64_t)process->integer);
     if (edn_is_keyword(type, "ok") || edn_is_keyword(type, "fail") || edn_is_keyword(type, "info"))
         return end_take(l, op, (uint64_t)process->integer);
-    return refuse(l, op, ":type must be :invoke, :ok, :fail or :info");
+    return parse_error(l, op, ":type must be :invoke, :ok, :fail or :info");
 }
 
 bool check_load(struct check_calls *calls, enum check_model_kind kind, struct slice text,

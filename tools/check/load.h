@@ -8,7 +8,7 @@
  *   :txn                        [[:r k v] [:w k v] [:append k v] ...]; this model also accepts
  *                               the keyed operations of the first row
  *
- * Skipped are forms whose :process is not a number (Jepsen's nemesis), :compact, and reads marked
+ * It skips forms whose :process is not a number (Jepsen's nemesis), :compact, and reads marked
  * :serializable or :at-revision, which have no ordering guarantee.
  *
  * Errors: malformed input is rejected with its position and a message. */

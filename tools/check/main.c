@@ -10,7 +10,7 @@
 #include "tools/check/load.h"
 #include "tools/check/walk.h"
 
-enum exit_status { EXIT_HOLDS = 0, EXIT_VIOLATED = 1, EXIT_USAGE = 2, EXIT_UNDECIDED = 3 };
+enum exit_status { EXIT_VALID = 0, EXIT_VIOLATED = 1, EXIT_USAGE = 2, EXIT_INCONCLUSIVE = 3 };
 
 static const char usage[] =
     "usage: holdfast-check --model MODEL [--steps N] [--memory-mib N] FILE\n"
@@ -78,7 +78,7 @@ static bool options_parse(struct options *o, int argc, char **argv)
 {
     const struct flag_set set = { .flags = flags, .count = sizeof flags / sizeof flags[0] };
     struct error error;
-    o->budget = check_wgl_budget_usual();
+    o->budget = check_wgl_budget_default();
     if (!flags_parse(&set, argc - 1, argv + 1, o, file_set, &error))
         return false;
     if (o->memory_mib > 0)
@@ -100,11 +100,11 @@ static char *file_read(const char *name, size_t *ret_size)
 {
     FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "rb");
     struct buffer text = buffer_growable(BUFFER_UNCAPPED); /* the whole history */
-    char piece[1 << 16];
+    char chunk[1 << 16];
     size_t got;
     bool is_read = file && buffer_reserve(&text, 0);
-    while (is_read && (got = fread(piece, 1, sizeof piece, file)) > 0)
-        is_read = buffer_add(&text, slice_of(piece, got));
+    while (is_read && (got = fread(chunk, 1, sizeof chunk, file)) > 0)
+        is_read = buffer_add(&text, slice_of(chunk, got));
     is_read = is_read && !ferror(file);
     if (file && file != stdin)
         IGNORE(fclose(file) != 0, "nothing was written");
@@ -117,33 +117,33 @@ static char *file_read(const char *name, size_t *ret_size)
 }
 
 /* Checks the history. Returns false if it cannot be parsed. */
-static bool judge(const struct options *o, struct slice text, struct check_report *report,
-                  size_t *ret_count, struct error *error)
+static bool check_text(const struct options *o, struct slice text, struct check_report *report,
+                       size_t *ret_count, struct error *error)
 {
     if (o->walk)
         return check_walk(o->walk, text, report, ret_count, error);
     struct check_calls calls;
     bool is_read = check_calls_open(&calls) && check_load(&calls, o->kind, text, error);
     if (is_read)
-        report->verdict = check_calls_judge(&calls, o->kind, &o->budget, report);
+        report->verdict = check_calls_verify(&calls, o->kind, &o->budget, report);
     *ret_count = calls.count;
     check_calls_close(&calls);
     return is_read;
 }
 
-static enum exit_status answer(const struct options *o, struct slice text)
+static enum exit_status check_and_report(const struct options *o, struct slice text)
 {
     static struct check_report report;
     struct error error = { "out of memory" };
     size_t count = 0;
-    if (!judge(o, text, &report, &count, &error)) {
+    if (!check_text(o, text, &report, &count, &error)) {
         fprintf(stderr, "holdfast-check: %s: %s\n", o->file, error.message);
         return EXIT_USAGE;
     }
     switch (report.verdict) {
     case CHECK_VALID:
         printf("%zu operations, %s as %s\n", count, o->walk ? "valid" : "linearizable", o->model);
-        return EXIT_HOLDS;
+        return EXIT_VALID;
     case CHECK_INVALID:
         printf("%s as %s\n%s\n", report.rule, o->model, report.text);
         return EXIT_VIOLATED;
@@ -151,7 +151,7 @@ static enum exit_status answer(const struct options *o, struct slice text)
         break;
     }
     printf("inconclusive: %s\n", report.rule);
-    return EXIT_UNDECIDED;
+    return EXIT_INCONCLUSIVE;
 }
 
 int main(int argc, char **argv)
@@ -159,7 +159,7 @@ int main(int argc, char **argv)
     struct options o = { 0 };
     if (argc == 2 && strcmp(argv[1], "--help") == 0) {
         fputs(usage, stdout);
-        return EXIT_HOLDS;
+        return EXIT_VALID;
     }
     if (!options_parse(&o, argc, argv)) {
         fputs(usage, stderr);
@@ -171,7 +171,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "holdfast-check: %s: cannot read file\n", o.file);
         return EXIT_USAGE;
     }
-    enum exit_status status = answer(&o, slice_of(text, size));
+    enum exit_status status = check_and_report(&o, slice_of(text, size));
     free(text);
     return (int)status;
 }

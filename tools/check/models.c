@@ -30,13 +30,13 @@ static bool taken_gather(struct check_models *m)
     if (!m->taken || !m->free_after)
         return false;
     for (size_t i = 0; i < calls->count; i++) {
-        if (check_clock_is_moved(calls, &calls->calls[i]))
+        if (check_clock_advances(calls, &calls->calls[i]))
             m->taken[m->taken_count++] = (uint64_t)calls->calls[i].revision;
     }
     qsort(m->taken, m->taken_count, sizeof *m->taken, revision_order);
     for (size_t i = m->taken_count; i > 0; i--) {
-        bool goes_on = i < m->taken_count && m->taken[i] <= m->taken[i - 1] + 1;
-        m->free_after[i - 1] = goes_on ? m->free_after[i] : m->taken[i - 1] + 1;
+        bool is_adjacent = i < m->taken_count && m->taken[i] <= m->taken[i - 1] + 1;
+        m->free_after[i - 1] = is_adjacent ? m->free_after[i] : m->taken[i - 1] + 1;
     }
     return true;
 }

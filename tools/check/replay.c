@@ -8,8 +8,8 @@
 #include "tools/check/describe.h"
 #include "tools/check/revision_internal.h"
 
-bool check_refuse(const struct check_history *h, struct check_report *report, const char *rule,
-                  uint32_t op, const char *format, ...)
+bool check_violation(const struct check_history *h, struct check_report *report, const char *rule,
+                     uint32_t op, const char *format, ...)
 {
     report->verdict = CHECK_INVALID;
     report->rule = rule;
@@ -228,11 +228,11 @@ static bool get_check(struct check_replay *r, const struct check_step *s)
     return true;
 }
 
-static bool delete_check(struct check_replay *r, const struct check_step *s, bool knows_answer)
+static bool delete_check(struct check_replay *r, const struct check_step *s, bool has_response)
 {
-    if (knows_answer && !(s->prev ? get_check(r, s) : count_is_possible(r, s)))
+    if (has_response && !(s->prev ? get_check(r, s) : count_is_possible(r, s)))
         return false;
-    if (knows_answer && s->key_end == s->key + 1 &&
+    if (has_response && s->key_end == s->key + 1 &&
         !maybe_exists(&r->keys[s->key], s->key, s->count > 0))
         return false;
     for (uint32_t k = s->key; k < s->key_end; k++)
@@ -240,18 +240,18 @@ static bool delete_check(struct check_replay *r, const struct check_step *s, boo
     return true;
 }
 
-static bool step_check(struct check_replay *r, const struct check_step *s, bool knows_answer)
+static bool step_check(struct check_replay *r, const struct check_step *s, bool has_response)
 {
     switch (s->kind) {
     case CHECK_GET:
-        return !knows_answer || get_check(r, s);
+        return !has_response || get_check(r, s);
     case CHECK_PUT:
-        if (knows_answer && s->prev && !get_check(r, s))
+        if (has_response && s->prev && !get_check(r, s))
             return false;
         maybe_put(&r->keys[s->key], s->value, r->revision);
         return true;
     case CHECK_DELETE:
-        return delete_check(r, s, knows_answer);
+        return delete_check(r, s, has_response);
     case CHECK_STEP_KINDS:
         break;
     }
@@ -260,9 +260,9 @@ static bool step_check(struct check_replay *r, const struct check_step *s, bool 
 
 /* Formats the replayed state of the keys in [first, end) as one line. */
 static void keys_describe(const struct check_replay *r, uint32_t first, uint32_t end, char *to,
-                          size_t room)
+                          size_t capacity)
 {
-    struct buffer text = buffer_text(to, room);
+    struct buffer text = buffer_text(to, capacity);
     for (uint32_t k = first; k < end && !text.has_overflowed; k++) {
         const struct check_maybe *m = &r->keys[k];
         const struct check_seen *s = &m->list[0];
@@ -282,21 +282,21 @@ bool check_replay_op(struct check_replay *r, uint32_t i, bool branch)
 {
     const struct check_history *h = r->history;
     const struct check_op *op = &h->ops[i];
-    bool knows_answer = op->end == CHECK_OK;
+    bool has_response = op->end == CHECK_OK;
     char state[400];
     if (!compares_check(r, op, branch))
-        return check_refuse(h, r->report, "compare contradicts state", i,
-                            "at revision %" PRId64 " its compares cannot evaluate to %s",
-                            r->revision, branch ? "true" : "false");
+        return check_violation(h, r->report, "compare contradicts state", i,
+                               "at revision %" PRId64 " its compares cannot evaluate to %s",
+                               r->revision, branch ? "true" : "false");
     struct check_part part = op->branches[branch ? 1 : 0];
     for (uint32_t n = 0; n < part.count; n++) {
         const struct check_step *s = &h->steps[part.first + n];
         keys_describe(r, s->key, s->key_end, state, sizeof state);
-        if (!step_check(r, s, knows_answer))
-            return check_refuse(h, r->report, "response contradicts state", i,
-                                "step %" PRIu32 " does not match the state at revision %" PRId64
-                                ":%s",
-                                n, r->revision, state);
+        if (!step_check(r, s, has_response))
+            return check_violation(h, r->report, "response contradicts state", i,
+                                   "step %" PRIu32 " does not match the state at revision %" PRId64
+                                   ":%s",
+                                   n, r->revision, state);
     }
     return true;
 }

@@ -44,23 +44,23 @@ static bool revisions_find(struct order *o)
 {
     const struct check_history *h = o->history;
     int64_t newest = o->base;
-    uint32_t who = NO_OP;
+    uint32_t newest_op = NO_OP;
     for (uint32_t i = 0; i < h->op_count; i++) {
         const struct check_op *op = &h->ops[i];
         if (op->end != CHECK_OK)
             continue;
         if (op->revision < o->base || op->at_revision > op->revision)
-            return check_refuse(h, o->report, "revision out of range", i,
-                                "its revision is impossible; the store started at %" PRId64 PRId64,
-                                o->base);
+            return check_violation(
+                h, o->report, "revision out of range", i,
+                "its revision is impossible; the store started at %" PRId64 PRId64, o->base);
         if (op->revision > newest) {
             newest = op->revision;
-            who = i;
+            newest_op = i;
         }
     }
     if ((uint64_t)(newest - o->base) > h->op_count)
-        return check_refuse(
-            h, o->report, "revision without a write", who,
+        return check_violation(
+            h, o->report, "revision without a write", newest_op,
             "there are more revisions than operations that could have created them");
     o->count = (size_t)(newest - o->base) + 1;
     return true;
@@ -109,9 +109,9 @@ static bool writer_set(struct order *o, int64_t revision, uint32_t i, bool branc
 {
     size_t slot = slot_of(o, revision);
     if (o->writers[slot] != NO_OP && o->writers[slot] != i)
-        return check_refuse(o->history, o->report, "revision used twice", i,
-                            "op %" PRIu32 " also created revision %" PRId64, o->writers[slot],
-                            revision);
+        return check_violation(o->history, o->report, "revision used twice", i,
+                               "op %" PRIu32 " also created revision %" PRId64, o->writers[slot],
+                               revision);
     o->writers[slot] = i;
     o->branches[slot] = branch;
     return true;
@@ -125,7 +125,7 @@ static void reader_add(struct order *o, int64_t revision, uint32_t i)
 }
 
 /* Places each successful operation at the revision in its response. */
-static bool answered_place(struct order *o)
+static bool completed_place(struct order *o)
 {
     const struct check_history *h = o->history;
     for (uint32_t i = 0; i < h->op_count; i++) {
@@ -170,32 +170,32 @@ static bool evidence_take(struct order *o, uint32_t reader, const struct check_s
     if (i == CHECK_OP_SEVERAL)
         return true;
     if (i == CHECK_OP_NONE)
-        return check_refuse(h, report, "value never written", reader, "in key %" PRIu32 PRIu32,
-                            seen->key);
+        return check_violation(h, report, "value never written", reader, "in key %" PRIu32 PRIu32,
+                               seen->key);
     const struct check_op *op = &h->ops[i];
     bool puts[2] = { branch_puts(h, op, false, seen), branch_puts(h, op, true, seen) };
     if (!puts[0] && !puts[1])
-        return check_refuse(h, report, "value of another key", reader,
-                            "op %" PRIu32 " did not write it to key %" PRIu32, i, seen->key);
+        return check_violation(h, report, "value of another key", reader,
+                               "op %" PRIu32 " did not write it to key %" PRIu32, i, seen->key);
     if (op->end == CHECK_FAIL)
-        return check_refuse(h, report, "failed write seen", reader,
-                            "op %" PRIu32 " failed, but wrote key %" PRIu32, i, seen->key);
+        return check_violation(h, report, "failed write seen", reader,
+                               "op %" PRIu32 " failed, but wrote key %" PRIu32, i, seen->key);
     if (seen->mod_revision <= o->base || seen->mod_revision > h->ops[reader].revision)
-        return check_refuse(h, report, "mod revision out of range", reader,
-                            "key %" PRIu32 " has mod revision %" PRId64 PRId64, seen->key,
-                            seen->mod_revision);
+        return check_violation(h, report, "mod revision out of range", reader,
+                               "key %" PRIu32 " has mod revision %" PRId64 PRId64, seen->key,
+                               seen->mod_revision);
     if (op->end == CHECK_OK) {
         if (op->revision != seen->mod_revision || !puts[op->succeeded])
-            return check_refuse(h, report, "write at another revision", reader,
-                                "op %" PRIu32 " wrote key %" PRIu32 " at revision %" PRId64
-                                ", but this read shows %" PRId64 PRId64,
-                                i, seen->key, op->revision, seen->mod_revision);
+            return check_violation(h, report, "write at another revision", reader,
+                                   "op %" PRIu32 " wrote key %" PRIu32 " at revision %" PRId64
+                                   ", but this read shows %" PRId64 PRId64,
+                                   i, seen->key, op->revision, seen->mod_revision);
         return true;
     }
     if (o->made_by[i] != 0 && o->made_by[i] != seen->mod_revision)
-        return check_refuse(h, report, "write applied twice", reader,
-                            "op %" PRIu32 " created revisions %" PRId64 " and %" PRId64 PRId64, i,
-                            o->made_by[i], seen->mod_revision);
+        return check_violation(h, report, "write applied twice", reader,
+                               "op %" PRIu32 " created revisions %" PRId64 " and %" PRId64 PRId64,
+                               i, o->made_by[i], seen->mod_revision);
     if (puts[0] && puts[1])
         return true; /* the branch is unknown, so the op remains a candidate */
     o->made_by[i] = seen->mod_revision;
@@ -244,22 +244,22 @@ static bool real_time_check(struct order *o)
                 compacted = op->compacts;
         } else if (is_bound_to_real_time(op)) {
             if (op->revision < newest)
-                return check_refuse(h, o->report, "stale", i,
-                                    "op %" PRIu32
-                                    " completed before its invocation, at revision %" PRId64 PRId64,
-                                    newest_op, newest);
+                return check_violation(
+                    h, o->report, "stale", i,
+                    "op %" PRIu32 " completed before its invocation, at revision %" PRId64 PRId64,
+                    newest_op, newest);
             if (op->at_revision > 0 && op->at_revision < compacted)
-                return check_refuse(h, o->report, "compacted revision read", i,
-                                    "revision %" PRId64 " was compacted", compacted);
+                return check_violation(h, o->report, "compacted revision read", i,
+                                       "revision %" PRId64 " was compacted", compacted);
         }
     }
     for (size_t slot = 1; slot < o->count; slot++) {
         uint32_t i = o->writers[slot];
         if (i != NO_OP && h->ops[i].invoke_i > o->first_seen[slot])
-            return check_refuse(h, o->report, "seen before it was written", i,
-                                "revision %" PRId64 " was seen at %" PRIu64
-                                ", before its write was invoked",
-                                o->base + (int64_t)slot, o->first_seen[slot]);
+            return check_violation(h, o->report, "seen before it was written", i,
+                                   "revision %" PRId64 " was seen at %" PRIu64
+                                   ", before its write was invoked",
+                                   o->base + (int64_t)slot, o->first_seen[slot]);
     }
     return true;
 }
@@ -286,8 +286,8 @@ static bool sessions_check(struct order *o)
         if (op->invoke_i == e) {
             needed[i] = *at;
         } else if (op->revision < needed[i]) {
-            is_sound = check_refuse(h, o->report, "endpoint revision went backwards", i,
-                                    "it had already responded at revision %" PRId64, needed[i]);
+            is_sound = check_violation(h, o->report, "endpoint revision went backwards", i,
+                                       "it had already responded at revision %" PRId64, needed[i]);
         } else if (op->revision > *at) {
             *at = op->revision;
         }
@@ -322,9 +322,9 @@ static bool gap_fill(struct order *o, size_t slot, const uint32_t *unknown, size
         }
     }
     if (count == 0)
-        return check_refuse(h, o->report, "revision without a write", NO_OP,
-                            "no operation can have created revision %" PRId64 PRId64,
-                            o->base + (int64_t)slot);
+        return check_violation(h, o->report, "revision without a write", NO_OP,
+                               "no operation can have created revision %" PRId64 PRId64,
+                               o->base + (int64_t)slot);
     if (count == 1)
         o->made_by[last] = o->base + (int64_t)slot;
     if (count == 1 && !(check_history_branch_writes(h, &h->ops[last], true) &&
@@ -371,7 +371,7 @@ enum check_verdict check_revision(const struct check_history *h, int64_t base_re
 {
     *ret_report = (struct check_report){ .verdict = CHECK_VALID, .op = NO_OP };
     struct order o = { .history = h, .report = ret_report, .base = base_revision };
-    bool is_sound = revisions_find(&o) && order_open(&o) && answered_place(&o) &&
+    bool is_sound = revisions_find(&o) && order_open(&o) && completed_place(&o) &&
                     evidence_gather(&o) && real_time_check(&o) && sessions_check(&o) && replay(&o);
     order_close(&o);
     if (!is_sound && ret_report->verdict == CHECK_VALID) {

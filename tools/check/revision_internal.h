@@ -36,7 +36,7 @@ bool check_replay_op(struct check_replay *r, uint32_t op, bool branch);
 void check_replay_maybe(struct check_replay *r, const struct check_maybe *before, uint32_t op);
 
 /* Reports a violation. Always returns false. */
-bool check_refuse(const struct check_history *h, struct check_report *report, const char *rule,
-                  uint32_t op, const char *format, ...) PRINTF_FORMAT(5, 6);
+bool check_violation(const struct check_history *h, struct check_report *report, const char *rule,
+                     uint32_t op, const char *format, ...) PRINTF_FORMAT(5, 6);
 
 #endif

@@ -14,7 +14,7 @@ struct open {
     uint64_t i, ns;
 };
 
-bool walk_refuse(struct check_walk *w, const char *rule, const char *format, ...)
+bool walk_violation(struct check_walk *w, const char *rule, const char *format, ...)
 {
     struct buffer text = buffer_text(w->report->text, sizeof w->report->text);
     if (w->event)
@@ -33,7 +33,7 @@ bool walk_malformed(struct check_walk *w, const char *what)
     return error_set(w->error, "line %zu: %s", w->event ? w->event->line : 0, what);
 }
 
-bool walk_undecided(struct check_walk *w, const char *why)
+bool walk_inconclusive(struct check_walk *w, const char *why)
 {
     w->report->verdict = CHECK_UNKNOWN;
     w->report->rule = why;
@@ -44,7 +44,7 @@ void *walk_alloc(struct check_walk *w, size_t size)
 {
     void *made = arena_zalloc(&w->arena, size);
     if (!made)
-        walk_undecided(w, "out of memory");
+        walk_inconclusive(w, "out of memory");
     return made;
 }
 
@@ -57,7 +57,7 @@ void *walk_known(struct check_walk *w, uint64_t id, size_t size, bool *ret_is_ne
         return known;
     known = walk_alloc(w, size);
     if (known && !map_put(&w->known, id, known)) {
-        walk_undecided(w, "out of memory");
+        walk_inconclusive(w, "out of memory");
         return NULL;
     }
     return known;
@@ -65,7 +65,7 @@ void *walk_known(struct check_walk *w, uint64_t id, size_t size, bool *ret_is_ne
 
 bool walk_numbers(struct check_walk *w, const struct edn *row, uint32_t count, int64_t *ret)
 {
-    if (!edn_is_row(row) || row->count != count)
+    if (!edn_is_collection(row) || row->count != count)
         return walk_malformed(w, "unsupported :value for this model");
     for (const struct edn *e = row->first; e; e = e->next) {
         if (e->kind != EDN_INTEGER)
@@ -151,17 +151,17 @@ bool check_walk(const struct check_walk_model *model, struct slice text,
     map_init(&opens, hash_seed_fixed(1), PROCESSES_MAX);
     map_init(&w.known, hash_seed_fixed(1), KNOWN_MAX);
     arena_init(&w.arena, MEMORY_BYTES_MAX);
-    bool goes_on = true;
-    while (goes_on && (form = edn_next(&reader)) != NULL) {
+    bool ok = true;
+    while (ok && (form = edn_next(&reader)) != NULL) {
         event.line = edn_line(&reader, form);
-        goes_on = form_take(&w, model, &opens, &event, form);
+        ok = form_take(&w, model, &opens, &event, form);
         *ret_count += event.end != CHECK_OPEN;
         event.i++;
     }
     w.event = NULL;
-    if (goes_on && error_is_set(&reader.error))
+    if (ok && error_is_set(&reader.error))
         error_set(error, "line %s", reader.error.message);
-    else if (goes_on && model->finish)
+    else if (ok && model->finish)
         IGNORE(!model->finish(&w), "the result is in the report");
     edn_close(&reader);
     map_done(&opens);

@@ -59,11 +59,11 @@ bool check_walk(const struct check_walk_model *model, struct slice text,
 /* ---- for the models ---- */
 
 /* Reports a violation at the line of the current event. Always returns false. */
-bool walk_refuse(struct check_walk *w, const char *rule, const char *format, ...)
+bool walk_violation(struct check_walk *w, const char *rule, const char *format, ...)
     PRINTF_FORMAT(3, 4);
 bool walk_malformed(struct check_walk *w, const char *what); /* always false */
 /* Reports that the history is inconclusive. Always returns false. */
-bool walk_undecided(struct check_walk *w, const char *why);
+bool walk_inconclusive(struct check_walk *w, const char *why);
 
 /* Allocates zeroed memory. Returns NULL if out of memory, which makes the result inconclusive. */
 void *walk_alloc(struct check_walk *w, size_t size);

@@ -13,14 +13,14 @@ struct lease {
 };
 
 static bool look_take(struct check_walk *w, const struct check_event *e, struct lease *lease,
-                      bool is_there)
+                      bool exists)
 {
-    if (is_there && lease->has_ended)
-        return walk_refuse(w, "expired lease reappeared", "lease %" PRId64, lease->id);
-    if (!is_there && !lease->has_ended && e->ns < lease->until_ns)
-        return walk_refuse(w, "lease expired early", "lease %" PRId64 " by %" PRIu64 " ms",
-                           lease->id, (lease->until_ns - e->ns) / 1000000);
-    lease->has_ended = !is_there;
+    if (exists && lease->has_ended)
+        return walk_violation(w, "expired lease reappeared", "lease %" PRId64, lease->id);
+    if (!exists && !lease->has_ended && e->ns < lease->until_ns)
+        return walk_violation(w, "lease expired early", "lease %" PRId64 " by %" PRIu64 " ms",
+                              lease->id, (lease->until_ns - e->ns) / 1000000);
+    lease->has_ended = !exists;
     return true;
 }
 
@@ -44,7 +44,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
     if (is_look)
         return look_take(w, e, lease, at[1] > 0);
     if (lease->has_ended)
-        return walk_refuse(w, "expired lease renewed", "lease %" PRId64, lease->id);
+        return walk_violation(w, "expired lease renewed", "lease %" PRId64, lease->id);
     uint64_t until_ns = e->invoke_ns + (uint64_t)at[1] * 1000000000;
     lease->until_ns = until_ns > lease->until_ns ? until_ns : lease->until_ns;
     return true;
@@ -54,7 +54,7 @@ static bool finish(struct check_walk *w)
 {
     for (const struct lease *lease = w->state; lease; lease = lease->next) {
         if (!lease->has_ended)
-            return walk_refuse(w, "lease never expired", "lease %" PRId64, lease->id);
+            return walk_violation(w, "lease never expired", "lease %" PRId64, lease->id);
     }
     return true;
 }

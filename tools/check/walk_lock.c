@@ -7,8 +7,8 @@
 
 #include "tools/check/walk.h"
 
-struct deed {
-    struct deed *next;
+struct action {
+    struct action *next;
     bool is_work;
     int64_t lock, token;
     int64_t revision;
@@ -25,23 +25,23 @@ static bool take(struct check_walk *w, const struct check_event *e)
         return true;
     if (e->revision == 0)
         return walk_malformed(w, "completion has no :revision");
-    struct deed *deed = walk_alloc(w, sizeof *deed);
-    if (!deed || !walk_numbers(w, e->value, 2, at))
+    struct action *action = walk_alloc(w, sizeof *action);
+    if (!action || !walk_numbers(w, e->value, 2, at))
         return false;
-    *deed = (struct deed){ .next = w->state,
-                           .is_work = is_work,
-                           .lock = at[0],
-                           .token = at[1],
-                           .revision = e->revision,
-                           .line = e->line };
-    w->state = deed;
+    *action = (struct action){ .next = w->state,
+                               .is_work = is_work,
+                               .lock = at[0],
+                               .token = at[1],
+                               .revision = e->revision,
+                               .line = e->line };
+    w->state = action;
     return true;
 }
 
 /* Orders by lock, then by revision. At the same revision, an acquisition precedes a write. */
-static int deed_order(const void *a, const void *b)
+static int action_order(const void *a, const void *b)
 {
-    const struct deed *x = *(struct deed *const *)a, *y = *(struct deed *const *)b;
+    const struct action *x = *(struct action *const *)a, *y = *(struct action *const *)b;
     if (x->lock != y->lock)
         return x->lock < y->lock ? -1 : 1;
     if (x->revision != y->revision)
@@ -52,26 +52,26 @@ static int deed_order(const void *a, const void *b)
 static bool finish(struct check_walk *w)
 {
     size_t count = 0;
-    for (const struct deed *d = w->state; d; d = d->next)
+    for (const struct action *d = w->state; d; d = d->next)
         count++;
-    struct deed **deeds = walk_alloc(w, (count + 1) * sizeof *deeds);
-    if (!deeds)
+    struct action **actions = walk_alloc(w, (count + 1) * sizeof *actions);
+    if (!actions)
         return false;
     count = 0;
-    for (struct deed *d = w->state; d; d = d->next)
-        deeds[count++] = d;
-    qsort(deeds, count, sizeof *deeds, deed_order);
-    const struct deed *holder = NULL;
+    for (struct action *d = w->state; d; d = d->next)
+        actions[count++] = d;
+    qsort(actions, count, sizeof *actions, action_order);
+    const struct action *holder = NULL;
     for (size_t i = 0; i < count; i++) {
-        const struct deed *d = deeds[i];
+        const struct action *d = actions[i];
         bool is_other = !holder || holder->lock != d->lock;
         if (!is_other && d->token < holder->token)
-            return walk_refuse(w, "mutual exclusion violated",
-                               "lock %" PRId64 ": token %" PRId64 " at revision %" PRId64
-                               " (line %zu), after token %" PRId64 " at revision %" PRId64
-                               " (line %zu)",
-                               d->lock, d->token, d->revision, d->line, holder->token,
-                               holder->revision, holder->line);
+            return walk_violation(w, "mutual exclusion violated",
+                                  "lock %" PRId64 ": token %" PRId64 " at revision %" PRId64
+                                  " (line %zu), after token %" PRId64 " at revision %" PRId64
+                                  " (line %zu)",
+                                  d->lock, d->token, d->revision, d->line, holder->token,
+                                  holder->revision, holder->line);
         holder = d;
     }
     return true;

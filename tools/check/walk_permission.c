@@ -37,8 +37,9 @@ static bool try_take(struct check_walk *w, const struct check_event *e)
     bool is_allowed = at[1] != 0;
     if (p->is_open || e->invoke_i < p->since_i || is_allowed == p->is_granted)
         return true;
-    return walk_refuse(w, is_allowed ? "revoked permission allowed" : "granted permission denied",
-                       "permission %" PRId64, at[0]);
+    return walk_violation(w,
+                          is_allowed ? "revoked permission allowed" : "granted permission denied",
+                          "permission %" PRId64, at[0]);
 }
 
 static bool take(struct check_walk *w, const struct check_event *e)

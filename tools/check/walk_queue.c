@@ -26,7 +26,7 @@ static bool enqueue_take(struct check_walk *w, const struct check_event *e, stru
     element->has_failed = element->has_failed || e->end == CHECK_FAIL;
     element->in_revision = e->revision;
     if (element->has_failed && element->is_out)
-        return walk_refuse(w, "failed enqueue seen", "element %" PRId64, element->number);
+        return walk_violation(w, "failed enqueue seen", "element %" PRId64, element->number);
     return true;
 }
 
@@ -36,9 +36,9 @@ static bool dequeue_take(struct check_walk *w, const struct check_event *e, stru
     if (e->end != CHECK_OK)
         return true;
     if (element->is_out)
-        return walk_refuse(w, "element dequeued twice", "%" PRId64, element->number);
+        return walk_violation(w, "element dequeued twice", "%" PRId64, element->number);
     if (element->has_failed)
-        return walk_refuse(w, "failed enqueue seen", "element %" PRId64, element->number);
+        return walk_violation(w, "failed enqueue seen", "element %" PRId64, element->number);
     element->is_out = true;
     element->out_revision = e->revision;
     return true;
@@ -66,7 +66,7 @@ static bool take(struct check_walk *w, const struct check_event *e)
         *element = (struct element){ .next = s->elements, .number = e->value->integer };
         s->elements = element;
         if (!is_enqueue)
-            return walk_refuse(w, "element never enqueued", "%" PRId64, element->number);
+            return walk_violation(w, "element never enqueued", "%" PRId64, element->number);
     }
     return is_enqueue ? enqueue_take(w, e, element) : dequeue_take(w, e, element);
 }
@@ -82,9 +82,10 @@ static bool order_check(struct check_walk *w, struct element **outs, size_t coun
     qsort(outs, count, sizeof *outs, out_order);
     for (size_t i = 1; i < count; i++) {
         if (outs[i]->in_revision < outs[i - 1]->in_revision)
-            return walk_refuse(w, "out of order",
-                               "%" PRId64 " was enqueued before %" PRId64 ", but dequeued after it",
-                               outs[i]->number, outs[i - 1]->number);
+            return walk_violation(w, "out of order",
+                                  "%" PRId64 " was enqueued before %" PRId64
+                                  ", but dequeued after it",
+                                  outs[i]->number, outs[i - 1]->number);
     }
     return true;
 }
@@ -100,13 +101,13 @@ static bool finish(struct check_walk *w)
     for (struct element *e = s ? s->elements : NULL; e; e = e->next) {
         bool is_inside = e->is_in && !e->is_out && !e->may_be_out;
         if (is_inside && s->is_empty)
-            return walk_refuse(w, "element lost", "%" PRId64 " was never dequeued", e->number);
+            return walk_violation(w, "element lost", "%" PRId64 " was never dequeued", e->number);
         is_left = is_left || is_inside;
         if (e->in_revision > 0 && e->out_revision > 0)
             outs[count++] = e;
     }
     return order_check(w, outs, count) &&
-           (!is_left || walk_undecided(w, "the queue was never drained"));
+           (!is_left || walk_inconclusive(w, "the queue was never drained"));
 }
 
 const struct check_walk_model check_walk_queue = {

@@ -63,8 +63,8 @@ static bool add_take(struct check_walk *w, const struct check_event *e)
         return false;
     element->has_failed = e->end == CHECK_FAIL;
     if (element->has_failed && element->read_i > 0)
-        return walk_refuse(w, "failed add seen", "element %" PRId64 " of set %" PRId64, at[1],
-                           at[0]);
+        return walk_violation(w, "failed add seen", "element %" PRId64 " of set %" PRId64, at[1],
+                              at[0]);
     if (e->end == CHECK_OK && !element->is_known) {
         element->is_known = true;
         element->known_i = e->i;
@@ -76,7 +76,7 @@ static bool read_take(struct check_walk *w, const struct check_event *e)
 {
     const struct edn *number = edn_child(e->value, 0), *row = edn_child(e->value, 1);
     if (!number || number->kind != EDN_INTEGER || !are_small(number->integer, 0) ||
-        !edn_is_row(row))
+        !edn_is_collection(row))
         return walk_malformed(w, "the :value of a :read must be [set [element ...]]");
     struct set *set = set_of(w, number->integer);
     if (!set)
@@ -85,22 +85,23 @@ static bool read_take(struct check_walk *w, const struct check_event *e)
         struct element *element =
             map_get(&w->known, (uint64_t)number->integer << 32 | (uint64_t)each->integer);
         if (each->kind != EDN_INTEGER || !are_small(0, each->integer) || !element)
-            return walk_refuse(w, "element never added", "%.*s in set %" PRId64,
-                               (int)each->text.size, (const char *)each->text.data,
-                               number->integer);
+            return walk_violation(w, "element never added", "%.*s in set %" PRId64,
+                                  (int)each->text.size, (const char *)each->text.data,
+                                  number->integer);
         if (element->has_failed)
-            return walk_refuse(w, "failed add seen", "element %" PRId64 " of set %" PRId64,
-                               each->integer, number->integer);
+            return walk_violation(w, "failed add seen", "element %" PRId64 " of set %" PRId64,
+                                  each->integer, number->integer);
         if (element->read_i == e->i)
-            return walk_refuse(w, "duplicate element", "%" PRId64 " in one read of set %" PRId64,
-                               each->integer, number->integer);
+            return walk_violation(w, "duplicate element", "%" PRId64 " in one read of set %" PRId64,
+                                  each->integer, number->integer);
         element->read_i = e->i;
     }
     for (struct element *each = set->elements; each; each = each->next) {
         bool is_read = each->read_i == e->i;
         if (each->is_known && each->known_i < e->invoke_i && !is_read)
-            return walk_refuse(w, "element lost", "%" PRId64 " is missing from set %" PRId64 PRId64,
-                               each->number, number->integer);
+            return walk_violation(w, "element lost",
+                                  "%" PRId64 " is missing from set %" PRId64 PRId64, each->number,
+                                  number->integer);
         if (is_read && !each->is_known) {
             each->is_known = true;
             each->known_i = e->i;
@@ -123,7 +124,7 @@ static bool finish(struct check_walk *w)
     for (const struct set *set = w->state; set; set = set->next) {
         for (const struct element *e = set->elements; e; e = e->next) {
             if (e->is_known && e->read_i == 0)
-                return walk_undecided(w, "elements were added after the last read");
+                return walk_inconclusive(w, "elements were added after the last read");
         }
     }
     return true;

@@ -12,7 +12,7 @@ struct number {
     size_t line;
 };
 
-struct asked {
+struct invocation {
     int64_t newest; /* at the time of the invocation */
 };
 
@@ -28,11 +28,12 @@ static bool take(struct check_walk *w, const struct check_event *e)
     w->state = s;
     if (!edn_is_keyword(e->f, "generate"))
         return walk_malformed(w, "unsupported :f for this model");
-    struct asked *asked = s ? walk_known(w, process_id(e->process), sizeof *asked, NULL) : NULL;
-    if (!asked)
+    struct invocation *invocation =
+        s ? walk_known(w, process_id(e->process), sizeof *invocation, NULL) : NULL;
+    if (!invocation)
         return false;
     if (e->end == CHECK_OPEN)
-        asked->newest = s->newest;
+        invocation->newest = s->newest;
     if (e->end != CHECK_OK)
         return true;
     if (e->value->kind != EDN_INTEGER)
@@ -41,13 +42,13 @@ static bool take(struct check_walk *w, const struct check_event *e)
     if (!number)
         return false;
     if (!is_new)
-        return walk_refuse(w, "duplicate number", "%" PRId64 ", first at line %zu",
-                           e->value->integer, number->line);
+        return walk_violation(w, "duplicate number", "%" PRId64 ", first at line %zu",
+                              e->value->integer, number->line);
     number->line = e->line;
-    if (e->value->integer <= asked->newest)
-        return walk_refuse(w, "number went backwards",
-                           "%" PRId64 ", after %" PRId64 " had been returned", e->value->integer,
-                           asked->newest);
+    if (e->value->integer <= invocation->newest)
+        return walk_violation(w, "number went backwards",
+                              "%" PRId64 ", after %" PRId64 " had been returned", e->value->integer,
+                              invocation->newest);
     s->newest = e->value->integer > s->newest ? e->value->integer : s->newest;
     return true;
 }

@@ -111,11 +111,11 @@ static bool write_end(struct check_walk *w, const struct check_event *e)
     write->is_done = e->end == CHECK_OK;
     write->has_failed = e->end == CHECK_FAIL;
     if (write->has_failed && write->seen_by != 0)
-        return walk_refuse(w, "failed write seen", "value %" PRId64, at[1]);
+        return walk_violation(w, "failed write seen", "value %" PRId64, at[1]);
     if (write->is_done && write->seen_by != 0 && write->revision != e->revision)
-        return walk_refuse(w, "event at another revision",
-                           "event has revision %" PRId64 ", but its write has %" PRId64 PRId64,
-                           write->revision, e->revision);
+        return walk_violation(w, "event at another revision",
+                              "event has revision %" PRId64 ", but its write has %" PRId64 PRId64,
+                              write->revision, e->revision);
     if (write->is_done)
         write->revision = e->revision;
     return true;
@@ -151,37 +151,37 @@ static bool revision_take(struct check_walk *w, struct state *s, struct watcher 
         count++;
         revision = event[0];
         if (revision <= watcher->newest)
-            return walk_refuse(w, "duplicate or out-of-order event",
-                               "revision %" PRId64 ", after the watcher had seen %" PRId64,
-                               revision, watcher->newest);
+            return walk_violation(w, "duplicate or out-of-order event",
+                                  "revision %" PRId64 ", after the watcher had seen %" PRId64,
+                                  revision, watcher->newest);
         if (event[2] == 0)
             continue;
         if (!value || (write && value->write != write))
-            return walk_refuse(w, "event never written",
-                               "value %" PRId64 " of key %" PRId64 " at revision %" PRId64,
-                               event[2], event[1], revision);
+            return walk_violation(w, "event never written",
+                                  "value %" PRId64 " of key %" PRId64 " at revision %" PRId64,
+                                  event[2], event[1], revision);
         write = value->write;
     }
     uint64_t bit = UINT64_C(1) << (watcher - s->watchers);
     if (!write)
-        return walk_refuse(w, "revision torn", "delete without its put at revision %" PRId64 PRId64,
-                           revision);
+        return walk_violation(w, "revision torn",
+                              "delete without its put at revision %" PRId64 PRId64, revision);
     if (write->has_failed)
-        return walk_refuse(w, "failed write seen", "revision %" PRId64, revision);
+        return walk_violation(w, "failed write seen", "revision %" PRId64, revision);
     if (count != write->count)
-        return walk_refuse(w, "revision torn",
-                           "%" PRIu32 " of %" PRIu32 " events of revision %" PRId64, count,
-                           write->count, revision);
+        return walk_violation(w, "revision torn",
+                              "%" PRIu32 " of %" PRIu32 " events of revision %" PRId64, count,
+                              write->count, revision);
     for (uint32_t i = 0; i < count; i++) {
         if (!has_pair(first, count, &write->pairs[i]))
-            return walk_refuse(w, "event never written",
-                               "revision %" PRId64 " lacks the write to key %" PRId64 PRId64,
-                               revision, write->pairs[i].key);
+            return walk_violation(w, "event never written",
+                                  "revision %" PRId64 " lacks the write to key %" PRId64 PRId64,
+                                  revision, write->pairs[i].key);
     }
     if (write->revision != 0 && write->revision != revision)
-        return walk_refuse(w, "event at another revision",
-                           "event has revision %" PRId64 ", but its write has %" PRId64 PRId64,
-                           revision, write->revision);
+        return walk_violation(w, "event at another revision",
+                              "event has revision %" PRId64 ", but its write has %" PRId64 PRId64,
+                              revision, write->revision);
     write->revision = revision;
     write->seen_by |= bit;
     watcher->newest = revision;
@@ -244,10 +244,10 @@ static bool finish(struct check_walk *w)
         for (uint32_t i = 0; i < s->watcher_count; i++) {
             bool is_seen = (write->seen_by >> i & 1) != 0;
             if (!is_seen && !is_skipped(&s->watchers[i], write->revision))
-                return walk_refuse(w, "event lost",
-                                   "process %" PRIu64 " never saw revision %" PRId64
-                                   ", written at line %zu",
-                                   s->watchers[i].process, write->revision, write->line);
+                return walk_violation(w, "event lost",
+                                      "process %" PRIu64 " never saw revision %" PRId64
+                                      ", written at line %zu",
+                                      s->watchers[i].process, write->revision, write->line);
         }
     }
     return true;

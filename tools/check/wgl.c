@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "tools/check/tried.h"
+#include "tools/check/visited.h"
 
 enum {
     WINDOW_STATES_MAX = 64, /* states to start from; a window must fail from each of them */
@@ -20,7 +20,7 @@ struct entry {
     struct entry *end; /* for an invocation: its completion, or NULL */
     uint64_t i;
     size_t op;
-    size_t bit; /* index in tried.known or tried.unknown */
+    size_t bit; /* index in visited.known or visited.unknown */
     bool is_end;
 };
 
@@ -41,11 +41,11 @@ struct search {
     size_t unplaced; /* operations of known outcome that are not placed yet */
     bool unknown_last;
     uint64_t steps_left;
-    struct check_tried tried;
+    struct check_visited visited;
     struct entry *stuck; /* the latest completion that the search could not pass */
 };
 
-struct check_wgl_budget check_wgl_budget_usual(void)
+struct check_wgl_budget check_wgl_budget_default(void)
 {
     return (struct check_wgl_budget){ .steps_max = 20 * 1000 * 1000,
                                       .memory_bytes = (size_t)256 << 20 };
@@ -100,14 +100,14 @@ static bool search_open(struct search *s, const struct check_wgl_budget *budget)
     s->unplaced = known;
     s->steps_left = budget->steps_max;
     return entries_link(s, made) &&
-           check_tried_open(&s->tried, known, unknown, budget->memory_bytes);
+           check_visited_open(&s->visited, known, unknown, budget->memory_bytes);
 }
 
 static void search_close(struct search *s)
 {
     free(s->entries);
     free(s->placed);
-    check_tried_close(&s->tried);
+    check_visited_close(&s->visited);
 }
 
 static void entry_remove(struct entry *e)
@@ -126,7 +126,7 @@ static void entry_restore(struct entry *e)
 
 static struct check_bits *bits_of(struct search *s, const struct entry *e)
 {
-    return e->end ? &s->tried.known : &s->tried.unknown;
+    return e->end ? &s->visited.known : &s->visited.unknown;
 }
 
 static void place(struct search *s, struct entry *e, uint64_t state_before, bool is_only_choice)
@@ -194,7 +194,7 @@ static struct entry *choice_after(struct search *s, struct entry *e)
 }
 
 /* Backtracks to the last point with another candidate, and returns that candidate or NULL. */
-static struct entry *go_back(struct search *s, uint64_t *ret_state)
+static struct entry *backtrack(struct search *s, uint64_t *ret_state)
 {
     struct entry *next = NULL;
     while (!next && s->placed_count > 0) {
@@ -223,31 +223,31 @@ static bool is_dead_end(const struct search *s, const struct entry *e, uint64_t 
     return next != e->end && s->model->is_too_late(s->model->owner, s->ops[next->op].id, after);
 }
 
-/* Places e if the model allows it, and returns CHECK_TRIED_NEW. CHECK_TRIED_BEFORE means that
+/* Places e if the model allows it, and returns CHECK_VISITED_NEW. CHECK_VISITED_ALREADY means that
  * another candidate must be tried. *is_final is set if the search must backtrack instead, because
  * this is the best position for e and it has been fully explored. */
-static enum check_tried_answer entry_try(struct search *s, struct entry *e, uint64_t *state,
-                                         bool *is_final)
+static enum check_visited_result entry_try(struct search *s, struct entry *e, uint64_t *state,
+                                           bool *is_final)
 {
     uint64_t after;
     *is_final = false;
     if (!s->model->step(s->model->owner, s->ops[e->op].id, *state, &after))
-        return *s->model->has_failed ? CHECK_TRIED_FULL : CHECK_TRIED_BEFORE;
+        return *s->model->has_failed ? CHECK_VISITED_FULL : CHECK_VISITED_ALREADY;
     /* An operation of unknown outcome that changes nothing need not be placed: leaving it out keeps
      * more choices open. */
     if ((!e->end && after == *state) || is_dead_end(s, e, after))
-        return CHECK_TRIED_BEFORE;
+        return CHECK_VISITED_ALREADY;
     bool is_only_choice = after == *state && is_read(s, e);
     check_bits_set(bits_of(s, e), e->bit);
-    enum check_tried_answer answer = check_tried_add(&s->tried, after);
-    if (answer == CHECK_TRIED_NEW) {
+    enum check_visited_result result = check_visited_add(&s->visited, after);
+    if (result == CHECK_VISITED_NEW) {
         place(s, e, *state, is_only_choice);
         *state = after;
     } else {
         check_bits_clear(bits_of(s, e), e->bit);
         *is_final = is_only_choice;
     }
-    return answer;
+    return result;
 }
 
 static enum check_verdict search_run(struct search *s, uint64_t state)
@@ -255,23 +255,23 @@ static enum check_verdict search_run(struct search *s, uint64_t state)
     struct entry *e = s->unplaced > 0 ? choice_after(s, &s->head) : NULL;
     while (s->unplaced > 0) {
         bool is_final = true;
-        enum check_tried_answer answer = CHECK_TRIED_BEFORE;
+        enum check_visited_result result = CHECK_VISITED_ALREADY;
         if (e) {
             if (s->steps_left == 0)
                 return CHECK_UNKNOWN;
             s->steps_left--;
-            answer = entry_try(s, e, &state, &is_final);
+            result = entry_try(s, e, &state, &is_final);
         }
-        switch (answer) {
-        case CHECK_TRIED_FULL:
+        switch (result) {
+        case CHECK_VISITED_FULL:
             return CHECK_UNKNOWN;
-        case CHECK_TRIED_NEW:
+        case CHECK_VISITED_NEW:
             e = s->unplaced > 0 ? choice_after(s, &s->head) : NULL;
             break;
-        case CHECK_TRIED_BEFORE:
+        case CHECK_VISITED_ALREADY:
             e = is_final ? NULL : choice_after(s, e);
             if (!e)
-                e = go_back(s, &state);
+                e = backtrack(s, &state);
             if (!e)
                 return CHECK_INVALID;
             break;
@@ -293,12 +293,12 @@ struct window {
     uint64_t steps_left;
 };
 
-static bool states_gather(struct window *w, const struct check_tried *tried)
+static bool states_gather(struct window *w, const struct check_visited *visited)
 {
     size_t position = 0;
     uint64_t state;
     w->states[w->state_count++] = w->model->initial;
-    while (check_tried_next_state(tried, &position, &state)) {
+    while (check_visited_next_state(visited, &position, &state)) {
         size_t i = 0;
         while (i < w->state_count && w->states[i] != state)
             i++;
@@ -353,7 +353,7 @@ static void window_find(const struct search *s, struct check_wgl_result *result)
         w.count++;
     result->window_count = w.count;
     w.part = malloc((w.count + 1) * sizeof *w.part);
-    if (w.part && states_gather(&w, &s->tried)) {
+    if (w.part && states_gather(&w, &s->visited)) {
         uint64_t fails = 0, holds = w.end_i;
         while (holds - fails > 1) {
             uint64_t middle = fails + (holds - fails) / 2;

@@ -52,7 +52,7 @@ struct check_wgl_result {
     uint64_t window_i;   /* the window's ops end after this, and begin before `stuck` ends */
 };
 
-struct check_wgl_budget check_wgl_budget_usual(void);
+struct check_wgl_budget check_wgl_budget_default(void);
 
 enum check_verdict check_wgl(const struct check_wgl_op *ops, size_t count,
                              const struct check_model *model, const struct check_wgl_budget *budget,

@@ -92,8 +92,8 @@ static void run_close(struct run *r)
 
 static enum check_verdict check_recorded(const struct run *r, struct check_report *report)
 {
-    struct check_wgl_budget budget = check_wgl_budget_usual();
-    return check_judge(workload_history(r->workload), 1, &budget, report);
+    struct check_wgl_budget budget = check_wgl_budget_default();
+    return check_all(workload_history(r->workload), 1, &budget, report);
 }
 
 static enum check_verdict check_written(const struct run *r, struct check_report *report)
@@ -107,10 +107,10 @@ static enum check_verdict check_written(const struct run *r, struct check_report
     fclose(file);
     struct check_calls calls;
     struct error error;
-    struct check_wgl_budget budget = check_wgl_budget_usual();
+    struct check_wgl_budget budget = check_wgl_budget_default();
     cr_assert(check_calls_open(&calls));
     cr_assert(check_load(&calls, CHECK_TXN, slice_of(text, size), &error), "%s", error.message);
-    enum check_verdict verdict = check_calls_judge(&calls, CHECK_TXN, &budget, report);
+    enum check_verdict verdict = check_calls_verify(&calls, CHECK_TXN, &budget, report);
     check_calls_close(&calls);
     free(text);
     return verdict;

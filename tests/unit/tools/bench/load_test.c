@@ -103,12 +103,12 @@ Test(bench_load, txn_slots_have_disjoint_keys_and_track_revisions)
     for (size_t i = 0; i < KEYS; i++)
         cr_assert(seen[i]);
     uint64_t key = l.slots[1].key;
-    cr_assert_eq(bench_load_answer(&l, 1, slice_of(put_at_300, sizeof put_at_300)), BENCH_DONE);
+    cr_assert_eq(bench_load_response(&l, 1, slice_of(put_at_300, sizeof put_at_300)), BENCH_DONE);
     cr_assert_eq(l.revisions[key], 300);
-    cr_assert_eq(bench_load_answer(&l, 1, slice_of(key_missing, sizeof key_missing)),
+    cr_assert_eq(bench_load_response(&l, 1, slice_of(key_missing, sizeof key_missing)),
                  BENCH_COMPARE_FAILED);
     cr_assert_eq(l.revisions[key], 0);
-    cr_assert_eq(bench_load_answer(&l, 1, slice_of("x", 1)), BENCH_NOT_UNDERSTOOD);
+    cr_assert_eq(bench_load_response(&l, 1, slice_of("x", 1)), BENCH_MALFORMED);
     bench_load_close(&l);
 }
 
@@ -129,7 +129,7 @@ Test(bench_load, kubernetes_creates_deletes_and_lists_objects)
             continue;
         created += l.revisions[s->key] == 0;
         deleted += s->deletes;
-        cr_assert_eq(bench_load_answer(&l, 1, slice_of(done_at_300, sizeof done_at_300)),
+        cr_assert_eq(bench_load_response(&l, 1, slice_of(done_at_300, sizeof done_at_300)),
                      BENCH_DONE);
         cr_assert_eq(l.revisions[s->key], s->deletes ? 0 : 300);
     }
@@ -147,7 +147,7 @@ Test(bench_load, lock_alternates_between_locking_and_unlocking)
     for (int i = 0; i < 10; i++) {
         const char *path = i % 2 == 0 ? "/v3lockpb.Lock/Lock" : "/v3lockpb.Lock/Unlock";
         cr_assert(slice_equal(next(&l, 2).path, slice_of_text(path)));
-        cr_assert_eq(bench_load_answer(&l, 2, slice_of(NULL, 0)), BENCH_DONE);
+        cr_assert_eq(bench_load_response(&l, 2, slice_of(NULL, 0)), BENCH_DONE);
     }
     bench_load_close(&l);
 }

@@ -58,7 +58,7 @@ Test(bench_request, a_put_can_be_retargeted_to_other_keys)
     for (uint64_t i = 0; i < 10000; i += 1234) {
         char key[16];
         snprintf(key, sizeof key, "a\xff%04u", (unsigned)i);
-        bench_request_aim(&r, &prefixed, i);
+        bench_request_set_key(&r, &prefixed, i);
         Etcdserverpb__PutRequest *put = unpack(&r, &etcdserverpb__put_request__descriptor);
         expect_text(put->key, key);
         cr_assert(slice_equal(slice_of_pb(put->value), value));
@@ -164,7 +164,7 @@ Test(bench_request, encodes_lease_requests)
 Test(bench_request, encodes_a_login)
 {
     struct bench_request r = { 0 };
-    cr_assert(bench_request_log_in(&r, slice_of_text("ann"), slice_of_text("a:b")));
+    cr_assert(bench_request_login(&r, slice_of_text("ann"), slice_of_text("a:b")));
     Etcdserverpb__AuthenticateRequest *request =
         unpack(&r, &etcdserverpb__authenticate_request__descriptor);
     cr_assert_str_eq(request->name, "ann");
@@ -280,42 +280,43 @@ Test(bench_answer, detects_whether_a_range_returned_a_key)
     struct response a;
     response_init(&a);
     a.range.count = 1;
-    cr_assert_not(bench_answer_has_key(pack(&a.range.base, bytes)));
+    cr_assert_not(bench_response_has_key(pack(&a.range.base, bytes)));
     a.range.kvs = a.kvs;
     a.range.n_kvs = 1;
     struct slice whole = pack(&a.range.base, bytes);
-    cr_assert(bench_answer_has_key(whole));
-    cr_assert(bench_answer_has_key(slice_of(whole.data, whole.size - 10)), "a truncated response");
+    cr_assert(bench_response_has_key(whole));
+    cr_assert(bench_response_has_key(slice_of(whole.data, whole.size - 10)),
+              "a truncated response");
 }
 
 Test(bench_answer, parses_the_revision_of_a_transaction)
 {
     uint8_t bytes[RESPONSE_BYTES_MAX];
-    struct bench_answer_txn txn;
+    struct bench_response_txn txn;
     struct response a;
     response_init(&a);
     a.txn.succeeded = true;
     a.op.response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT;
     a.op.response_put = &a.put;
-    cr_assert(bench_answer_txn(pack(&a.txn.base, bytes), &txn));
+    cr_assert(bench_response_txn(pack(&a.txn.base, bytes), &txn));
     cr_assert(txn.succeeded);
     cr_assert_eq(txn.revision, 12345);
 
     a.txn.succeeded = false;
     a.op.response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
     a.op.response_range = &a.range;
-    cr_assert(bench_answer_txn(pack(&a.txn.base, bytes), &txn));
+    cr_assert(bench_response_txn(pack(&a.txn.base, bytes), &txn));
     cr_assert(!txn.succeeded && txn.mod_revision == 0, "the key does not exist");
     a.range.kvs = a.kvs;
     a.range.n_kvs = 1;
-    cr_assert(bench_answer_txn(pack(&a.txn.base, bytes), &txn));
+    cr_assert(bench_response_txn(pack(&a.txn.base, bytes), &txn));
     cr_assert_eq(txn.mod_revision, 9);
 }
 
 Test(bench_answer, tolerates_corrupt_input)
 {
     uint8_t bytes[RESPONSE_BYTES_MAX];
-    struct bench_answer_txn txn;
+    struct bench_response_txn txn;
     struct response a;
     response_init(&a);
     a.op.response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
@@ -327,10 +328,10 @@ Test(bench_answer, tolerates_corrupt_input)
         uint8_t *flipped = malloc(whole.size); /* exact size, so that sanitizers catch overruns */
         memcpy(flipped, whole.data, whole.size);
         flipped[i / 8] ^= (uint8_t)(1 << i % 8);
-        bench_answer_has_key(slice_of(flipped, whole.size));
-        if (bench_answer_txn(slice_of(flipped, i / 8), &txn))
-            cr_assert_not(bench_answer_txn(slice_of(NULL, 0), &txn));
-        bench_answer_txn(slice_of(flipped, whole.size), &txn);
+        bench_response_has_key(slice_of(flipped, whole.size));
+        if (bench_response_txn(slice_of(flipped, i / 8), &txn))
+            cr_assert_not(bench_response_txn(slice_of(NULL, 0), &txn));
+        bench_response_txn(slice_of(flipped, whole.size), &txn);
         free(flipped);
     }
 }

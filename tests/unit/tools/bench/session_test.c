@@ -303,7 +303,7 @@ Test(bench_session, handles_resets_pings_and_goaway)
     nghttp2_submit_goaway(rig.server, NGHTTP2_FLAG_NONE, 3, NGHTTP2_NO_ERROR, NULL, 0);
     submit(&rig, 1);
     exchange(&rig, 1000);
-    cr_assert(rig.conn.is_leaving);
+    cr_assert(rig.conn.is_draining);
     cr_assert(rig.calls[0].in_flight, "the server may still respond");
     cr_assert_str_eq(rig.errors[1], "stream reset: REFUSED_STREAM");
     rig_close(&rig);

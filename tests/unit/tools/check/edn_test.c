@@ -57,7 +57,7 @@ static void expect_history(const char *text)
     cr_assert(edn_is_keyword(edn_get(e, "type"), "ok"));
     cr_assert_null(edn_get(e, "absent"));
     const struct edn *value = edn_get(e, "value");
-    cr_assert(edn_is_row(value));
+    cr_assert(edn_is_collection(value));
     cr_assert_eq(value->count, 2);
     cr_assert_eq(edn_child(value, 0)->integer, 1);
     cr_assert_eq(edn_child(edn_child(value, 1), 1)->integer, 3);

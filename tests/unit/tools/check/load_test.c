@@ -22,10 +22,10 @@ static enum check_verdict check_events(enum check_model_kind kind, const char *c
     }
     struct check_calls calls;
     struct error error;
-    struct check_wgl_budget budget = check_wgl_budget_usual();
+    struct check_wgl_budget budget = check_wgl_budget_default();
     cr_assert(check_calls_open(&calls));
     cr_assert(check_load(&calls, kind, slice_of(text, size), &error), "%s", error.message);
-    enum check_verdict verdict = check_calls_judge(&calls, kind, &budget, &report);
+    enum check_verdict verdict = check_calls_verify(&calls, kind, &budget, &report);
     check_calls_close(&calls);
     return verdict;
 }
@@ -250,7 +250,7 @@ Test(check_load, unobserved_writes_cost_no_steps)
     cr_assert(check_calls_open(&calls));
     cr_assert(check_load(&calls, CHECK_CAS_REGISTER, slice_of(text, size), &error), "%s",
               error.message);
-    cr_assert_eq(check_calls_judge(&calls, CHECK_CAS_REGISTER, &budget, &report), CHECK_INVALID);
+    cr_assert_eq(check_calls_verify(&calls, CHECK_CAS_REGISTER, &budget, &report), CHECK_INVALID);
     check_calls_close(&calls);
 }
 
@@ -268,7 +268,7 @@ Test(check_load, stops_when_the_budget_is_exceeded)
         cr_assert(check_calls_open(&calls));
         cr_assert(check_load(&calls, CHECK_CAS_REGISTER, slice_of(text, size), &error), "%s",
                   error.message);
-        cr_assert_eq(check_calls_judge(&calls, CHECK_CAS_REGISTER, &budgets[i], &report),
+        cr_assert_eq(check_calls_verify(&calls, CHECK_CAS_REGISTER, &budgets[i], &report),
                      CHECK_UNKNOWN);
         cr_assert_str_eq(report.rule, "budget exceeded");
         check_calls_close(&calls);
@@ -304,7 +304,7 @@ Test(check_load, errors_include_their_location)
           "line 1: counter values must be integers" },
         { CHECK_COUNTER, "{:process 0 :type :invoke :f :add}",
           "line 1: counter values must be integers" },
-        { CHECK_TXN, "{:process 0 :type :invoke :f :txn}", "line 1: a :txn has a :value" },
+        { CHECK_TXN, "{:process 0 :type :invoke :f :txn}", "line 1: :txn has no :value" },
         { CHECK_TXN, "{:process 0 :type :invoke :f :txn :value 1}",
           "line 1: the :value of a :txn must be a list of steps" },
         { CHECK_TXN, "{:process 0 :type :invoke :f :txn :value [[:r 1]]}",

@@ -72,7 +72,7 @@ static void compare_with_all_orders(enum check_model_kind kind)
     struct prng p = prng_seeded(17);
     struct check_calls calls;
     struct check_wgl_op ops[FEW];
-    struct check_wgl_budget budget = check_wgl_budget_usual();
+    struct check_wgl_budget budget = check_wgl_budget_default();
     unsigned valid = 0, invalid = 0;
     cr_assert(check_calls_open(&calls));
     for (int i = 0; i < VALUES; i++)
@@ -118,10 +118,10 @@ static const struct history_options mixes[] = {
 static enum check_verdict check_per_key(const struct check_history *h, enum check_model_kind kind)
 {
     struct check_calls calls;
-    struct check_wgl_budget budget = check_wgl_budget_usual();
+    struct check_wgl_budget budget = check_wgl_budget_default();
     cr_assert(check_calls_open(&calls));
     cr_assert(check_keys_load(&calls, h));
-    enum check_verdict verdict = check_calls_judge(&calls, kind, &budget, &report);
+    enum check_verdict verdict = check_calls_verify(&calls, kind, &budget, &report);
     check_calls_close(&calls);
     return verdict;
 }
