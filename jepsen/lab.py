@@ -43,7 +43,7 @@ def why_not():
     except OSError as error:
         return f"needs TUN devices: /dev/net/tun: {error.strerror}"
     probe = subprocess.run([*unshare(), "true"], capture_output=True, text=True)
-    return None if probe.returncode == 0 else f"needs namespaces: {tried.stderr.strip()}"
+    return None if probe.returncode == 0 else f"needs namespaces: {probe.stderr.strip()}"
 
 
 def unshare():
