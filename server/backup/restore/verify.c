@@ -12,6 +12,7 @@ struct chain {
     uint64_t end;
     uint64_t rows;
     bool is_broken;
+    bool has_unknown_format; /* a chunk is intact, but was written by another version */
     bool has_last;
 };
 
@@ -96,10 +97,12 @@ static void chunks_check(struct chain *chain, struct slice chunks)
         struct snapshot_chunk_header header;
         struct slice meta, rows;
         size_t size = snapshot_chunk_size(chunks);
-        chain->is_broken = size == 0 || chain->has_last ||
-                           snapshot_chunk_decode(slice_of(chunks.data, size), &header, &meta,
-                                                 &rows) != SNAPSHOT_OK ||
-                           !snapshot_chain_holds(&header, meta, rows, chain->end);
+        enum snapshot_err err = SNAPSHOT_E_BAD;
+        if (size > 0 && !chain->has_last)
+            err = snapshot_chunk_decode(slice_of(chunks.data, size), &header, &meta, &rows);
+        chain->has_unknown_format = err == SNAPSHOT_E_VERSION;
+        chain->is_broken =
+            err != SNAPSHOT_OK || !snapshot_chain_holds(&header, meta, rows, chain->end);
         if (chain->is_broken)
             break;
         chain->end = header.chain;
@@ -184,8 +187,9 @@ static bool base_read(struct verify *v, const struct base *base, bool *ret_is_in
     *ret_is_intact = !v->is_unreadable && !v->chain.is_broken && v->chain.has_last &&
                      v->chain.rows == base->row_count;
     if (!*ret_is_intact && !v->is_unreadable)
-        problem(v, "%s: the files do not form a complete base backup",
-                path_base_manifest(&base->timeline, base->pos.index).text);
+        problem(v, "%s: %s", path_base_manifest(&base->timeline, base->pos.index).text,
+                v->chain.has_unknown_format ? snapshot_strerror(SNAPSHOT_E_VERSION)
+                                            : "the files do not form a complete base backup");
     return true;
 }
 
