@@ -16,10 +16,10 @@ ZONES = "rack-a", "rack-b", "rack-c"
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3, FAST) as made:
-        for node, zone in zip(made.nodes, ZONES):
+    with Cluster(3, FAST) as cluster:
+        for node, zone in zip(cluster.nodes, ZONES):
             node.flags += ["--zone", zone]
-        yield made.start()
+        yield cluster.start()
 
 
 @pytest.fixture(scope="module")
@@ -29,8 +29,8 @@ def node(cluster):
 
 @pytest.fixture(scope="module")
 def browser():
-    with Page() as made:
-        yield made
+    with Page() as page:
+        yield page
 
 
 @pytest.fixture

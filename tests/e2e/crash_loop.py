@@ -33,8 +33,8 @@ def loop(size, rounds, seed=1, report=lambda *_: None):
                 ready_s = time.monotonic() - before
                 found = verify_all(cluster, writers)
                 report(f"round {number}: {counts['acknowledged']} acknowledged, none lost; "
-                     f"{found[0]['unacknowledged']} of {counts['unknown']} unacknowledged writes are present; "
-                     f"serving again after {ready_s:.2f} s")
+                       f"{found[0]['unacknowledged']} of {counts['unknown']} unacknowledged writes are present; "
+                       f"serving again after {ready_s:.2f} s")
             return counts
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
 """Prints the cost of many watches, leases and logins, and their effect on other clients.
 
-    make crowds                T='watches leases log-ins' by default
+    make crowds                T='watches leases logins' by default
 """
 
 import json
@@ -73,9 +73,9 @@ def leases():
                 return rpc.kv.Range(etcdrpc.RangeRequest(key=b"leased/", range_end=b"leased0",
                                                          count_only=True), timeout=60).count
             wait_until(lambda: left() < LEASES, "no lease expired")
-            began = time.monotonic()
+            started = time.monotonic()
             wait_until(lambda: left() == 0, "not all leases expired")
-        print(f"{LEASES} leases with one key each expire within {time.monotonic() - began:.1f} s; puts: "
+        print(f"{LEASES} leases with one key each expire within {time.monotonic() - started:.1f} s; puts: "
               f"{p99_ms(quiet)} before, {p99_ms(busy.result())} during")
 
 
@@ -93,7 +93,7 @@ def logins():
               f"{p99_ms(busy)} during")
 
 
-SCENARIOS = {"watches": watches, "leases": leases, "log-ins": logins}
+SCENARIOS = {"watches": watches, "leases": leases, "logins": logins}
 
 
 def main():

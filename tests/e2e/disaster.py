@@ -17,11 +17,11 @@ from harness.metrics import metric
 WRITES = 10000  # before the disaster; a few more follow, which may not be archived yet
 BOARD_KEYS = 300
 
-began = time.monotonic()
+started = time.monotonic()
 
 
 def report(text):
-    print(f"{time.monotonic() - began:8.3f}  {text}", flush=True)
+    print(f"{time.monotonic() - started:8.3f}  {text}", flush=True)
 
 
 def lose_everything(cluster):
@@ -44,15 +44,15 @@ def all_disks_are_lost(cluster, repository):
         lose_everything(cluster)
         written = writers.stop()["acknowledged"]
         report(f"kill -9 of all members, and their data directories deleted: {written} writes were "
-            f"acknowledged, at {per_s:.0f}/s; the archive was {behind_s:.1f} s behind")
+               f"acknowledged, at {per_s:.0f}/s; the archive was {behind_s:.1f} s behind")
         for node in cluster.nodes:
-            said = restore_member(node, repository)
-        restored = next(line for line in said.splitlines() if line.startswith("Restored"))
+            output = restore_member(node, repository)
+        restored = next(line for line in output.splitlines() if line.startswith("Restored"))
         report(f"created three new data directories: {restored.split(maxsplit=1)[1]}")
         cluster.start()
         found = writers.ask(f"verify {cluster.nodes[0].endpoint}")
         report(f"the cluster is serving again: {written - found['missing']} writes were recovered, the last "
-            f"{found['missing']} are lost")
+               f"{found['missing']} are lost")
         return found["missing"] <= written - archived and found["strange"] == found["again"] == 0
 
 
@@ -73,7 +73,7 @@ def a_prefix_is_deleted(cluster, repository):
     return after == before
 
 
-def takes_writes(cluster):
+def accepts_writes(cluster):
     return holdfastctl(cluster.endpoints, "put", "after", "all", check=False).returncode == 0
 
 
@@ -92,11 +92,11 @@ def the_region_is_lost(cluster, repository):
             lost = time.monotonic()
             report(f"the primary region is lost after {written} more writes")
             holdfastctl(second.nodes[0].endpoint, "standby", "promote", "--force")
-            wait_until(lambda: takes_writes(second), "the promoted standbys do not accept writes")
+            wait_until(lambda: accepts_writes(second), "the promoted standbys do not accept writes")
             took_s = time.monotonic() - lost
             found = writers.ask(f"verify {second.nodes[0].endpoint}")
         report(f"the three standbys are promoted and accept writes {took_s:.1f} s later: the last "
-            f"{found['missing']} are lost")
+               f"{found['missing']} are lost")
         return (found["missing"] <= written - archived and found["strange"] == 0
                 and the_region_comes_back(cluster, second))
 
@@ -112,10 +112,10 @@ def the_region_comes_back(cluster, second):
         ).stdout == b"all\n", "the first region is not replicating")
     copied = sum("with a new copy" in node.log for node in cluster.nodes)
     report(f"the first region is back, as a standby; {copied} of its members needed a new copy")
-    said = holdfastctl(cluster.endpoints, "standby", "switch", "--from", second.endpoints)
-    paused = said.stdout.decode().split("were paused for ")[1].split(".")[0]
+    output = holdfastctl(cluster.endpoints, "standby", "switch", "--from", second.endpoints)
+    paused = output.stdout.decode().split("were paused for ")[1].split(".")[0]
     report(f"standby switch: the first region is the primary again; writes were paused for {paused}")
-    return takes_writes(cluster)
+    return accepts_writes(cluster)
 
 
 def main():

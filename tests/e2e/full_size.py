@@ -140,15 +140,15 @@ def huge_delete():
 
         def is_deleted():
             memory.append(status_bytes(node, "RssAnon"))
-            return answer.done() and has_none_left(node)
+            return response.done() and has_none_left(node)
         with puts(node.endpoint, *at_rate(1000), *UNTIL_STOPPED) as busy, Stopwatch() as took, \
                 Rpc(node) as rpc:
-            answer = rpc.kv.DeleteRange.future(
+            response = rpc.kv.DeleteRange.future(
                 etcdrpc.DeleteRangeRequest(key=b"gone/", range_end=b"gone0"))
             wait_until(is_deleted, "the keys were not deleted")
             found = busy.stop()
-            said = answer.details() or f"{answer.result().deleted} deleted"
-        print(f"one delete of {keys} keys takes {took} ({said}) and at most {max(memory) / 1e6:.0f} MB; "
+            output = response.details() or f"{response.result().deleted} deleted"
+        print(f"one delete of {keys} keys takes {took} ({output}) and at most {max(memory) / 1e6:.0f} MB; "
               f"other puts: {pause(found)}, errors: {found['errors']}")
 
 
@@ -168,12 +168,12 @@ def migrate():
             new.data_dir, "--initial-advertise-peer-urls", new.peer_url, *new.flags[:4])
         cluster.start()
         with Stopwatch() as took:
-            said = run([HOLDFASTCTL, "--endpoints", new.endpoint, "migrate", "--from", old.endpoint,
-                        "--take-over"], timeout_s=3600).stdout.decode()
+            output = run([HOLDFASTCTL, "--endpoints", new.endpoint, "migrate", "--from", old.endpoint,
+                          "--take-over"], timeout_s=3600).stdout.decode()
         with Rpc(old) as source, Rpc(new) as target:
             assert source.status().header.revision == target.status().header.revision
         print(f"1 GB is migrated from etcd at 2000 puts/s, and verified, in {took}:",
-              next(line for line in said.splitlines() if "Cutover complete" in line))
+              next(line for line in output.splitlines() if "Cutover complete" in line))
 
 
 # ---- recovery ----
@@ -253,8 +253,8 @@ def standby():
                 lag_s = highest_while(busy, Lag(source, target))
             with puts(leader.endpoint, *at_rate(BUSY_PER_S), *UNTIL_STOPPED):
                 time.sleep(1)
-                said = ctl("--endpoints", second.endpoints, "standby", "switch", "--from", first.endpoints)
-        paused = said.split("were paused for ")[1].split(".")[0]
+                output = ctl("--endpoints", second.endpoints, "standby", "switch", "--from", first.endpoints)
+        paused = output.split("were paused for ")[1].split(".")[0]
         print(f"a standby lags by at most {lag_s:.2f} s at {rate(busy.result())}; a switchover pauses "
               f"writes for {paused}")
 

@@ -48,13 +48,13 @@ def start_with_keys(keys, size):
         for how in ("SIGTERM", "kill -9"):
             for node in cluster.nodes:
                 node.stop() if how == "SIGTERM" else node.kill()
-            began = {}
+            started = {}
             for node in cluster.nodes:
-                began[node.name] = time.monotonic()
+                started[node.name] = time.monotonic()
                 node.start()
             for node in cluster.nodes:
                 node.wait_ready()
-                took_ms = 1000 * (time.monotonic() - began[node.name])
+                took_ms = 1000 * (time.monotonic() - started[node.name])
                 print(f"start of {node.name} of {size} with {keys} keys after {how}: "
                       f"{took_ms:.0f} ms, {resident_bytes(node) / 1e6:.1f} MB resident")
 

@@ -4,7 +4,7 @@ import grpc
 import pytest
 
 from harness.cluster import Cluster, Etcd
-from harness.compare import settled
+from harness.compare import normalized
 from harness.rpc import Client, Range, Txn
 from harness.workload import Workload
 
@@ -33,7 +33,7 @@ def differences(workload, ours, etcd, count):
             continue
         expected = outcome(etcd, request)
         got = outcome(ours[i % len(ours)], request)
-        if settled(request, got) != settled(request, expected):
+        if normalized(request, got) != normalized(request, expected):
             yield f"request {i}\n{request}\netcd: {expected}\nours: {got}"
         if not isinstance(expected, tuple):
             workload.on_reply(request, expected)
@@ -43,9 +43,9 @@ def history_differences(workload, ours, etcd):
     """Compares all keys on each member at every readable revision, and one beyond either end."""
     for revision in range(max(1, workload.compacted - 1), workload.revision + 2):
         request = Range(key=b"\0", range_end=b"\0", revision=revision)
-        expected = settled(request, outcome(etcd, request))
+        expected = normalized(request, outcome(etcd, request))
         for client in ours:
-            got = settled(request, outcome(client, request))
+            got = normalized(request, outcome(client, request))
             if got != expected:
                 yield f"revision {revision}\netcd: {expected}\nours: {got}"
 

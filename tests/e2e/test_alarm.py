@@ -18,8 +18,8 @@ def pair():
 
 def health(node, query=""):
     try:
-        with urllib.request.urlopen(f"{node.client_url}/health{query}") as answer:
-            return json.loads(answer.read())
+        with urllib.request.urlopen(f"{node.client_url}/health{query}") as response:
+            return json.loads(response.read())
     except urllib.error.HTTPError as e:
         return json.loads(e.read())
 

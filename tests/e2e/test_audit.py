@@ -11,7 +11,7 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from harness.auth import DENIED, EMPTY, FLAGS, User, events, users_make
+from harness.auth import DENIED, EMPTY, FLAGS, User, create_users, events
 from harness.certs import Authority
 from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, etcdctl, free_ports, run, wait_until
 from harness.http2 import Attacker
@@ -52,7 +52,7 @@ def test_records_name_the_user(tmp_path):
     log = str(tmp_path / "audit.log")
     with Cluster(size=1, flags=["--audit-log", log, "--audit-level", "writes", *FLAGS]) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         with (User(node.endpoint, "root", "root's") as root,
               User(node.endpoint, "ann", "ann's") as ann):
             snapshot = root.call(root.maintenance.Snapshot, pb.SnapshotRequest())
@@ -137,11 +137,11 @@ def test_denials_are_recorded_at_the_lowest_level(tmp_path):
     log = str(tmp_path / "audit.log")
     with Cluster(size=1, flags=["--audit-log", log, "--audit-level", "admin", *FLAGS]) as cluster:
         node = cluster.start().nodes[0]
-        with (users_make(node.endpoint) as nobody, User(node.endpoint, "root", "root's") as root,
+        with (create_users(node.endpoint) as anonymous, User(node.endpoint, "root", "root's") as root,
               User(node.endpoint, "ann", "ann's") as ann):
-            nobody.fails(nobody.auth.Authenticate, pb.AuthenticateRequest(name="ann", password="guess"))
-            assert nobody.refused(Range(key=b"r")) == EMPTY
-            assert nobody.watch_reason(key=b"r")
+            anonymous.fails(anonymous.auth.Authenticate, pb.AuthenticateRequest(name="ann", password="guess"))
+            assert anonymous.refused(Range(key=b"r")) == EMPTY
+            assert anonymous.watch_reason(key=b"r")
             assert ann.watch_reason(key=b"w")
             requests = queue.Queue()
             requests.put(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"r1", range_end=b"r2")))
@@ -167,7 +167,7 @@ def test_denied_lock_calls_are_rate_limited(tmp_path):
     calls = 0
     with Cluster(size=1, flags=["--audit-log", log, *FLAGS]) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         with User(node.endpoint, "ann", "ann's") as ann:
             unlock = ann.channel.unary_unary("/v3lockpb.Lock/Unlock")
 
@@ -192,7 +192,7 @@ def test_a_revoked_login_is_rate_limited(tmp_path, revocation, method):
     name = "\x01" * 250  # six bytes each in the log
     with Cluster(size=1, flags=["--audit-log", log, *FLAGS]) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         with User(node.endpoint, "root", "root's") as root:
             root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name=name, password="1"))
             with User(node.endpoint, name, "1") as stale:
@@ -235,7 +235,7 @@ def test_a_certificate_that_names_no_user_is_rate_limited(tmp_path):
         node.flags += ["--listen-client-urls", f"{node.client_url},https://127.0.0.1:{port}", "--cert-file", cert,
                        "--key-file", key, "--trusted-ca-file", authority.cert, "--client-cert-auth"]
         cluster.start()
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         ghost = http.client.HTTPSConnection("127.0.0.1", port, timeout=WAIT_S, context=context)
 
         def deny(path, body):

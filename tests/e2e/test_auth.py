@@ -10,7 +10,7 @@ import pytest
 from etcd3 import etcdrpc as pb
 from google.protobuf import descriptor_pb2
 
-from harness.auth import BAD_TOKEN, DENIED, EMPTY, FLAGS, READ, WRITE, User, permit, users_make
+from harness.auth import BAD_TOKEN, DENIED, EMPTY, FLAGS, READ, WRITE, User, create_users, permit
 from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, run
 from harness.protobuf import bytes_field, read_fields
 from harness.reflection import ask, file_of
@@ -23,10 +23,10 @@ TOO_LARGE = ("INVALID_ARGUMENT", "etcdserver: request is too large")
 def secured():
     with Cluster(3, FLAGS) as cluster:
         cluster.start()
-        users_make(cluster.nodes[0].endpoint).channel.close()
+        create_users(cluster.nodes[0].endpoint).channel.close()
         for node in cluster.nodes:  # a linearizable read makes the member apply all earlier writes
-            with User(node.endpoint) as nobody:
-                assert nobody.refused(Range(key=b"r")) == EMPTY
+            with User(node.endpoint) as anonymous:
+                assert anonymous.refused(Range(key=b"r")) == EMPTY
         yield cluster
 
 
@@ -44,8 +44,8 @@ def ann(secured):
 
 def paths_of(client):
     """Yields (path, client streams, server streams) for each method that reflection lists."""
-    (_, answer), = ask(client, "v1", bytes_field(7, b""))
-    for service in sorted(next(read_fields(s))[1].decode() for _, s in read_fields(answer)):
+    (_, response), = ask(client, "v1", bytes_field(7, b""))
+    for service in sorted(next(read_fields(s))[1].decode() for _, s in read_fields(response)):
         if service.startswith("grpc."):
             continue
         file = file_of(client, "v1", bytes_field(4, service.encode()))
@@ -57,24 +57,24 @@ def paths_of(client):
 
 
 def test_every_method_requires_authentication(secured):
-    with User(secured.nodes[2].endpoint) as nobody:
+    with User(secured.nodes[2].endpoint) as anonymous:
         checked = 0
-        for path, client_streams, server_streams in paths_of(nobody):
+        for path, client_streams, server_streams in paths_of(anonymous):
             if path in ("/etcdserverpb.Auth/AuthStatus", "/etcdserverpb.Auth/Authenticate",
                         "/etcdserverpb.Watch/Watch"):
                 continue
             kind = ("stream" if client_streams else "unary") + (
                 "_stream" if server_streams else "_unary")
-            method = getattr(nobody.channel, kind)(path)
+            method = getattr(anonymous.channel, kind)(path)
             with pytest.raises(grpc.RpcError) as refused:
-                answers = method(iter([b""]) if client_streams else b"", timeout=DEADLINE_S)
+                responses = method(iter([b""]) if client_streams else b"", timeout=DEADLINE_S)
                 if server_streams:
-                    next(answers)
+                    next(responses)
             why = refused.value.details()
             assert why in (EMPTY[1], '"leader" field must be provided'), path
             checked += 1
         assert checked > 40
-        assert nobody.watch_reason(key=b"r") == (
+        assert anonymous.watch_reason(key=b"r") == (
             "rpc error: code = InvalidArgument desc = " + EMPTY[1])
 
 
@@ -200,8 +200,8 @@ def test_many_leases_with_many_keys_are_renewed_concurrently(ann, root):
             root.send(txn([], [Put(key=b"j%d/%d/%d" % (lease, part, i), lease=lease) for i in range(120)]))
     ann.send(Range(key=b"r"))  # linearizable, so this member now has all the keys
     requests = (pb.LeaseKeepAliveRequest(ID=lease) for lease in leases)
-    answers = ann.lease.LeaseKeepAlive(requests, timeout=DEADLINE_S, metadata=ann.metadata)
-    assert [(answer.ID, answer.TTL) for answer in answers] == [(lease, 600) for lease in leases]
+    responses = ann.lease.LeaseKeepAlive(requests, timeout=DEADLINE_S, metadata=ann.metadata)
+    assert [(response.ID, response.TTL) for response in responses] == [(lease, 600) for lease in leases]
     root.call(root.auth.RoleRevokePermission, pb.AuthRoleRevokePermissionRequest(role="ann", key=b"j", range_end=long_end))
 
 
@@ -262,8 +262,8 @@ def test_gateway(secured):
         request = urllib.request.Request(secured.nodes[2].client_url + path,
                                          json.dumps(body).encode(), headers)
         try:
-            with urllib.request.urlopen(request, timeout=DEADLINE_S) as answer:
-                return json.load(answer)
+            with urllib.request.urlopen(request, timeout=DEADLINE_S) as response:
+                return json.load(response)
         except urllib.error.HTTPError as e:
             return e.code, json.load(e)["message"]
 
@@ -302,7 +302,7 @@ def test_a_large_anonymous_message_is_not_decoded(secured, ann, compression):
 def test_auth_state_survives_a_restart_and_a_snapshot_restore(tmp_path):
     with Cluster(1, FLAGS) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         node.stop()
         node.start().wait_ready()
         file = str(tmp_path / "snapshot")
@@ -315,8 +315,8 @@ def test_auth_state_survives_a_restart_and_a_snapshot_restore(tmp_path):
                         "--initial-advertise-peer-urls", other.peer_url,
                         "--initial-cluster-token", "test")
             other.start().wait_ready()
-            with User(other.endpoint) as nobody, User(other.endpoint, "ann", "ann's") as ann:
-                assert nobody.refused(Range(key=b"r")) == EMPTY
+            with User(other.endpoint) as anonymous, User(other.endpoint, "ann", "ann's") as ann:
+                assert anonymous.refused(Range(key=b"r")) == EMPTY
                 ann.put(b"w")
                 assert ann.refused(Put(key=b"r")) == DENIED
 
@@ -325,7 +325,7 @@ def test_jwt(tmp_path):
     options = "jwt,sign-method=RS256,priv-key=tests/fixtures/jwt/rsa.pem,ttl=10m"
     with Cluster(1, [*FLAGS, "--auth-token", options]) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         with User(node.endpoint, "root", "root's") as root, \
                 User(node.endpoint, "ann", "ann's") as ann:
             ann.put(b"w")
@@ -338,7 +338,7 @@ def test_a_password_change_is_authorised_again_after_hashing():
     """The first change to be applied revokes the token while the others are still waiting for bcrypt."""
     with Cluster(1, ["--bcrypt-cost", "10"]) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         with User(node.endpoint, "root", "root's") as user:
             request = pb.AuthUserChangePasswordRequest(name="root", password="new")
             calls = [user.auth.UserChangePassword.future(request, timeout=DEADLINE_S, metadata=user.metadata)

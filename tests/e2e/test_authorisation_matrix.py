@@ -20,7 +20,7 @@ import pytest
 from etcd3 import etcdrpc as pb
 from google.protobuf import descriptor_pool, json_format, message_factory
 
-from harness.auth import EMPTY, User, users_make
+from harness.auth import EMPTY, User, create_users
 from harness.backup import RECIPIENT, wait_archived
 from harness.certs import Authority
 from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, free_ports, holdfastctl, run, wait_until
@@ -237,7 +237,7 @@ class World:
     def secure(self):
         endpoint = self.cluster.nodes[0].endpoint
         holdfastctl(endpoint, "put", "secret/leader", "for Election/Observe")
-        users_make(endpoint).channel.close()
+        create_users(endpoint).channel.close()
         self.log_in()
 
     def log_in(self):
@@ -323,7 +323,7 @@ def restarted_without_quorum(world):
 def restarted_with_unapplied_enable(world):
     """A journal records the commit index only with its next write."""
     node = world.start(2)[0]
-    users_make(node.endpoint).channel.close()
+    create_users(node.endpoint).channel.close()
     world.crash()
     return listening(node)
 
@@ -439,10 +439,10 @@ def state_of(node):
 
 @pytest.fixture(scope="module")
 def authority(tmp_path_factory):
-    made = Authority(str(tmp_path_factory.mktemp("certs")))
+    ca = Authority(str(tmp_path_factory.mktemp("certs")))
     for name in "server", "ann", "root":
-        made.sign(name)
-    return made
+        ca.sign(name)
+    return ca
 
 
 @pytest.fixture

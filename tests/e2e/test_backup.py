@@ -17,8 +17,8 @@ from harness.metrics import metric
 
 
 def test_init_fails_unless_the_recovery_key_is_typed_back(backup):
-    code, said = backup.init(lambda key: key.lower())
-    assert code == 1 and "the key does not match, so no files were created" in said
+    code, output = backup.init(lambda key: key.lower())
+    assert code == 1 and "the key does not match, so no files were created" in output
     assert not backup.members.exists()
     assert backup.init()[0] == 0
     again = run([HOLDFASTCTL, "backup", "init", "--repository", backup.url, "--keys",
@@ -42,8 +42,8 @@ def test_only_the_recovery_key_decrypts_the_backup(saved, backup):
 def test_a_member_refuses_the_recovery_key(backup):
     backup.init()
     with Cluster(1, flags=["--backup-repository", backup.url, "--backup-keys",
-                           str(backup.recovery)]) as made:
-        node = made.nodes[0].start()
+                           str(backup.recovery)]) as cluster:
+        node = cluster.nodes[0].start()
         assert node.wait_exit() == 2
         assert "members need only the file" in node.log
 
@@ -61,8 +61,8 @@ def test_verify_detects_tampering(saved, backup, tmp_path):
     content = bytearray(segment.read_bytes())
     content[-20] ^= 1
     segment.write_bytes(content)
-    said = backup.ctl("backup", "verify", check=False)
-    assert f"{segment.name}: the file is damaged" in said and "Error: problems found in the backup" in said
+    output = backup.ctl("backup", "verify", check=False)
+    assert f"{segment.name}: the file is damaged" in output and "Error: problems found in the backup" in output
 
 
 def test_a_standby_has_its_own_key(backup, tmp_path):
@@ -146,9 +146,9 @@ def test_the_log_before_a_damaged_segment_is_restorable(saved, backup):
     content = bytearray(bundle.read_bytes())
     content[damaged] ^= 1
     bundle.write_bytes(content)
-    said = backup.ctl("backup", "drill", check=False)
-    assert f"{bundle.name}: " in said
-    revision = re.search(r"can be restored: --revision (\d+)", said).group(1)
+    output = backup.ctl("backup", "drill", check=False)
+    assert f"{bundle.name}: " in output
+    revision = re.search(r"can be restored: --revision (\d+)", output).group(1)
     assert int(revision) > 2  # includes the bundle's intact segments
     assert f"Passed    revision {revision}" in backup.ctl("backup", "drill", "--revision", revision)
 
@@ -164,9 +164,9 @@ def test_restore_points_and_pruning(saved, backup):
                                                check=False)
     assert "add --force" in backup.ctl("backup", "prune", "--window", "24h", check=False)
     before = sorted(backup.root.rglob("*"))
-    said = backup.ctl("backup", "prune", "--window", "1s", "--days", "0", "--weeks", "0", "--months",
-                      "0", "--force")
-    assert "Removed    0 files, 0 B; 0 base backups, 1 kept" in said  # the newest is always kept
+    output = backup.ctl("backup", "prune", "--window", "1s", "--days", "0", "--weeks", "0", "--months",
+                        "0", "--force")
+    assert "Removed    0 files, 0 B; 0 base backups, 1 kept" in output  # the newest is always kept
     note, = backup.root.glob("*/*/window/*")
     assert note.read_text() == "1000\n"
     assert sorted(backup.root.rglob("*")) == sorted([*before, note.parent, note])
@@ -240,8 +240,8 @@ def test_services_are_restored_in_dependency_order(saved, backup, tmp_path):
     holdfastctl(saved.endpoints, "del", "app/name")
     restore = ["restore", "--prefix", "app/", "--into", saved.endpoints, "--services", services]
     assert "--services needs --mark" in backup.ctl(*restore, check=False)
-    said = backup.ctl(*restore, "--mark", "together")
-    assert said.index("Restored  1 of 1 keys") < said.index("restore together")
+    output = backup.ctl(*restore, "--mark", "together")
+    assert output.index("Restored  1 of 1 keys") < output.index("restore together")
     assert done.read_text().split() == ["database", "app"] * 2
 
     services.write_text("app after nothing: false\n")
@@ -254,9 +254,9 @@ def test_services_are_restored_in_dependency_order(saved, backup, tmp_path):
 
 def test_restore_honors_dry_run_and_rejects_an_ambiguous_name(saved, backup, tmp_path):
     target = ["restore", "--data-dir", tmp_path / "new"]
-    said = backup.ctl(*target, "--dry-run")
-    assert "Estimate  about 1 s" in said
-    assert "Would create " in said and not list(tmp_path.glob("new*"))
+    output = backup.ctl(*target, "--dry-run")
+    assert "Estimate  about 1 s" in output
+    assert "Would create " in output and not list(tmp_path.glob("new*"))
     backup.ctl("backup", "mark", "default", "--revision", "1", keys=backup.members)
     assert "add --mark default" in backup.ctl(*target, "--name", "default", check=False)
     assert "Restored  revision 2" in backup.ctl(*target, "--name", "default", "--time", "latest")
@@ -274,8 +274,8 @@ def test_a_mass_deletion_raises_an_alarm(saved, backup):
     wait_archived(saved)
     what = '100% of the keys with the prefix "board/" were deleted'
     for command in ("roll", "prune"):
-        said = backup.ctl("backup", command, keys=backup.all_keys(), check=False)
-        assert re.search(f"Error: .*{what}", said)
+        output = backup.ctl("backup", command, keys=backup.all_keys(), check=False)
+        assert re.search(f"Error: .*{what}", output)
     assert re.search(f"Alarm .*{what}", backup.ctl("backup", "status"))
     node.stop()  # a new leader checks immediately
     node.start().wait_ready()
@@ -314,24 +314,24 @@ def test_large_values_are_restored_from_before_a_gap(saved, backup):
         holdfastctl(saved.endpoints, *words)
         wait_archived(saved)
     backup.segments()[-2].unlink()
-    said = backup.ctl("restore", "--before-delete-of", "large/a", "--prefix", "large/", "--into",
-                      saved.endpoints)
-    assert "Restored  2 of 2 keys" in said and "a later deletion may be missing" in said
+    output = backup.ctl("restore", "--before-delete-of", "large/a", "--prefix", "large/", "--into",
+                        saved.endpoints)
+    assert "Restored  2 of 2 keys" in output and "a later deletion may be missing" in output
 
 
 def test_foreign_and_unsigned_restore_points_are_rejected(saved, backup):
     with Cluster(1) as other:
-        said = backup.ctl("backup", "mark", "wrong", "--endpoints", other.start().endpoints, check=False)
-    assert "Error: the archive belongs to cluster " in said
+        output = backup.ctl("backup", "mark", "wrong", "--endpoints", other.start().endpoints, check=False)
+    assert "Error: the archive belongs to cluster " in output
     backup.ctl("backup", "mark", "signed", "--revision", "2", keys=backup.members)
     backup.ctl("backup", "mark", "unsigned", "--revision", "2")
     signed, = backup.root.glob("*/*/restore-points/signed")
     shutil.copy(signed, signed.with_name("copied"))
     for name in ("signed", "unsigned", "copied"):
-        said = backup.ctl("restore", "--mark", name, "--prefix", "app/", "--into", saved.endpoints,
-                          check=name == "signed")
-        assert ("is not signed by this cluster" in said) == (name != "signed")
-        assert ("need a signed restore point" in said) == (name != "signed") != ("Restored" in said)
+        output = backup.ctl("restore", "--mark", name, "--prefix", "app/", "--into", saved.endpoints,
+                            check=name == "signed")
+        assert ("is not signed by this cluster" in output) == (name != "signed")
+        assert ("need a signed restore point" in output) == (name != "signed") != ("Restored" in output)
 
 
 def fork_at(saved, backup, target):
@@ -405,17 +405,17 @@ def test_a_forged_backup_is_not_accepted(saved, backup, tmp_path):
             out = run([HOLDFASTCTL, *words, "--repository", forged.url, *keys], check=False)
             assert out.returncode == 1 and why in out.stderr, (words, keys, out)
     assert not (tmp_path / "restored").exists()
-    said = backup.ctl("backup", "verify", "--allow-unverified", keys=no_signer)
-    assert "Warning: signatures are not checked" in said and "(not authenticated)" in said
+    output = backup.ctl("backup", "verify", "--allow-unverified", keys=no_signer)
+    assert "Warning: signatures are not checked" in output and "(not authenticated)" in output
     assert "authenticated" not in backup.ctl("backup", "verify")
 
 
 def test_an_unsigned_backup_is_never_reported_as_authentic(backup):
     backup.init()
-    with Cluster(1, flags=["--backup-repository", backup.url]) as made:
-        holdfastctl(made.start().endpoints, "put", "a", "b")
-        wait_archived(made)
-        made.nodes[0].wait_for("neither encrypted nor signed")
+    with Cluster(1, flags=["--backup-repository", backup.url]) as cluster:
+        holdfastctl(cluster.start().endpoints, "put", "a", "b")
+        wait_archived(cluster)
+        cluster.nodes[0].wait_for("neither encrypted nor signed")
     out = run([HOLDFASTCTL, "backup", "verify", "--repository", backup.url])
     assert b"signatures are not checked" in out.stderr and b"(not authenticated)" in out.stdout
     # as if the signatures had been stripped
@@ -427,15 +427,15 @@ def test_no_file_is_accessible_to_other_users(backup, tmp_path):
     try:
         backup.init(flags=["--standby-keys", tmp_path / "standby.keys"])
         with Cluster(1, flags=["--backup-repository", backup.url, "--backup-keys", str(backup.members),
-                               "--audit-log", str(tmp_path / "audit")]) as made:
-            holdfastctl(made.start().endpoints, "put", "a", "b")
-            wait_archived(made)
-            holdfastctl(made.endpoints, "snapshot", "save", tmp_path / "snapshot")
-            holdfastctl(made.endpoints, "snapshot", "restore", tmp_path / "snapshot", "--data-dir", tmp_path / "a")
+                               "--audit-log", str(tmp_path / "audit")]) as cluster:
+            holdfastctl(cluster.start().endpoints, "put", "a", "b")
+            wait_archived(cluster)
+            holdfastctl(cluster.endpoints, "snapshot", "save", tmp_path / "snapshot")
+            holdfastctl(cluster.endpoints, "snapshot", "restore", tmp_path / "snapshot", "--data-dir", tmp_path / "a")
             backup.ctl("backup", "verify")
             backup.ctl("restore", "--data-dir", tmp_path / "b")
-            made.nodes[0].stop()
-            data_dir = pathlib.Path(made.nodes[0].data_dir)
+            cluster.nodes[0].stop()
+            data_dir = pathlib.Path(cluster.nodes[0].data_dir)
             paths = {*tmp_path.rglob("*"), data_dir, *data_dir.rglob("*")} - {backup.root}
             assert [p for p in paths if p.stat().st_mode & 0o007 and not p.is_socket()] == []
     finally:

@@ -29,10 +29,10 @@ def stop_with_segments(cluster, backup):
 
 def test_a_damaged_bundle_does_not_silently_truncate_a_restore(saved, backup, tmp_path):
     *bundled, last = stop_with_segments(saved, backup)
-    folder = last.parent.parent / "bundles"
-    folder.mkdir()
+    directory = last.parent.parent / "bundles"
+    directory.mkdir()
     name = f"{first_index(bundled[0]):020}-{first_index(last) - 1:020}.tar"
-    with tarfile.open(folder / name, "w", format=tarfile.USTAR_FORMAT) as bundle:
+    with tarfile.open(directory / name, "w", format=tarfile.USTAR_FORMAT) as bundle:
         for segment in bundled:
             content = bytearray(segment.read_bytes())
             content[-1] ^= segment == bundled[0]
@@ -41,18 +41,18 @@ def test_a_damaged_bundle_does_not_silently_truncate_a_restore(saved, backup, tm
             bundle.addfile(entry, io.BytesIO(content))
     for segment in *bundled[1:], last:
         segment.unlink()
-    said = backup.ctl("restore", "--data-dir", tmp_path / "restored", check=False)
-    assert "were archived, but are missing or damaged" in said
+    output = backup.ctl("restore", "--data-dir", tmp_path / "restored", check=False)
+    assert "were archived, but are missing or damaged" in output
 
 
 def test_a_synthetic_backup_fails_if_its_manifest_is_taken(saved, backup):
     last = stop_with_segments(saved, backup)[-1]
     last.unlink()
-    folder = last.parent.parent / "base" / f"{first_index(last) - 1:020}"
-    folder.mkdir()
-    (folder / "manifest").write_text("junk")
-    said = backup.ctl("backup", "roll", keys=backup.all_keys(), check=False)
-    assert "manifest: it already exists with different content" in said
+    directory = last.parent.parent / "base" / f"{first_index(last) - 1:020}"
+    directory.mkdir()
+    (directory / "manifest").write_text("junk")
+    output = backup.ctl("backup", "roll", keys=backup.all_keys(), check=False)
+    assert "manifest: it already exists with different content" in output
 
 
 def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(saved, backup):
@@ -72,8 +72,8 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     plan = backup.ctl("restore", *into, "--time", "latest", "--dry-run")
     base_time = datetime.strptime(re.search(r"base backup of (\S+),", plan)[1], "%Y-%m-%dT%H:%M:%S.%fZ")
     time = (base_time - timedelta(milliseconds=1)).isoformat(timespec="milliseconds") + "Z"
-    said = backup.ctl("restore", "--time", time, *into, check=False)
-    assert f"cannot restore a point between revision {revision - 1} " in said
+    output = backup.ctl("restore", "--time", time, *into, check=False)
+    assert f"cannot restore a point between revision {revision - 1} " in output
     assert "Restored  1 of 1" in backup.ctl("restore", "--revision", str(revision - 1), *into)
 
     manifest, = (m for m in backup.root.glob("*/*/base/*/manifest") if old not in m.parents)

@@ -163,7 +163,7 @@ def test_port_in_use(single, port):
         other.listen()
         single.start()
         expect_exit(single, ADDRESS, f"127.0.0.1:{getattr(single, port)}", "Address already in use",
-                   "--listen-client-urls" if port == "client_port" else "--listen-peer-urls")
+                    "--listen-client-urls" if port == "client_port" else "--listen-peer-urls")
     single.start().wait_ready()
 
 

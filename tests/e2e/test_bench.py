@@ -25,10 +25,10 @@ def bench(endpoints, *arguments):
 @pytest.fixture(scope="module")
 def node():
     with Cluster(1) as cluster:
-        made = cluster.start().nodes[0]
-        loaded = bench(made.endpoint, "load", "--key-prefix=b/")
+        member = cluster.start().nodes[0]
+        loaded = bench(member.endpoint, "load", "--key-prefix=b/")
         assert (loaded["operations"], loaded["errors"]) == (KEYS, {})
-        yield made
+        yield member
 
 
 @pytest.mark.sanitized

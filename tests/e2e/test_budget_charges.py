@@ -16,7 +16,7 @@ from harness.faults import Rpc, cpu_seconds
 from harness.http2 import (DATA, GRPC, HTTP, POST, RESET, WINDOW_UPDATE, attacker, field, fields, frame,
                            message)
 from harness.locks import LOCK, Service, lock_request
-from harness.metrics import MB, metric, own_bytes, watches
+from harness.metrics import MB, anon_bytes, metric, watches
 from harness.protobuf import number_field
 from harness.rpc import DEADLINE_S
 
@@ -215,10 +215,10 @@ def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(nod
                         [pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=b"none"))])
     with contextlib.ExitStack() as stack:
         stack.enter_context(Rpc(node)).put(b"v", value)
-        before = own_bytes(node)
+        before = anon_bytes(node)
         attacker(stack, node).ask(count, "KV/Txn", txn)
         wait_until(lambda: metric(node, "holdfast_response_bytes") > count * ranges * len(value))
-        wait_until(lambda: own_bytes(node) - before < 1.5 * metric(node, "holdfast_response_bytes"))
+        wait_until(lambda: anon_bytes(node) - before < 1.5 * metric(node, "holdfast_response_bytes"))
 
 
 def test_concurrent_huge_reads_take_turns(node):

@@ -21,7 +21,7 @@ from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, leader_of, run, 
 from harness.gateway import PASSWORDS, connect, login, post
 from harness.http2 import (DATA, END_HEADERS, GRPC, HEADERS, HTTP, POST, PREFACE, SETTINGS, field, fields,
                            frame, message)
-from harness.metrics import MB, metric, own_bytes
+from harness.metrics import MB, anon_bytes, metric
 
 FILES = 2048  # per member, so that the connection limit is cheap to reach
 ANONYMOUS_BYTES = 160 * MB  # docs/limits.md
@@ -124,15 +124,15 @@ def test_attack(node, name, attacker):
     token = login(node, attacker).encode() if attacker in PASSWORDS else b"none"
     count, payload = ATTACKS[name]
     payload = payload(b"\0\x05token" + hpack_length(len(token)) + token, token)
-    before = own_bytes(node)
+    before = anon_bytes(node)
     peak = before
     latencies = []
     with contextlib.ExitStack() as stack, connect(node.client_port) as connection:
         def put():
-            began = time.monotonic()
+            started = time.monotonic()
             term = post(connection, "/v3/kv/put", {"key": "aw=="}, root)["header"]["raft_term"]
             post(connection, "/v3/kv/range", {"key": "aw=="}, root)
-            latencies.append((time.monotonic() - began) / 2)
+            latencies.append((time.monotonic() - started) / 2)
             return term
         term = put()
         thread = threading.Thread(target=attack, args=(stack, node.client_port, count, payload))
@@ -140,7 +140,7 @@ def test_attack(node, name, attacker):
         try:
             while thread.is_alive() or len(latencies) < 50:
                 assert put() == term
-                peak = max(peak, own_bytes(node))
+                peak = max(peak, anon_bytes(node))
         finally:
             thread.join()
         with connect(node.client_port) as fresh:
@@ -149,7 +149,7 @@ def test_attack(node, name, attacker):
             probe.request("GET", "/livez")
             assert probe.getresponse().status == 200
         assert run([HOLDFASTCTL, "--socket", node.data_dir, "get", "k"]).returncode == 0
-        peak = max(peak, own_bytes(node))
+        peak = max(peak, anon_bytes(node))
     latencies.sort()
     print(f"\n{name}, {attacker}: p99 {latencies[len(latencies) * 99 // 100] * 1000:.0f} ms,"
           f" {(peak - before) // MB} MiB")

@@ -15,8 +15,8 @@ PAGE_BYTES_MAX = 200_000
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3, FAST) as made:
-        yield made.start()
+    with Cluster(3, FAST) as cluster:
+        yield cluster.start()
 
 
 @pytest.fixture(scope="module")
@@ -65,12 +65,12 @@ def test_any_member_reports_the_stats_of_all_members(cluster, node):
         state = post(node, "/v3/holdfast/cluster/state", {})[1]
         leaders, latest = set(), set()
         for member in state["members"]:
-            status, answer = post(node, "/v3/holdfast/member/stats", {"id": member["id"]})
-            stats = {f["name"]: int(f.get("value", 0)) for f in answer["stats"]}
-            assert status == 200 and answer["id"] == member["id"]
+            status, response = post(node, "/v3/holdfast/member/stats", {"id": member["id"]})
+            stats = {f["name"]: int(f.get("value", 0)) for f in response["stats"]}
+            assert status == 200 and response["id"] == member["id"]
             leaders |= {member["id"]} if stats["etcd_server_is_leader"] else set()
-            latest.add(answer["leader_changes"][-1]["leader"])
+            latest.add(response["leader_changes"][-1]["leader"])
         return len(state["members"]) == 3 and leaders == latest == {state["leader"]}
     wait_until(agree_on_the_leader, "the members disagree on the leader")
-    status, answer = post(node, "/v3/holdfast/member/stats", {"id": "1"})
-    assert status == 404 and answer["message"] == "etcdserver: member not found"
+    status, response = post(node, "/v3/holdfast/member/stats", {"id": "1"})
+    assert status == 404 and response["message"] == "etcdserver: member not found"

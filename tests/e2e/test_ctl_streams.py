@@ -80,8 +80,8 @@ def test_a_watch_resumes_after_its_member_is_killed():
 
 
 def test_a_lease_is_kept_alive(endpoint):
-    said = holdfastctl(endpoint, "lease", "grant", "6").stdout.decode()
-    lease = re.match(r"lease ([0-9a-f]{16}) granted with TTL\(6s\)", said)[1]
+    output = holdfastctl(endpoint, "lease", "grant", "6").stdout.decode()
+    lease = re.match(r"lease ([0-9a-f]{16}) granted with TTL\(6s\)", output)[1]
     with Running(endpoint, "lease", "keep-alive", lease) as kept:
         assert kept.lines(1) == [f"lease {lease} keepalived with TTL(6)"]
         holdfastctl(endpoint, "put", "leased", "1", f"--lease={lease}")

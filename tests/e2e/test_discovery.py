@@ -33,7 +33,7 @@ class Dns:
         self.thread = threading.Thread(target=self.serve, daemon=True)
         self.thread.start()
 
-    def answer(self, query):
+    def response(self, query):
         end = query.index(b"\0", 12) + 1
         ports = self.services.get(query[12:end], [])
         data = [struct.pack("!HHH", 0, 0, port) + packed("127.0.0.1") for port in ports]
@@ -46,7 +46,7 @@ class Dns:
             query, client = self.socket.recvfrom(4096)
             if not query:
                 return
-            self.socket.sendto(self.answer(query), client)
+            self.socket.sendto(self.response(query), client)
 
     def __enter__(self):
         return self

@@ -59,10 +59,10 @@ def test_a_snapshot_sends_keepalives_while_the_disk_is_slow():
             snapshot = client.channel.unary_stream(
                 "/etcdserverpb.Maintenance/Snapshot",
                 response_deserializer=pb.SnapshotResponse.FromString)
-            answers = snapshot(request, timeout=WAIT_S)
-            assert next(answers).blob == b""
+            responses = snapshot(request, timeout=WAIT_S)
+            assert next(responses).blob == b""
             disk.tell("release")
-            assert b"".join(answer.blob for answer in answers)
+            assert b"".join(response.blob for response in responses)
 
 
 def flushed(cluster):
@@ -186,7 +186,7 @@ def test_each_system_call_of_a_start_fails_once(call):
             error = ERRORS[call][nth % len(ERRORS[call])]
             disk.tell(f"fail {call} {node.name}/* {error} 1 after {nth}")
             node.start()
-            if not node.serves_or_ends():
+            if not node.serves_or_exits():
                 assert node.process.wait() in EXITS, node.log
             met = disk.met()
             disk.tell("clear")
@@ -234,7 +234,8 @@ def test_system_calls_fail_under_load(call, error, victim_count, duration):
             for node, count in zip(victims, disk.met()):
                 if count == 0:
                     provoke(call, node)
-            return sum(count > 0 for count in disk.met()) >= (victim_count if duration == "once" else min(victim_count, 2))
+            wanted = victim_count if duration == "once" else min(victim_count, 2)
+            return sum(count > 0 for count in disk.met()) >= wanted
 
         with Supervisor(victims) as supervisor:
             wait_until(has_triggered, "no call has failed")

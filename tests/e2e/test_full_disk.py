@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from harness.cluster import BUILD, etcdctl, leader_of, run, wait_until
-from harness.disks import has_ended, lacks_space, on_small_disks, restart_and_recover
+from harness.disks import has_exited, lacks_space, on_small_disks, restart_and_recover
 from harness.faults import Writers, fill, flush
 from harness.rpc import Client, Put, pb, send_all
 
@@ -24,7 +24,7 @@ def test_disks_that_fill_together():
         assert writers.stop()["acknowledged"] > 0
         refused = etcdctl(cluster.endpoints, "put", "k", "w", check=False)
         assert b"database space exceeded" in refused.stderr
-        assert not any(has_ended(node) for node in cluster.nodes)
+        assert not any(has_exited(node) for node in cluster.nodes)
         for node in cluster.nodes:
             node.kill()
             node.start()
@@ -82,7 +82,7 @@ def test_one_full_disk_stops_only_its_own_member():
             Writers(cluster.nodes[:2], 4, 16384, timeout_ms=10000) as writers:
         writers.run().wait(100)
         fill(disks[2])
-        wait_until(lambda: has_ended(cluster.nodes[2]))
+        wait_until(lambda: has_exited(cluster.nodes[2]))
         assert cluster.nodes[2].wait_exit() == NO_SPACE
         writers.wait(100)
         writers.stop()
@@ -109,7 +109,7 @@ def test_disk_fills_up_under_load(size_mib):
         node = cluster.nodes[0]
         writers.run().wait(1)
         fill(disks[0])
-        wait_until(lambda: has_ended(node) or lacks_space(node))
+        wait_until(lambda: has_exited(node) or lacks_space(node))
         writers.stop()
         node.kill()
         subprocess.run(["mount", "-o", f"remount,size={4 * size_mib}m", disks[0]], check=True)
@@ -168,5 +168,5 @@ def test_the_log_that_is_kept_for_a_snapshot_does_not_fill_the_disk():
         with Client(others[0].endpoint) as client:
             for _ in range(12):
                 assert send_all(client.kv.DeleteRange, [pb.DeleteRangeRequest(key=bytes(1400000))] * 10) == 10
-        assert not any(has_ended(node) for node in others)
+        assert not any(has_exited(node) for node in others)
         behind.kill()

@@ -123,7 +123,7 @@ def test_a_first_cluster_with_certificates(tmp_path):
             "--peer-cert-file", f"{certs}/localhost.crt", "--peer-key-file", f"{certs}/localhost.key"])
         intruder.address = "localhost"
         cluster.nodes.append(intruder)
-        assert not intruder.start().serves_or_ends()
+        assert not intruder.start().serves_or_exits()
         assert "is not valid for the host of its peer URL" in intruder.log
 
 

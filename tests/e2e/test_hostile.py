@@ -12,9 +12,9 @@ from etcd3 import etcdrpc as pb
 
 from harness.cluster import WAIT_S, Cluster, leader_of, wait_until
 from harness.faults import FAST, Rpc, error_of, flush
-from harness.http2 import (ACK, DATA, GRPC, HTTP, POST, RESET, SETTINGS, WINDOW_UPDATE, Scene, field, fields,
-                           frame, message, path, raw, read_all, read_exactly)
-from harness.metrics import MB, metric, own_bytes
+from harness.http2 import (ACK, DATA, GRPC, HTTP, POST, RESET, SETTINGS, WINDOW_UPDATE, AttackScenario, field,
+                           fields, frame, message, path, raw, read_all, read_exactly)
+from harness.metrics import MB, anon_bytes, metric
 from harness.protobuf import chunk_of
 
 NEWEST_FIELD = b"\xbe"  # refers to the newest entry in the HPACK table
@@ -46,14 +46,14 @@ def node():
     with Cluster(1, ["--bcrypt-cost", "7"]) as cluster:
         node = cluster.start().nodes[0]
         fill(node)
-        node.idle_bytes = own_bytes(node)
+        node.idle_bytes = anon_bytes(node)
         yield node
 
 
 @pytest.fixture
 def scenario(node):
-    with Scene(node) as made:
-        yield made
+    with AttackScenario(node) as scenario:
+        yield scenario
     wait_until(lambda: metric(node, "holdfast_calls_open") == 0, "calls outlive their connections")
     assert metric(node, "holdfast_loop_timers_refused_total") == 0
 
@@ -83,7 +83,7 @@ def uploads(scenario, count=80):
 def gzip_bombs(scenario):
     bomb = gzip.compress(bytes(2 * MB))
     scenario.attacker().call(200, fields("KV/Range") + field(b"grpc-encoding", b"gzip"),
-                          struct.pack(">BI", 1, len(bomb)) + bomb)
+                             struct.pack(">BI", 1, len(bomb)) + bomb)
 
 
 def long_reads(scenario):
@@ -98,7 +98,7 @@ def range_streams(scenario):
 
 def passwords(scenario):
     scenario.attacker().ask(1000, "Auth/UserChangePassword",
-                         pb.AuthUserChangePasswordRequest(name="nobody", password="secret"))
+                            pb.AuthUserChangePasswordRequest(name="nobody", password="secret"))
 
 
 def snapshots(scenario):
@@ -171,8 +171,8 @@ def test_a_delayed_range_stream_reports_the_revision_that_it_read(node, scenario
         payload = read_exactly(client.socket, int.from_bytes(head[:3], "big"))
         if (head[3], head[8]) == (DATA, client.stream):
             break
-    answer = pb.RangeResponse.FromString(chunk_of(payload[5:]))
-    assert (answer.kvs[0].value, answer.header.revision) == (b"new", revision)
+    response = pb.RangeResponse.FromString(chunk_of(payload[5:]))
+    assert (response.kvs[0].value, response.header.revision) == (b"new", revision)
 
 
 def test_unread_responses_to_short_reads_are_bounded(node, scenario):
@@ -206,7 +206,7 @@ def test_unread_responses_to_cold_reads_are_bounded():
         node.stop()
         with open(os.path.join(node.data_dir, "store", "data.mdb"), "rb") as store:
             os.posix_fadvise(store.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        with Scene(node.start().wait_ready()) as scenario, Rpc(node) as rpc:
+        with AttackScenario(node.start().wait_ready()) as scenario, Rpc(node) as rpc:
             for i in range(8):
                 assert rpc.get(b"k/%d" % i).kvs[0].value == bytes(MB // 4)
             if metric(node, "holdfast_cold_reads_total") == 0:
@@ -217,12 +217,12 @@ def test_unread_responses_to_cold_reads_are_bounded():
 
 
 @pytest.mark.parametrize("method, query", [("KV/Range", pb.RangeRequest(key=b"k")),
-                                              ("Maintenance/Alarm", pb.AlarmRequest())])
+                                           ("Maintenance/Alarm", pb.AlarmRequest())])
 def test_reads_that_wait_for_a_leader_leave_capacity_for_others(method, query):
     with Cluster(2) as cluster:
         node, other = cluster.start().nodes
         other.kill()
-        with Scene(node) as scenario:
+        with AttackScenario(node) as scenario:
             watcher = scenario.attacker()
             watcher.call(200, fields("Watch/Watch"))
             for _ in range(3):
@@ -237,7 +237,7 @@ def test_large_reads_do_not_cause_an_election():
     with Cluster(3) as cluster:
         fill(cluster.start().nodes[0])
         leader = leader_of(cluster)
-        with Scene(leader) as scenario, Rpc(leader) as rpc:
+        with AttackScenario(leader) as scenario, Rpc(leader) as rpc:
             term = rpc.status().raftTerm
             attackers = [scenario.attacker(), scenario.attacker()]
             for attacker in attackers:
@@ -289,14 +289,14 @@ def test_a_header_bomb_closes_its_connection(node, scenario, blocks, references)
 
 def test_memory_is_released_after_the_attacks(node):
     """The same process has been through all of the attacks above."""
-    wait_until(lambda: own_bytes(node) < node.idle_bytes + 50 * MB, "the memory was not released")
+    wait_until(lambda: anon_bytes(node) < node.idle_bytes + 50 * MB, "the memory was not released")
 
 
 def test_a_watcher_that_reads_nothing_gets_the_smallest_allowance():
     """Regression test: the allowance grows with the bytes consumed, and that count once underflowed."""
     with Cluster(1) as cluster:
         node = cluster.start().nodes[0]
-        with Scene(node) as scenario, Rpc(node) as rpc:
+        with AttackScenario(node) as scenario, Rpc(node) as rpc:
             attacker = scenario.attacker()
             attacker.send(frame(SETTINGS, struct.pack(">HI", 4, 0)))  # an initial window of 0
             attacker.ask(1, "Watch/Watch", pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"w")))
@@ -309,7 +309,7 @@ def test_a_watcher_that_reads_nothing_gets_the_smallest_allowance():
 def test_shutdown_waits_for_password_hashing_of_disconnected_clients():
     with Cluster(1, ["--bcrypt-cost", "13"]) as cluster:
         node = cluster.start().nodes[0]
-        with Scene(node) as scenario:
+        with AttackScenario(node) as scenario:
             scenario.attacker().ask(1, "Auth/UserAdd", pb.AuthUserAddRequest(name="u", password="secret"))
         node.stop()
 
@@ -317,7 +317,7 @@ def test_shutdown_waits_for_password_hashing_of_disconnected_clients():
 def test_a_health_watch_gets_the_status_that_it_missed_once_it_reads():
     with Cluster(3) as cluster:
         node, *others = cluster.start().nodes
-        with Scene(node) as scenario:
+        with AttackScenario(node) as scenario:
             client = scenario.attacker()
             client.send(frame(SETTINGS, struct.pack(">HI", 4, 0)))  # the window of each stream
             client.call(1, POST + HTTP + field(b":path", b"/grpc.health.v1.Health/Watch") + GRPC, bytes(5))

@@ -212,8 +212,8 @@ def test_etcd3gw_client(node):
      "etcdserver: mvcc: required revision is a future revision"),
 ])
 def test_errors_match_etcd(node, path, body, status, code, message):
-    got, _, answer = ask(node.client_port, path, "POST", body)
-    assert (got, json.loads(answer)) == (status, {"code": code, "message": message})
+    got, _, response = ask(node.client_port, path, "POST", body)
+    assert (got, json.loads(response)) == (status, {"code": code, "message": message})
 
 
 def test_a_txn_can_compare_with_zero(node):
@@ -222,12 +222,12 @@ def test_a_txn_can_compare_with_zero(node):
     create = {"compare": [{"key": key, "target": "CREATE", "create_revision": "0"}],
               "success": [{"request_put": {"key": key, "value": b64(b"v")}}],
               "failure": [{"requestRange": {"key": key}}]}
-    status, answer = post(node, "/v3/kv/txn", create)
-    assert status == 200 and answer["succeeded"]
-    assert list(answer["responses"][0]) == ["response_put"]
-    status, answer = post(node, "/v3/kv/txn", create)
-    assert status == 200 and "succeeded" not in answer
-    assert answer["responses"][0]["response_range"]["kvs"][0]["value"] == b64(b"v")
+    status, response = post(node, "/v3/kv/txn", create)
+    assert status == 200 and response["succeeded"]
+    assert list(response["responses"][0]) == ["response_put"]
+    status, response = post(node, "/v3/kv/txn", create)
+    assert status == 200 and "succeeded" not in response
+    assert response["responses"][0]["response_range"]["kvs"][0]["value"] == b64(b"v")
 
 
 def test_an_empty_keyspace_has_a_hash():
@@ -300,14 +300,14 @@ def test_each_stream_message_is_a_separate_chunk(node):
     with socket.create_connection(("127.0.0.1", node.client_port), timeout=WAIT_S) as s:
         s.sendall(b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s"
                   % (len(body), body))
-        answer = s.makefile("rb")
-        while answer.readline() != b"\r\n":
+        response = s.makefile("rb")
+        while response.readline() != b"\r\n":
             pass
         seen = []
         for _ in range(2):
-            size = int(answer.readline(), 16)
-            seen.append(json.loads(answer.read(size))["result"])
-            assert answer.readline() == b"\r\n"
+            size = int(response.readline(), 16)
+            seen.append(json.loads(response.read(size))["result"])
+            assert response.readline() == b"\r\n"
     assert seen[0]["created"] and len(seen[1]["events"]) == 1
 
 
@@ -320,8 +320,8 @@ def test_pipelined_requests_are_answered_in_order(node):
                       % (path, len(body), body))
         s.sendall(b"GET /version HTTP/1.1\r\nConnection: close\r\n\r\n")
         data = b""
-        while piece := s.recv(1 << 16):
-            data += piece
+        while chunk := s.recv(1 << 16):
+            data += chunk
     heads = [m.start() for m in re.finditer(rb"HTTP/1.1 200 OK\r\n", data)]
     assert len(heads) == 4, data[:2000]
     assert data.endswith(b'"storage":"3.7.0"}')

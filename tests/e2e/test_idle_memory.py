@@ -14,7 +14,7 @@ from etcd3 import etcdrpc as pb
 from harness.certs import Authority
 from harness.cluster import WAIT_S, Cluster, wait_until
 from harness.http2 import DATA, WINDOW_UPDATE, Attacker, field, fields, frame, message
-from harness.metrics import MB, metric, own_bytes
+from harness.metrics import MB, anon_bytes, metric
 from harness.tls import TlsNode, server_flags
 
 CALL_BYTES = 12 << 10
@@ -48,10 +48,10 @@ WORKLOADS = {
 def growth(node, one_round):
     for _ in range(WARM_UP):
         one_round()
-    before = own_bytes(node)
+    before = anon_bytes(node)
     for _ in range(ROUNDS):
         one_round()
-    return lambda: own_bytes(node) - before
+    return lambda: anon_bytes(node) - before
 
 
 @pytest.mark.parametrize("name", WORKLOADS)

@@ -16,7 +16,7 @@ from etcd3 import etcdrpc as pb
 from harness.cluster import WAIT_S, Cluster, wait_until
 from harness.faults import FAST, Rpc
 from harness.http2 import SETTINGS, WINDOW_UPDATE, Attacker, fields, frame, message
-from harness.metrics import metric, own_bytes
+from harness.metrics import anon_bytes, metric
 
 FIXED_BYTES = 64 << 10
 RECEIVE_PERMITS = 64
@@ -141,7 +141,7 @@ def test_draining_connections_keep_no_response_in_the_process(node):
     windows = frame(SETTINGS, b"\0\4" + wide) + frame(WINDOW_UPDATE, wide)
     with Rpc(node) as rpc:
         rpc.put(b"k", bytes(1 << 20))
-    before = own_bytes(node)
+    before = anon_bytes(node)
     with contextlib.ExitStack() as stack:
         for _ in range(count):
             s = stack.enter_context(connect(node.client_port, 4096))
@@ -149,4 +149,4 @@ def test_draining_connections_keep_no_response_in_the_process(node):
             wait_until(lambda: member_end(s)["w"] > FIXED_BYTES // 2)
             s.shutdown(socket.SHUT_WR)
         wait_until(lambda: metric(node, "holdfast_response_bytes") == 0)
-        assert own_bytes(node) - before < count * FIXED_BYTES
+        assert anon_bytes(node) - before < count * FIXED_BYTES

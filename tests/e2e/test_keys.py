@@ -106,10 +106,10 @@ def test_a_large_response_does_not_fail_concurrent_calls(client, prefix):
     for i in range(16):
         client.put(prefix + b"%02d" % i, b"v" * MIB)
     deletion = Delete(key=prefix, range_end=prefix_end(prefix), prev_kv=True)
-    answer = client.kv.DeleteRange.future(deletion, timeout=DEADLINE_S)
-    while not answer.done():
+    response = client.kv.DeleteRange.future(deletion, timeout=DEADLINE_S)
+    while not response.done():
         client.put(prefix[:-1] + b"-", b"small")
-    assert answer.result().deleted == 16
+    assert response.result().deleted == 16
 
 
 @pytest.mark.sanitized

@@ -56,13 +56,13 @@ GARBAGE = {
 def test_garbage_closes_its_connection(node, witness, name):
     with raw(node) as s:
         s.sendall(GARBAGE[name])
-        answer = read_all(s)
-    if GARBAGE[name].startswith(PREFACE) and answer:
+        response = read_all(s)
+    if GARBAGE[name].startswith(PREFACE) and response:
         kinds = []
-        while len(answer) >= 9:
-            size = int.from_bytes(answer[:3], "big")
-            kinds.append(answer[3])
-            answer = answer[9 + size:]
+        while len(response) >= 9:
+            size = int.from_bytes(response[:3], "big")
+            kinds.append(response[3])
+            response = response[9 + size:]
         assert GOAWAY in kinds
 
 

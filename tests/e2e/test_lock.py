@@ -8,7 +8,7 @@ import pytest
 from harness.cluster import Cluster, wait_until
 from harness.faults import Rpc
 from harness.locks import Service
-from harness.metrics import MB, own_bytes
+from harness.metrics import MB, anon_bytes
 from harness.protobuf import bytes_field, number_field, read_fields
 from harness.rpc import DEADLINE_S, Client, prefix_end
 
@@ -133,7 +133,7 @@ def test_idle_observers_keep_no_copy_of_the_value():
     with Cluster(1) as cluster, Rpc(cluster.start().nodes[0]) as rpc:
         node = cluster.nodes[0]
         rpc.put(b"e/1", bytes(MB))
-        before = own_bytes(node)
+        before = anon_bytes(node)
         observe = rpc.channel.unary_stream("/v3electionpb.Election/Observe")
         observers = []
         for _ in range(200):
@@ -142,4 +142,4 @@ def test_idle_observers_keep_no_copy_of_the_value():
         rpc.put(b"e/1", bytes(MB))
         for observer in observers:
             assert len(next(observer)) > MB
-        wait_until(lambda: own_bytes(node) < before + 100 * MB, "each observer keeps a megabyte")
+        wait_until(lambda: anon_bytes(node) < before + 100 * MB, "each observer keeps a megabyte")

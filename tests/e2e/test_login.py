@@ -10,9 +10,9 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from harness.auth import FLAGS, User, users_make
+from harness.auth import FLAGS, User, create_users
 from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, leader_of, run, wait_until
-from harness.http2 import Attacker, Scene, fields, message
+from harness.http2 import AttackScenario, Attacker, fields, message
 from harness.metrics import metric
 
 BURST = 10  # wrong passwords for one user from one source
@@ -22,7 +22,7 @@ JWT = ["--auth-token", "jwt,sign-method=RS256,priv-key=tests/fixtures/jwt/rsa.pe
 @pytest.fixture
 def node(request):
     with Cluster(1, FLAGS + getattr(request, "param", [])) as cluster:
-        users_make(cluster.start().nodes[0].endpoint).channel.close()
+        create_users(cluster.start().nodes[0].endpoint).channel.close()
         yield cluster.nodes[0]
 
 
@@ -44,16 +44,16 @@ def login_json(node, source, name, password):
 def test_a_login_does_not_wait_for_all_signatures_of_another_user(node):
     for name in "root", "ann":
         assert login_json(node, "127.0.0.1", name, f"{name}'s") == 200
-    with Scene(node) as scene:
-        flood(scene.attacker(), [("ann", "ann's")] * 4000)
+    with AttackScenario(node) as scenario:
+        flood(scenario.attacker(), [("ann", "ann's")] * 4000)
         assert login_json(node, "127.0.0.1", "root", "root's") == 200
         assert metric(node, "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Authenticate\"[^}]*}") < 3000
 
 
 def test_cancelled_guesses_are_charged_and_a_cached_password_is_no_oracle(node):
     User(node.endpoint, "root", "root's").channel.close()
-    with Scene(node) as scene:
-        attacker = scene.attacker()
+    with AttackScenario(node) as scenario:
+        attacker = scenario.attacker()
         flood(attacker, [("root", f"guess {i}") for i in range(100)] + [("root", "root's")])
         wait_until(lambda: metric(node, "holdfast_password_guesses_total") >= BURST)
         # On a slow machine, the bucket may drain by a guess or two in the meantime.
@@ -73,7 +73,7 @@ def test_a_login_keeps_its_address_when_the_connection_is_reset(tmp_path):
     audit = tmp_path / "audit.log"
     with Cluster(1, [*FLAGS, "--audit-log", str(audit)]) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         with socket.create_connection(("127.0.0.1", node.client_port), WAIT_S, ("127.0.0.5", 0)) as s:
             s.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             flood(Attacker(s), [("root", f"guess {i}") for i in range(2 * BURST)])
@@ -89,7 +89,7 @@ def test_the_limit_applies_on_a_unix_socket(tmp_path):
     with Cluster(1, FLAGS) as cluster:
         node = cluster.nodes[0]
         node.flags = [*node.flags, "--listen-client-urls", f"{node.client_url},unix://{path}"]
-        users_make(cluster.start().nodes[0].endpoint).channel.close()
+        create_users(cluster.start().nodes[0].endpoint).channel.close()
         with socket.socket(socket.AF_UNIX) as s:
             s.connect(path)
             flood(Attacker(s), [("root", f"guess {i}") for i in range(100)])
@@ -114,8 +114,8 @@ def test_many_clients_log_in_concurrently(node):
 
 
 def test_a_flood_leaves_capacity_for_other_sources_and_for_administrators(node):
-    with User(node.endpoint, "root", "root's") as root, Scene(node) as scene:
-        flood(scene.attacker(), [(f"nobody {i}", "x") for i in range(500)])
+    with User(node.endpoint, "root", "root's") as root, AttackScenario(node) as scenario:
+        flood(scenario.attacker(), [(f"nobody {i}", "x") for i in range(500)])
         wait_until(lambda: metric(node, "holdfast_logins_waiting") > 0)
         assert login_json(node, "127.0.0.2", "ann", "ann's") == 200
         root.call(root.auth.UserAdd, pb.AuthUserAddRequest(name="bob", password="1"))
@@ -131,12 +131,12 @@ def test_a_login_that_fills_its_arena_does_not_stop_the_member(node):
     def unknown_field(size):
         return b"\x72" + bytes([size & 0x7F | 0x80, size >> 7 & 0x7F | 0x80, size >> 14]) + bytes(size)
 
-    with User(node.endpoint) as nobody:
-        authenticate = nobody.channel.unary_unary("/etcdserverpb.Auth/Authenticate")
+    with User(node.endpoint) as anonymous:
+        authenticate = anonymous.channel.unary_unary("/etcdserverpb.Auth/Authenticate")
 
         def fits(padded):
             try:
-                return bool(nobody.call(authenticate, padded))
+                return bool(anonymous.call(authenticate, padded))
             except grpc.RpcError as error:
                 assert error.details() == "etcdserver: request is too large"
                 return False
@@ -156,7 +156,7 @@ def test_a_lagging_member_accepts_a_token_whose_key_it_has_not_applied():
     with Cluster(3, FLAGS) as cluster:
         leader = leader_of(cluster.start())
         lagging = next(node for node in cluster.nodes if node is not leader)
-        users_make(leader.endpoint).channel.close()
+        create_users(leader.endpoint).channel.close()
         with User(lagging.endpoint) as client:
             client.fails(client.kv.Range, pb.RangeRequest(key=b"r"))  # it has now applied the users
             lagging.signal(signal.SIGSTOP)

@@ -10,15 +10,15 @@ from harness.rpc import Client, Compare, Put, Range, pb, prefix_end, txn
 
 @pytest.fixture(scope="module")
 def trio():
-    with Cluster(3) as made:
-        yield made.start()
+    with Cluster(3) as cluster:
+        yield cluster.start()
 
 
 @pytest.fixture(scope="module")
 def clients(trio):
-    made = [Client(n.endpoint) for n in trio.nodes]
-    yield made
-    for client in made:
+    connections = [Client(n.endpoint) for n in trio.nodes]
+    yield connections
+    for client in connections:
         client.channel.close()
 
 

@@ -167,10 +167,10 @@ def test_a_learner_is_promoted_automatically():
 
 @pytest.fixture(scope="module")
 def trio():
-    with Cluster(3) as made:
-        made.start()
-        wait_until(lambda: sorted(members(made)) == ["n1", "n2", "n3"], "the members did not publish their names")
-        yield made
+    with Cluster(3) as cluster:
+        cluster.start()
+        wait_until(lambda: sorted(members(cluster)) == ["n1", "n2", "n3"], "the members did not publish their names")
+        yield cluster
 
 
 def test_a_removal_that_would_lose_quorum_is_refused(trio):

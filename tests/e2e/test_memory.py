@@ -4,7 +4,7 @@ import os
 import subprocess
 
 from harness.cluster import BUILD, WAIT_S, Cluster, Node, wait_until
-from harness.metrics import MB, own_bytes
+from harness.metrics import MB, anon_bytes
 from harness.rpc import Client, Put
 
 DATA_BYTES = 190 * MB
@@ -16,11 +16,11 @@ def bench(node, workload, **flags):
     with subprocess.Popen([os.path.join(BUILD, "holdfast-bench"), "--endpoints", node.endpoint, "--quiet",
                            *(f"--{name.replace('_', '-')}={value}" for name, value in flags.items()),
                            workload]) as running:
-        def has_ended():
+        def has_exited():
             nonlocal peak
-            peak = max(peak, own_bytes(node))
+            peak = max(peak, anon_bytes(node))
             return running.poll() is not None
-        wait_until(has_ended, f"{workload} did not finish", 2 * WAIT_S)
+        wait_until(has_exited, f"{workload} did not finish", 2 * WAIT_S)
     assert running.returncode == 0
     return peak
 
@@ -29,11 +29,11 @@ def test_memory_is_released_after_a_burst():
     with Cluster(1) as c:
         node = c.start().nodes[0]
         bench(node, "put-random", total=20000)
-        before = own_bytes(node)
+        before = anon_bytes(node)
         bench(node, "put", total=2000, connections=64, in_flight=32, keys=2000, value_bytes=65536)
         peak = bench(node, "range", total=64, connections=64, in_flight=1, limit=100)
         assert peak > before + 100 * MB
-        wait_until(lambda: own_bytes(node) < before + 50 * MB, "the memory was not released")
+        wait_until(lambda: anon_bytes(node) < before + 50 * MB, "the memory was not released")
 
 
 def minor_faults(node):

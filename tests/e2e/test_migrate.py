@@ -53,8 +53,8 @@ def migrate(target, source):
 def old(request):
     if not os.path.exists(request.param.program):
         pytest.skip("`make peers` builds it")
-    with Cluster(1, node_class=request.param) as made:
-        yield made.start().nodes[0]
+    with Cluster(1, node_class=request.param) as cluster:
+        yield cluster.start().nodes[0]
 
 
 def test_from_a_live_etcd_and_back(old, tmp_path):
@@ -78,9 +78,9 @@ def test_from_a_live_etcd_and_back(old, tmp_path):
                     "--initial-advertise-peer-urls", new.peer_url,
                     "--initial-cluster-token", "test")
         new.start().wait_ready()
-        said = migrate(new.endpoint, old.endpoint)
+        output = migrate(new.endpoint, old.endpoint)
         writer.expect_refusal(b"database space exceeded")
-        assert "Cutover complete at revision" in said and "DIFFER" not in said
+        assert "Cutover complete at revision" in output and "DIFFER" not in output
         revision, old_keys = keys(old.endpoint)
         assert keys(new.endpoint) == (revision, old_keys)
         assert keys(new.endpoint, revision - 10)[1] == keys(old.endpoint, revision - 10)[1]

@@ -15,10 +15,10 @@ from harness.membership import EXIT_BLANK_DISK, EXIT_REMOVED, get, members, put
 
 @pytest.fixture()
 def trio():
-    with Cluster(3) as made:
-        for i, n in enumerate(made.nodes):
+    with Cluster(3) as cluster:
+        for i, n in enumerate(cluster.nodes):
             n.flags += ["--zone", "ab"[i // 2]]
-        yield made.start()
+        yield cluster.start()
 
 
 def ctl(cluster, *arguments, check=True):
@@ -62,18 +62,18 @@ def test_a_refused_removal_explains_the_consequence(trio):
     ids = {name: f"{m['ID']:x}" for name, m in members(trio).items()}
     trio.nodes.pop().kill()
     ctl(trio, "put", "key", "value")  # wait until there is a leader again
-    said = ctl(trio, "member", "remove", ids["n2"], check=False)
-    assert "Error: etcdserver: unhealthy cluster" in said
+    output = ctl(trio, "member", "remove", ids["n2"], check=False)
+    assert "Error: etcdserver: unhealthy cluster" in output
     assert ("removing n2 would leave 1 of 2 voters healthy; quorum is 2; start or repair n3 first"
-            in said)
-    assert ctl(trio, "member", "remove", "n2", check=False) == said, "removal by name gives a different error"
+            in output)
+    assert ctl(trio, "member", "remove", "n2", check=False) == output, "removal by name gives a different error"
 
 
 def test_members_can_be_specified_by_name(trio):
     wait_until(lambda: sorted(members(trio)) == ["n1", "n2", "n3"], "the members did not publish their names")
     found = members(trio)["n3"]
-    said = ctl(trio, "member", "update", "n3", f"--peer-urls={found['peerURLs'][0]}")
-    assert f"{found['ID']:x} updated in cluster" in said
+    output = ctl(trio, "member", "update", "n3", f"--peer-urls={found['peerURLs'][0]}")
+    assert f"{found['ID']:x} updated in cluster" in output
     assert 'bad member ID arg (strconv.ParseUint: parsing "n9": invalid syntax)' in ctl(
         trio, "member", "remove", "n9", check=False)
     follower = next(n for n in trio.nodes if n is not leader_of(trio))
@@ -82,8 +82,8 @@ def test_members_can_be_specified_by_name(trio):
 
 
 def test_defrag_reports_each_member_separately(trio):
-    said = ctl(trio, "defrag").splitlines()
-    assert [line.partition("]")[0] for line in said] == [
+    output = ctl(trio, "defrag").splitlines()
+    assert [line.partition("]")[0] for line in output] == [
         f"Finished defragmenting etcd member[{n.endpoint}" for n in trio.nodes]
 
 
@@ -93,8 +93,8 @@ def test_replace_with_one_command(trio):
     old.stop()
     client_port, peer_port = free_ports(2)
     new = Node("n4", trio.directory, client_port, peer_port, ["--join", trio.nodes[0].peer_url])
-    said = ctl(trio, "member", "replace", "n1", new.peer_url)
-    assert "will replace n1 once it has caught up" in said and new.peer_url in said
+    output = ctl(trio, "member", "replace", "n1", new.peer_url)
+    assert "will replace n1 once it has caught up" in output and new.peer_url in output
     trio.nodes.append(new.start())
     new.wait_ready()
     wait_until(lambda: sorted(members(trio)) == ["n2", "n3", "n4"], "n1 is still a member")
@@ -114,8 +114,8 @@ def test_a_member_that_lost_its_disk_is_replaced(trio):
     shutil.rmtree(lost.data_dir)
     assert lost.start().wait_exit() == EXIT_BLANK_DISK
     assert "replace the member with `holdfastctl member replace NAME`" in lost.log
-    said = ctl(trio, "member", "replace", "n1")
-    join = re.search(r"--join (\S+)", said)[1]
+    output = ctl(trio, "member", "replace", "n1")
+    join = re.search(r"--join (\S+)", output)[1]
     assert join in (other.peer_url, trio.nodes[2].peer_url)
     lost.flags += ["--join", join]
     assert lost.start().wait_exit() == EXIT_REMOVED, "the first attempt must have left a data directory"
@@ -146,11 +146,11 @@ open({str(tmp_path)!r} + "/" + name + ".pid", "w").write(str(new.pid))
     script.chmod(0o755)
     last = leader_of(trio).name
     try:
-        said = run([HOLDFASTCTL, f"--endpoints={trio.endpoints}", "rolling-restart",
-                    f"{script} {{name}}"]).stdout.decode()
+        output = run([HOLDFASTCTL, f"--endpoints={trio.endpoints}", "rolling-restart",
+                      f"{script} {{name}}"]).stdout.decode()
         done = order.read_text().split()
         assert sorted(done) == ["n1", "n2", "n3"] and done[-1] == last
-        assert said.count("up and caught up") == 3
+        assert output.count("up and caught up") == 3
         put(trio, "after", "all")
     finally:
         for n in trio.nodes:
@@ -160,12 +160,12 @@ open({str(tmp_path)!r} + "/" + name + ".pid", "w").write(str(new.pid))
 
 
 def test_rolling_restart_stops_at_the_first_problem(trio):
-    said = ctl(trio, "rolling-restart", "false", check=False)
-    assert "the command failed for" in said and said.count("false") == 1
+    output = ctl(trio, "rolling-restart", "false", check=False)
+    assert "the command failed for" in output and output.count("false") == 1
     trio.nodes[0].kill()
     wait_until(lambda: "n1 is down" in ctl(trio, "survive", check=False), "n1 is not reported as down")
-    said = ctl(trio, "rolling-restart", "true", check=False)
-    assert "n1 is down; waiting for it" in said and "Error: n1 is down; repair it first" in said
+    output = ctl(trio, "rolling-restart", "true", check=False)
+    assert "n1 is down; waiting for it" in output and "Error: n1 is down; repair it first" in output
 
 
 def test_rolling_restart_of_a_systemd_unit(trio, tmp_path):
@@ -189,10 +189,10 @@ def test_rolling_restart_waits_for_the_restart(trio):
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE) as restart:
         wait_until(lambda: is_shown("is in maintenance"), "no member entered maintenance")
 
-        def has_ended():
+        def has_exited():
             restart.send_signal(signal.SIGINT)
             return restart.poll() is not None
-        wait_until(has_ended, "rolling-restart did not exit")
+        wait_until(has_exited, "rolling-restart did not exit")
         assert restart.returncode == 1
         assert b"the command did not restart the member" in restart.stderr.read()
         assert restart.stdout.read().count(b": true") == 1

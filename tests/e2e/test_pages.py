@@ -13,7 +13,7 @@ from harness.cluster import BUILD, run, wait_until
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 BLOCK = re.compile(r"^```(sh|text)\n(.*?)^```$", re.M | re.S)
-PATIENT = {"ETCDCTL_COMMAND_TIMEOUT": "60s"}  # an election on a busy machine takes longer
+LONG_TIMEOUTS = {"ETCDCTL_COMMAND_TIMEOUT": "60s"}  # an election on a busy machine takes longer
 KILL = re.compile(r"^kill -9 (\d+)$", re.M)
 MEMBER = re.compile(r"(n\d)  http://(\S+)  process (\d+)")
 
@@ -75,9 +75,9 @@ class Demo:
 
 @pytest.fixture
 def demo(tmp_path):
-    made = Demo(tmp_path / "first-terminal")
-    yield made
-    made.close()
+    running = Demo(tmp_path / "first-terminal")
+    yield running
+    running.close()
 
 
 def shell(command, directory):
@@ -87,7 +87,7 @@ def shell(command, directory):
     out = directory / f"output-{len(list(directory.iterdir()))}"
     with open(out, "w") as stream:
         process = subprocess.Popen(["bash", "-c", command], stdout=stream, stderr=stream,
-                                   cwd=directory, env={**os.environ, **PATIENT})
+                                   cwd=directory, env={**os.environ, **LONG_TIMEOUTS})
     return process, out
 
 

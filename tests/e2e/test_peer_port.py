@@ -97,7 +97,8 @@ def flood(nodes, stop_flood):
 def test_a_member_reconnects_during_a_flood(tmp_path):
     flags = peer_flags(Authority(str(tmp_path)), "member")
     stop_flood = threading.Event()
-    with Cluster(flags=flags, node_class=LowFileLimitMember) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+    with Cluster(flags=flags, node_class=LowFileLimitMember) as cluster, \
+            concurrent.futures.ThreadPoolExecutor() as pool:
         leader = leader_of(cluster.start())
         follower = next(node for node in cluster.nodes if node is not leader)
         follower.stop()

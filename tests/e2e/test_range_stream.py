@@ -54,12 +54,12 @@ def test_a_large_range_is_split_into_chunks(filled):
 def test_all_chunks_are_from_one_revision(filled):
     """Concurrent writes are not visible."""
     stream = filled.channel.unary_stream("/etcdserverpb.KV/RangeStream")
-    answers = stream(Range(key=b"s/", range_end=prefix_end(b"s/")).SerializeToString(),
-                     timeout=DEADLINE_S)
-    found = [chunk_of(next(answers))]
+    responses = stream(Range(key=b"s/", range_end=prefix_end(b"s/")).SerializeToString(),
+                       timeout=DEADLINE_S)
+    found = [chunk_of(next(responses))]
     before = filled.revision()
     filled.put(b"s/002999", b"changed")
-    found += [chunk_of(m) for m in answers]
+    found += [chunk_of(m) for m in responses]
     merged = pb.RangeResponse.FromString(b"".join(found))
     assert merged.header.revision == before
     assert merged.kvs[-1].value == b"v" * 1000

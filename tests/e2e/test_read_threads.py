@@ -8,7 +8,7 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from harness.auth import DENIED, FLAGS, READWRITE, User, permit, users_make
+from harness.auth import DENIED, FLAGS, READWRITE, User, create_users, permit
 from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, run, wait_until
 from harness.http2 import attacker, field, fields, message
 from harness.metrics import MB, metric
@@ -57,7 +57,7 @@ class Member(contextlib.ExitStack):
 def node():
     with Cluster(1, FLAGS + ["--max-txn-ops", "20000"]) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         with User(node.endpoint, "root", "root's") as root:
             root.call(root.auth.RoleAdd, pb.AuthRoleAddRequest(name="m"))
             permit(root, "m", READWRITE, b"m", b"n")

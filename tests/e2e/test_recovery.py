@@ -24,9 +24,9 @@ def test_a_cluster_that_lost_all_members_is_restored(archived, repository):
         node.kill()
         shutil.rmtree(node.data_dir)
     for node in archived.nodes:
-        said = restore_member(node, repository)
-        assert f"Restored  revision {revision} of " in said
-        assert f"The cluster starts at revision {revision + BUMP}\n" in said
+        output = restore_member(node, repository)
+        assert f"Restored  revision {revision} of " in output
+        assert f"The cluster starts at revision {revision + BUMP}\n" in output
     archived.start()
     assert keys_of(archived.endpoints) == keys
     assert revision_of(archived.endpoints) == revision + BUMP
@@ -39,15 +39,15 @@ def test_a_cluster_that_lost_all_members_is_restored(archived, repository):
     assert [base64.b64decode(c["value"]) for c in changes] == [
         b"text 8", b"changed", b"changed again"]
     assert [c["revision"] > BUMP for c in changes] == [False, False, True]
-    said = ctl("restore", "--repository", repository, "--before-delete-of", "key007", "--prefix",
-               "key007", "--into", archived.endpoints)
-    assert "Restored  1 of 1 keys\n" in said
+    output = ctl("restore", "--repository", repository, "--before-delete-of", "key007", "--prefix",
+                 "key007", "--into", archived.endpoints)
+    assert "Restored  1 of 1 keys\n" in output
 
     # A second restore does not reuse the revisions of the first.
     for name, flags, bump in [("again", [], 2 * BUMP), ("late", [f"--bump-revision={BUMP}"], BUMP)]:
-        said = ctl("restore", "--repository", repository, "--revision", "9", *flags, "--data-dir",
-                   f"{archived.directory}/{name}")
-        assert f"The cluster starts at revision {9 + bump}\n" in said
+        output = ctl("restore", "--repository", repository, "--revision", "9", *flags, "--data-dir",
+                     f"{archived.directory}/{name}")
+        assert f"The cluster starts at revision {9 + bump}\n" in output
 
     # A damaged file loses only its own entries.
     first = min(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))
@@ -69,22 +69,22 @@ def test_a_prefix_that_was_deleted_by_mistake_is_restored(archived, repository):
     revision = revision_of(endpoints)
     holdfastctl(endpoints, "compaction", str(revision))
     wait_archived(archived)
-    said = run([HOLDFASTCTL, "diff", str(revision - 2), "latest", "board/00", "--repository",
-                repository]).stdout.decode()
-    assert said == f"+ board/005\n1 added, 0 removed, 0 changed, from revision {revision - 2} to {revision}\n"
+    output = run([HOLDFASTCTL, "diff", str(revision - 2), "latest", "board/00", "--repository",
+                  repository]).stdout.decode()
+    assert output == f"+ board/005\n1 added, 0 removed, 0 changed, from revision {revision - 2} to {revision}\n"
     now = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
     assert "the archive ends before this time" in ctl("diff", str(revision), now, "--repository", repository)
 
     back = ["restore", "--repository", repository, "--before-delete-of", "board/000", "--prefix",
             "board/", "--into", endpoints]
-    said = ctl(*back, "--dry-run")
-    assert "missing   board/000\n" in said and "changed   board/005\n" in said
-    assert "Would put 249 of 251 keys\n" in said
+    output = ctl(*back, "--dry-run")
+    assert "missing   board/000\n" in output and "changed   board/005\n" in output
+    assert "Would put 249 of 251 keys\n" in output
     assert b"board/000" not in holdfastctl(endpoints, "get", "board/", "--prefix").stdout
 
-    said = ctl(*back)
-    assert "Restored  249 of 251 keys\n" in said
-    assert "1 had a lease and were skipped" in said
+    output = ctl(*back)
+    assert "Restored  249 of 251 keys\n" in output
+    assert "1 had a lease and were skipped" in output
     values = holdfastctl(endpoints, "get", "", "--prefix", "--print-value-only").stdout.decode()
     assert values.splitlines() == [f"text {i}" if i != 5 else "written since"
                                    for i in range(250)] + ["after"]
@@ -172,8 +172,8 @@ def test_a_drill_passes_and_detects_damage(archived, repository, monkeypatch):
     assert "Passed    revision 2 of " in ctl("backup", "drill", "--repository", repository)
     manifest = next(tmp for tmp in pathlib.Path(repository[7:]).glob("*/*/base/*/rows-*"))
     manifest.write_bytes(manifest.read_bytes()[:-1])
-    said = ctl("backup", "drill", "--repository", repository, check=False)
-    assert manifest.name in said and "damaged" in said
+    output = ctl("backup", "drill", "--repository", repository, check=False)
+    assert manifest.name in output and "damaged" in output
 
 
 def test_two_repositories(tmp_path):
@@ -183,17 +183,18 @@ def test_two_repositories(tmp_path):
     for root in roots:
         root.mkdir()
         flags += ["--backup-repository", f"file://{root}"]
-    with Cluster(1, flags=flags) as made:
-        node = made.start().nodes[0]
+    with Cluster(1, flags=flags) as cluster:
+        node = cluster.start().nodes[0]
         node.wait_for("base backup complete", count=2)
         node.stop()
         roots[1].rename(tmp_path / "away")
         node.start().wait_ready()
-        holdfastctl(made.endpoints, "put", "key", "value")
-        wait_until(lambda: " put " in ctl("history", "key", "--repository", flags[1]), "the reachable repository was held up")
+        holdfastctl(cluster.endpoints, "put", "key", "value")
+        wait_until(lambda: " put " in ctl("history", "key", "--repository", flags[1]),
+                   "the reachable repository was held up")
         assert metric(node, "holdfast_archive_behind_seconds") > 0
         (tmp_path / "away").rename(roots[1])
-        wait_archived(made)
+        wait_archived(cluster)
         assert " put " in ctl("history", "key", "--repository", flags[3])
 
 
@@ -203,13 +204,13 @@ def test_repositories_are_reordered_and_removed(tmp_path):
     for name in ["here", "there"]:
         (tmp_path / name).mkdir()
         urls.append(f"file://{tmp_path / name}")
-    with Cluster(1) as made:
-        node = made.nodes[0]
+    with Cluster(1) as cluster:
+        node = cluster.nodes[0]
         flags = list(node.flags)
         for step, order in enumerate([urls[:1], urls, urls[::-1], urls[:1]]):
             node.flags = flags + [word for url in order for word in ["--backup-repository", url]]
             node.start().wait_ready()
-            holdfastctl(made.endpoints, "put", f"key{step}", "value")
+            holdfastctl(cluster.endpoints, "put", f"key{step}", "value")
             for url in order:
                 command = [HOLDFASTCTL, "backup", "drill", "--repository", url]
                 wanted = f"revision {step + 2}".encode()

@@ -12,9 +12,9 @@ VERSIONS = ["v1", "v1alpha"]
 @pytest.mark.sanitized
 @pytest.mark.parametrize("version", VERSIONS)
 def test_all_services_are_described(client, version):
-    (number, answer), = ask(client, version, bytes_field(7, b""))
+    (number, response), = ask(client, version, bytes_field(7, b""))
     assert number == 6
-    services = [next(read_fields(s))[1].decode() for _, s in read_fields(answer)]
+    services = [next(read_fields(s))[1].decode() for _, s in read_fields(response)]
     assert {"etcdserverpb.KV", "etcdserverpb.Watch", "grpc.health.v1.Health"} <= set(services)
     pool = descriptor_pool.DescriptorPool()
     known = set()
@@ -38,5 +38,5 @@ def test_all_services_are_described(client, version):
 
 
 def test_unknown_names_return_errors(client):
-    answers = ask(client, "v1", bytes_field(4, b"no.Such"), bytes_field(3, b"no.proto"), bytes_field(6, b"x"))
-    assert [number for number, _ in answers] == [7, 7, 7]
+    responses = ask(client, "v1", bytes_field(4, b"no.Such"), bytes_field(3, b"no.proto"), bytes_field(6, b"x"))
+    assert [number for number, _ in responses] == [7, 7, 7]

@@ -61,8 +61,8 @@ def test_five_members_from_one_snapshot_of_etcd(etcd_snapshot):
     path, _, keys, revision = etcd_snapshot
     with Cluster(5) as cluster:
         for node in cluster.nodes:
-            said = restore(node, path).stdout.decode()
-            assert said.endswith(f"at revision {revision + BUMP}\n")
+            output = restore(node, path).stdout.decode()
+            assert output.endswith(f"at revision {revision + BUMP}\n")
         cluster.start()
         for node in cluster.nodes:
             assert keys_of(node.endpoint) == keys
@@ -154,11 +154,11 @@ class CuttingProxy:
         passed = 0
         try:
             while limit is None or passed < limit:
-                piece = source.recv(1 << 16)
-                if not piece:
+                chunk = source.recv(1 << 16)
+                if not chunk:
                     break
-                target.sendall(piece)
-                passed += len(piece)
+                target.sendall(chunk)
+                passed += len(chunk)
         except OSError:
             pass
         for end in (source, target):
@@ -175,8 +175,8 @@ def test_save_resumes_after_lost_connections(tmp_path):
             for i in range(100):
                 client.put(b"key%d" % i, os.urandom(100_000))
         proxy = CuttingProxy(cluster.nodes[0].client_port, cut_after=3_000_000, cuts=3)
-        said = holdfastctl(proxy.endpoint, "snapshot", "save", str(saved)).stdout.decode()
-        assert said == f"Snapshot saved at {saved}\nServer version 3.7.0\n"
+        output = holdfastctl(proxy.endpoint, "snapshot", "save", str(saved)).stdout.decode()
+        assert output == f"Snapshot saved at {saved}\nServer version 3.7.0\n"
         assert proxy.cuts == -1  # resumed each time: four connections for ten megabytes
         info = json.loads(holdfastctl("", "snapshot", "status", str(saved), "-w", "json").stdout)
         assert info["totalKey"] == 100 and info["revision"] == 101
@@ -193,7 +193,7 @@ def test_a_snapshot_as_json(tmp_path):
         url = cluster.nodes[0].client_url + "/v3/maintenance/snapshot"
         with urllib.request.urlopen(url, data=b"{}") as response:
             chunks = [json.loads(line)["result"] for line in response.read().splitlines()]
-    saved.write_bytes(b"".join(base64.b64decode(piece.get("blob", "")) for piece in chunks))
+    saved.write_bytes(b"".join(base64.b64decode(chunk.get("blob", "")) for chunk in chunks))
     assert all(set(p) <= {"remaining_bytes", "blob", "version"} for p in chunks)
     info = json.loads(holdfastctl("", "snapshot", "status", str(saved), "-w", "json").stdout)
     assert info["totalKey"] == 1 and info["revision"] == 2
@@ -289,9 +289,9 @@ def test_runs_as_etcdutl_through_a_symlink(etcd_snapshot, tmp_path):
     assert call("version")[1].startswith("etcdutl version: 3.7")
     assert call("snapshot", "status", path)[1].split(", ")[1] == str(revision)
     assert call("hashkv", path, "-w", "json")[1].endswith('"compactRevision":20}\n')
-    code, said, _ = call("snapshot", "restore", path, "--data-dir", str(tmp_path / "new"),
-                         "--bump-revision", "1000", "--mark-compacted")
-    assert code == 0 and said.endswith(f"at revision {revision + 1000}\n")
+    code, output, _ = call("snapshot", "restore", path, "--data-dir", str(tmp_path / "new"),
+                           "--bump-revision", "1000", "--mark-compacted")
+    assert code == 0 and output.endswith(f"at revision {revision + 1000}\n")
     assert call("defrag", "--data-dir", str(tmp_path / "new"))[0] == 0
     assert call("migrate", "--data-dir", str(tmp_path / "new"), "--target-version", "3.6")[0] == 0
     assert "an etcd data directory" in call("defrag", "--data-dir", data)[2]

@@ -15,7 +15,7 @@ from harness.bench import Bench
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, revision_of, run, status, wait_until
 from harness.faults import Rpc, Writers, error_of
 from harness.metrics import metric
-from harness.standby import claim_folder, has_value, stale, standby_of, takes_writes
+from harness.standby import accepts_writes, claim_directory, has_value, stale, standby_of
 
 
 @pytest.fixture
@@ -86,18 +86,18 @@ def test_a_group_of_three_standbys_is_promoted(archived, standbys):
     for node in archived.nodes:
         node.kill()
     holdfastctl(first.endpoint, "standby", "promote")
-    wait_until(lambda: takes_writes(second.endpoint), "the new cluster does not accept writes")
+    wait_until(lambda: accepts_writes(second.endpoint), "the new cluster does not accept writes")
     assert has_value(first, "key019", "text 19")
     late.start().wait_ready()
     holdfastctl(late.endpoint, "standby", "promote", "--force", check=False)  # changes nothing
-    wait_until(lambda: takes_writes(late.endpoint), "the standby did not join")
+    wait_until(lambda: accepts_writes(late.endpoint), "the standby did not join")
     assert len({status(node)["header"]["member_id"] for node in standbys.nodes}) == 3
     assert holdfastctl(late.endpoint, "member", "list").stdout.count(b"started") == 3
 
     for node in standbys.nodes:  # a restart must not demote a member
         node.kill()
         node.start().wait_ready()
-        wait_until(lambda n=node: takes_writes(n.endpoint), "the new cluster does not accept writes")
+        wait_until(lambda n=node: accepts_writes(n.endpoint), "the new cluster does not accept writes")
         assert "restarting as a standby" not in node.log
 
 
@@ -114,7 +114,7 @@ def test_all_standbys_of_a_group_are_promoted_concurrently(archived, standbys):
         node.kill()
     promote(*standbys.nodes)
     for node in standbys.nodes:
-        wait_until(lambda n=node: takes_writes(n.endpoint), "the new cluster does not accept writes")
+        wait_until(lambda n=node: accepts_writes(n.endpoint), "the new cluster does not accept writes")
     assert len({status(node)["leader"] for node in standbys.nodes}) == 1
 
 
@@ -149,31 +149,31 @@ def failed_switch(archived, standby):
 
 def test_a_switch_checks_the_claim_before_it_stops_writes(archived, standby, repository):
     standby.start().wait_ready()
-    claim_folder(repository).mkdir()
-    (claim_folder(repository) / "0001").touch()
-    said = failed_switch(archived, standby)
-    assert "switchover not started" in said and "claim/0001" in said
-    assert takes_writes(archived.endpoints)
+    claim_directory(repository).mkdir()
+    (claim_directory(repository) / "0001").touch()
+    output = failed_switch(archived, standby)
+    assert "switchover not started" in output and "claim/0001" in output
+    assert accepts_writes(archived.endpoints)
 
 
 def test_a_switch_that_cannot_store_its_claim_is_rolled_back(archived, standby, repository):
     """Only a write detects the directory. Removing it must not revive the promotion."""
     standby.start().wait_ready()
-    obstacle = claim_folder(repository) / "0001"
+    obstacle = claim_directory(repository) / "0001"
     obstacle.mkdir(parents=True)
-    said = failed_switch(archived, standby)
-    assert "rolled back" in said and "claim/0001" in said
+    output = failed_switch(archived, standby)
+    assert "rolled back" in output and "claim/0001" in output
     obstacle.rmdir()
-    assert takes_writes(archived.endpoints)
+    assert accepts_writes(archived.endpoints)
     wait_until(lambda: has_value(standby, "key001", "here"), "the write was not replicated")
-    assert not takes_writes(standby.endpoint)
+    assert not accepts_writes(standby.endpoint)
     holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints)
-    assert takes_writes(standby.endpoint) and not takes_writes(archived.endpoints)
+    assert accepts_writes(standby.endpoint) and not accepts_writes(archived.endpoints)
 
 
 def test_a_rollback_keeps_the_alarm_of_an_earlier_switch(archived, standby, repository):
     standby.start().wait_ready()
-    (claim_folder(repository) / "0001").mkdir(parents=True)
+    (claim_directory(repository) / "0001").mkdir(parents=True)
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as first:
         while b"Promoting the standby" not in first.stdout.readline():
@@ -181,9 +181,9 @@ def test_a_rollback_keeps_the_alarm_of_an_earlier_switch(archived, standby, repo
         first.kill()
     standby.kill()
     standby.start().wait_ready()
-    said = failed_switch(archived, standby)
-    assert "may still reject writes" in said and "rolled back" not in said
-    assert not takes_writes(archived.endpoints)
+    output = failed_switch(archived, standby)
+    assert "may still reject writes" in output and "rolled back" not in output
+    assert not accepts_writes(archived.endpoints)
 
 
 def test_a_promotion_does_not_wait_until_the_old_cluster_pauses(archived, standby):
@@ -202,9 +202,9 @@ def test_another_standby_follows_the_promoted_cluster(archived, standby, other):
     standby.start().wait_ready()
     other.start().wait_ready()
     wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
-    said = holdfastctl(standby.endpoint, "standby", "promote", "--force").stdout
-    assert b"The old cluster is fenced" in said
-    assert not takes_writes(archived.endpoints)
+    output = holdfastctl(standby.endpoint, "standby", "promote", "--force").stdout
+    assert b"The old cluster is fenced" in output
+    assert not accepts_writes(archived.endpoints)
     standby.wait_for("this member is now the only member")
     wait_until(lambda: holdfastctl(standby.endpoint, "put", "key001", "new", check=False)
                .returncode == 0, "the new cluster does not accept writes")
@@ -222,7 +222,7 @@ def test_a_planted_segment_does_not_block_a_group(archived, standbys, repository
     (log / f"{10**6:020}.seg").touch()
     first = standbys.nodes[0]
     holdfastctl(first.endpoint, "standby", "promote", "--without-archive")
-    wait_until(lambda: takes_writes(first.endpoint), "the new cluster does not accept writes")
+    wait_until(lambda: accepts_writes(first.endpoint), "the new cluster does not accept writes")
 
 
 def test_a_standby_that_is_ahead_of_its_group_still_joins(archived, standbys, repository):
@@ -245,9 +245,9 @@ def test_a_standby_that_is_ahead_of_its_group_still_joins(archived, standbys, re
                                 "--without-archive"])
     ahead.wait_for("joining the cluster that another promoted standby")
     ahead.signal(signal.SIGSTOP)
-    wait_until(lambda: takes_writes(second.endpoint), "the new cluster does not accept writes")
+    wait_until(lambda: accepts_writes(second.endpoint), "the new cluster does not accept writes")
     ahead.signal(signal.SIGCONT)
-    wait_until(lambda: takes_writes(ahead.endpoint), "the standby did not join")
+    wait_until(lambda: accepts_writes(ahead.endpoint), "the standby did not join")
     assert command.wait() == 0
     assert holdfastctl(ahead.endpoint, "member", "list").stdout.count(b"started") == 3
 
@@ -272,7 +272,7 @@ def test_the_promoted_standby_is_lost_right_after_its_promotion(archived, standb
     holdfastctl(second.endpoint, "standby", "promote", "--instead-of=n1")
     holdfastctl(second.endpoint, "put", "key001", "here")
     first.start()
-    wait_until(lambda: takes_writes(first.endpoint), "the standby did not join")
+    wait_until(lambda: accepts_writes(first.endpoint), "the standby did not join")
     assert holdfastctl(first.endpoint, "member", "list").stdout.count(b"started") == 3
 
 
@@ -283,10 +283,10 @@ def test_only_one_of_two_concurrent_promotions_wins(archived, standby, other):
         wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")
     for node in archived.nodes:
         node.kill()
-    said = promote(standby, other)
-    winner, loser = (standby, other) if "Promotion complete" in said[0] else (other, standby)
-    assert "Promotion complete" in said[winner is other]
-    assert f"{winner.name} ({winner.peer_url}) was promoted first" in said[winner is standby]
+    output = promote(standby, other)
+    winner, loser = (standby, other) if "Promotion complete" in output[0] else (other, standby)
+    assert "Promotion complete" in output[winner is other]
+    assert f"{winner.name} ({winner.peer_url}) was promoted first" in output[winner is standby]
     holdfastctl(winner.endpoint, "put", "key001", "new")
     wait_until(lambda: has_value(loser, "key001", "new"), "the new cluster is not followed")
     assert b"was promoted first" in holdfastctl(loser.endpoint, "standby", "status").stdout
@@ -352,7 +352,7 @@ def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_p
     standby.start().wait_for("cannot follow the archive; retrying")
     wait_until(lambda: metric(standby, "holdfast_standby_behind_seconds") > 0, "the standby reports no lag")
     result = holdfastctl(standby.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
-    assert b"switchover not started" in result.stderr and takes_writes(archived.endpoints)
+    assert b"switchover not started" in result.stderr and accepts_writes(archived.endpoints)
 
     revision = revision_of(archived.endpoints)
     wait_archived(archived)
@@ -363,8 +363,8 @@ def test_a_standby_that_cannot_follow(archived, standby, tmp_path_factory, tmp_p
         while "Applying the rest" not in process.stdout.readline():
             assert process.poll() is None
         link.symlink_to(tmp_path)
-        said = process.stdout.read()
-    assert f"up to revision {revision}, written at " in said or "up to at least revision" in said
+        output = process.stdout.read()
+    assert f"up to revision {revision}, written at " in output or "up to at least revision" in output
 
 
 def test_only_one_of_two_promotions_without_the_archive_survives(archived, standby, other, repository):
@@ -400,7 +400,7 @@ def test_failover_and_failback(archived, standby, repository):
     for node in archived.nodes:
         node.kill()
     holdfastctl(standby.endpoint, "standby", "promote")
-    wait_until(lambda: takes_writes(standby.endpoint), "the new cluster does not accept writes")
+    wait_until(lambda: accepts_writes(standby.endpoint), "the new cluster does not accept writes")
 
     for node in archived.nodes:
         node.flags += ["--standby-of", repository]
@@ -461,9 +461,9 @@ def test_a_returning_old_cluster_is_fenced_and_its_lost_writes_are_reported(arch
                              "json"]).stdout)[0]
     manifest = max(root.glob("*/*/base/*/manifest"))
     hidden = manifest.rename(root.with_name("manifest"))
-    said = ctl("restore", "--repository", repository, "--revision", str(change["revision"]),
-               "--data-dir", str(root.with_name("restored")), check=False)
-    assert "cannot restore a point between" in said
+    output = ctl("restore", "--repository", repository, "--revision", str(change["revision"]),
+                 "--data-dir", str(root.with_name("restored")), check=False)
+    assert "cannot restore a point between" in output
     hidden.rename(manifest)
 
     # A later timeline of the promoted cluster does not hide the lost write.
@@ -494,7 +494,8 @@ def test_a_restart_before_the_first_base_backup(archived, standby, repository):
     assert "Passed" in ctl("backup", "drill", "--repository", repository)
     archived.start()
     wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
-        archived.endpoints, "put", "key001", "there", check=False).stderr, "the superseded cluster still accepts writes")
+        archived.endpoints, "put", "key001", "there", check=False).stderr,
+        "the superseded cluster still accepts writes")
 
 
 def test_a_standby_that_was_down_for_days_reads_bundles(archived, standby, repository):
@@ -563,8 +564,8 @@ def test_a_damaged_base_backup_falls_back_to_the_previous_one(archived, standby,
             (["restore", "--data-dir", f"{standby.data_dir}.restored"], "Restored  revision 22"),
             (["restore", "--revision=21", "--prefix=key001", "--into", archived.endpoints], "1 of 1"),
             (["backup", "roll"], "Created   base backup")]:
-        said = ctl(*words, "--repository", repository, check="Error" not in result)
-        assert rows.name in said and result in said
+        output = ctl(*words, "--repository", repository, check="Error" not in result)
+        assert rows.name in output and result in output
 
 
 def test_other_clusters_in_the_repository(archived, standby, repository):
@@ -599,7 +600,7 @@ def test_the_cluster_is_restored_under_another_id(archived, standby, repository)
         restored.start().nodes[0].wait_for("base backup complete")
         restored_id = f"{status(restored.nodes[0])['header']['cluster_id']:016x}"
         result = holdfastctl(standby.endpoint, "standby", "switch", "--from", restored.endpoints, check=False)
-        assert b"switchover not started" in result.stderr and takes_writes(restored.endpoints)
+        assert b"switchover not started" in result.stderr and accepts_writes(restored.endpoints)
         standby.wait_for(f"start with --archive-cluster {restored_id}")
         assert holdfastctl(standby.endpoint, "standby", "status", check=False).returncode == 1
 

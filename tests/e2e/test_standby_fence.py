@@ -5,7 +5,8 @@ import subprocess
 
 from harness.backup import restore_member, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, wait_until
-from harness.standby import away, claim_folder, has_value, mirror_of, standbys_of, wait_linked, wait_value
+from harness.standby import (claim_directory, has_value, mirror_of, standbys_of, unreachable, wait_linked,
+                             wait_value)
 
 
 def users(node):
@@ -15,7 +16,7 @@ def users(node):
 def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository, tmp_path_factory):
     holdfastctl(archived.endpoints, "user", "add", "eve:secret")
     standby.start().wait_ready()
-    obstacle = claim_folder(repository) / "0001"
+    obstacle = claim_directory(repository) / "0001"
     obstacle.mkdir(parents=True)
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as first:
@@ -39,12 +40,12 @@ def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository
 def test_a_fenced_standby_learns_from_a_member_that_the_fence_is_lifted(archived, repository):
     with standbys_of(archived.peer_urls, repository) as group:
         wait_linked(group.start())
-        (claim_folder(repository) / "0001").mkdir(parents=True)
+        (claim_directory(repository) / "0001").mkdir(parents=True)
         command = [HOLDFASTCTL, "--endpoints", group.endpoints, "standby", "switch", "--from", archived.endpoints]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as switch:
             while b"Promoting the standby" not in switch.stdout.readline():
                 assert switch.poll() is None
-            with away(claim_folder(repository).parents[1]):
+            with unreachable(claim_directory(repository).parents[1]):
                 assert b"rolled back" in switch.stdout.read()
                 holdfastctl(archived.endpoints, "put", "key", "after the rollback")
                 wait_value(group, "after the rollback")
@@ -85,8 +86,8 @@ def test_lost_users_and_leases_are_reported(archived, standby, repository):
     standby.wait_for("base backup complete")
     for path, content in late.items():
         path.write_bytes(content)
-    said = ctl("standby", "lost", "--repository", repository)
-    assert "users, roles" in said and "leases were granted" in said and "Nothing was written" not in said
+    output = ctl("standby", "lost", "--repository", repository)
+    assert "users, roles" in output and "leases were granted" in output and "Nothing was written" not in output
 
 
 def test_a_restore_before_a_deletion_has_the_users_of_that_time(archived, repository):

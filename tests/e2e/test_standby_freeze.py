@@ -168,7 +168,8 @@ def test_a_deleted_user_cannot_complete_a_promotion(site, tmp_path):
     control(member, "user", "delete", "eve")
     junk.unlink()
     post(standby, "/v3/holdfast/standby", {"promotes": True, "without_archive": True}, token)
-    wait_until(lambda: "promotion refused" in standby.log or "restarting to form a cluster" in standby.log, "the promotion is still pending")
+    wait_until(lambda: "promotion refused" in standby.log or "restarting to form a cluster" in standby.log,
+               "the promotion is still pending")
     assert "restarting to form a cluster" not in standby.log
     wait_until(lambda: is_open(standby), "replication did not resume")
 

@@ -4,7 +4,7 @@ from harness.certs import Authority
 from harness.cluster import Cluster, ctl, holdfastctl, leader_of, wait_until
 from harness.faults import Writers
 from harness.metrics import metric
-from harness.standby import away, standbys_of, state, takes_writes, wait_linked, wait_value
+from harness.standby import accepts_writes, standbys_of, state, unreachable, wait_linked, wait_value
 from harness.tls import TlsMember
 
 
@@ -13,7 +13,7 @@ def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_p
     with standbys_of(archived.nodes[0].peer_url, repository, size=3) as group:
         wait_linked(group.start())
         assert metric(group.nodes[0], "holdfast_standby_follows_member") == 1
-        with away(next(tmp_path.iterdir())):
+        with unreachable(next(tmp_path.iterdir())):
             holdfastctl(archived.endpoints, "put", "key", "from the first")
             wait_value(group, "from the first")
             assert metric(archived.nodes[0], "holdfast_standby_sent_bytes_total") > 0
@@ -23,7 +23,7 @@ def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_p
             for node in archived.nodes:
                 node.kill()
         holdfastctl(group.nodes[0].endpoint, "standby", "promote")
-        wait_until(lambda: takes_writes(group.endpoints), "the promoted standbys do not accept writes")
+        wait_until(lambda: accepts_writes(group.endpoints), "the promoted standbys do not accept writes")
         wait_value(group, "from another")
         [first_timeline, *_] = sorted(record.parent.name for record in tmp_path.glob("*/*/timeline"))
         assert "version 2" in ctl("history", "key", "--repository", repository, "--timeline", first_timeline)

@@ -81,7 +81,7 @@ def test_clients_must_present_an_allowed_certificate(authority):
 
 def test_an_intermediate_ca_is_trusted_without_its_root(authority, tmp_path):
     """As with etcd, the CA file need not contain the root (Vitess's does not)."""
-    intermediate = Authority(str(tmp_path), "below", above=authority)
+    intermediate = Authority(str(tmp_path), "below", issuer=authority)
     cert, key = intermediate.sign("writer")
     flags = server_flags(authority, "--client-cert-auth", "--trusted-ca-file", intermediate.cert)
     with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
@@ -145,7 +145,7 @@ def test_our_own_clients_support_tls(authority):
             got = holdfastctl(endpoint, "--cacert", ca, *cert_flags, "get", "key")
             assert got.stdout == b"key\n" + b"x" * 100000 + b"\n"
         unverified = holdfastctl(node.client_url, *cert_flags, "--command-timeout=5s", "get", "key",
-                               check=False)
+                                 check=False)
         assert b"certificate" in unverified.stderr
         unknown = holdfastctl(node.client_url, "--cacert", ca, "--command-timeout=5s", "get", "key",
                               check=False)
@@ -236,7 +236,7 @@ def test_every_revocation_list_in_a_file_counts(authority, tmp_path, form):
 
 
 def test_an_expired_certificate_does_not_prevent_startup(authority):
-    cert, key = authority.sign_for_the_past("server")
+    cert, key = authority.sign_expired("server")
     with Cluster(1, ["--cert-file", cert, "--key-file", key], node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]
         node.wait_for("the certificate has expired")
@@ -301,12 +301,12 @@ def test_a_member_joins_over_tls(authority):
 
 def test_old_ciphers_are_refused_unless_configured(authority):
     for flags, cipher in ([], b"(NONE)"), (["--cipher-suites", "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA"],
-                                          b"ECDHE-ECDSA-AES128-SHA"):
+                                           b"ECDHE-ECDSA-AES128-SHA"):
         with Cluster(size=1, flags=server_flags(authority, *flags), node_class=TlsNode) as cluster:
             node = cluster.start().nodes[0]
-            said = run(["openssl", "s_client", "-connect", node.endpoint, "-alpn", "h2", "-tls1_2",
-                        "-cipher", "ECDHE-ECDSA-AES128-SHA"], check=False).stdout
-            assert b"Cipher is " + cipher in said
+            output = run(["openssl", "s_client", "-connect", node.endpoint, "-alpn", "h2", "-tls1_2",
+                          "-cipher", "ECDHE-ECDSA-AES128-SHA"], check=False).stdout
+            assert b"Cipher is " + cipher in output
 
 
 def test_protocol_and_cipher_flags_are_enforced(authority):

@@ -4,7 +4,7 @@ import shutil
 
 from etcd3 import etcdrpc as pb
 
-from harness.auth import BAD_TOKEN, FLAGS, User, users_make
+from harness.auth import BAD_TOKEN, FLAGS, User, create_users
 from harness.cluster import Cluster, holdfastctl
 
 JWT = [*FLAGS, "--auth-token", "jwt,sign-method=RS256,priv-key=tests/fixtures/jwt/rsa.pem,ttl=10m"]
@@ -28,7 +28,7 @@ def test_restores_of_one_snapshot_share_no_tokens(tmp_path):
     file = str(tmp_path / "snapshot")
     with Cluster(1, JWT) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         holdfastctl(node.endpoint, "--user", "root:root's", "snapshot", "save", file)
         tokens = [change_password(node, [])]
     for _ in range(2):
@@ -44,7 +44,7 @@ def test_restores_of_one_snapshot_share_no_tokens(tmp_path):
 def test_a_forced_cluster_refuses_tokens_from_the_lost_log(tmp_path):
     with Cluster(1, JWT) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         node.stop()
         shutil.copytree(node.data_dir, tmp_path / "copy", ignore=shutil.ignore_patterns("*.sock"))
         lost = change_password(node.start().wait_ready(), [])

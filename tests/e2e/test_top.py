@@ -12,8 +12,8 @@ from harness.faults import FAST
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3, FAST) as made:
-        yield made.start()
+    with Cluster(3, FAST) as cluster:
+        yield cluster.start()
 
 
 def top(node):

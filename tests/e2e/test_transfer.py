@@ -8,8 +8,8 @@ from harness.rpc import Client
 
 @pytest.fixture(scope="module")
 def trio():
-    with Cluster(3) as made:
-        yield made.start()
+    with Cluster(3) as cluster:
+        yield cluster.start()
 
 
 def member_id(node):
@@ -22,8 +22,8 @@ def test_move_leader(trio):
         before = leader_of(trio)
         old, new = format(member_id(before), "x"), format(member_id(target), "x")
         ctl = etcdctl if before is leader else holdfastctl
-        said = ctl(trio.endpoints, "move-leader", new).stdout.decode()
-        assert said == f"Leadership transferred from {old} to {new}\n"
+        output = ctl(trio.endpoints, "move-leader", new).stdout.decode()
+        assert output == f"Leadership transferred from {old} to {new}\n"
         assert leader_of(trio) is target
     Client(leader.endpoint).put(b"moved", b"1")
 
@@ -64,8 +64,8 @@ def test_sigterm_transfers_leadership():
         assert "transferring leadership before shutting down" in leader.log
         new = leader_of(trio)
         new.wait_for('"role":"leader"')
-        said = new.log[:new.log.index('"role":"leader"')]
-        assert "process has died" not in said
+        output = new.log[:new.log.index('"role":"leader"')]
+        assert "process has died" not in output
         assert Client(rest[0].endpoint).put(b"k", b"2").header.revision == 3
         leader.start().wait_ready()
         assert Client(leader.endpoint).get(b"k") == b"2"

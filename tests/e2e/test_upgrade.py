@@ -20,9 +20,9 @@ NEXT_CTL = os.path.join(BUILD, "next", "holdfastctl")
 @pytest.fixture
 def cluster():
     """Three members of the old version."""
-    with Cluster(3) as made:
-        made.start()
-        yield made
+    with Cluster(3) as cluster:
+        cluster.start()
+        yield cluster
 
 
 def restart_all(cluster, program, writers):
@@ -38,8 +38,8 @@ def restart_all(cluster, program, writers):
 
 def expect_upgrade(cluster, *, is_finished):
     """Checks what the operator sees once all members run the new version."""
-    said = holdfastctl(cluster.endpoints, "upgrade").stdout
-    assert (b"No upgrade is in progress" if is_finished else b"and you can still roll back") in said
+    output = holdfastctl(cluster.endpoints, "upgrade").stdout
+    assert (b"No upgrade is in progress" if is_finished else b"and you can still roll back") in output
     wait_until(lambda: holdfastctl(cluster.endpoints, "endpoint", "status").stdout
                .count(b", 3.7.0, " if is_finished else b", 3.6.0, ") == 3, "wrong storage version")
     hint = holdfastctl(cluster.endpoints, "endpoint", "status").stderr
@@ -111,8 +111,8 @@ def test_with_an_archive_and_a_standby(tmp_path):
             wait_archived(cluster)
             assert len(list(tmp_path.glob("*/*/timeline"))) == 1
             run([NEXT_CTL, "backup", "verify", "--repository", url])
-            said = run([NEXT_CTL, "backup", "drill", "--repository", url]).stdout
-            assert f"Passed    revision {revision} ".encode() in said
+            output = run([NEXT_CTL, "backup", "drill", "--repository", url]).stdout
+            assert f"Passed    revision {revision} ".encode() in output
             refused = run([HOLDFASTCTL, "backup", "drill", "--repository", url], check=False)
             assert refused.returncode != 0 and b"version" in refused.stdout + refused.stderr
             holdfastctl(standby.endpoint, "standby", "switch", "--from", cluster.endpoints)

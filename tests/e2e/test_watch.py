@@ -48,9 +48,9 @@ class Stream:
         return self.next()
 
     def create(self, newer=b"", **options):
-        answer = self.try_create(newer, **options)
-        assert answer.created and not answer.canceled
-        return answer
+        response = self.try_create(newer, **options)
+        assert response.created and not response.canceled
+        return response
 
     def cancel(self, watch_id):
         self.requests.put(pb.WatchRequest(
@@ -68,8 +68,8 @@ class Stream:
 
 @pytest.fixture
 def stream(client):
-    with Stream(client) as made:
-        yield made
+    with Stream(client) as stream:
+        yield stream
 
 
 @pytest.mark.sanitized
@@ -140,13 +140,13 @@ def test_ids_and_invalid_requests(client, stream, prefix):
             (dict(key=b"b", range_end=b"a"), "mvcc: watcher range is empty"),
             (dict(key=b"b", start_revision=-1),
              "etcdserver: mvcc: required revision has been compacted")]:
-        answer = stream.try_create(**refused)
-        assert answer.created and answer.canceled
-        assert (answer.watch_id, answer.cancel_reason) == (-1, reason)
+        response = stream.try_create(**refused)
+        assert response.created and response.canceled
+        assert (response.watch_id, response.cancel_reason) == (-1, reason)
     stream.cancel(99)  # an unknown ID gets no response
     stream.cancel(7)
-    answer = stream.next()
-    assert (answer.watch_id, answer.canceled, answer.created) == (7, True, False)
+    response = stream.next()
+    assert (response.watch_id, response.canceled, response.created) == (7, True, False)
     client.put(prefix)
     assert stream.create(WATCH_ID_7, key=prefix).watch_id == 7
 
@@ -159,8 +159,8 @@ def test_compacted(client, stream, prefix):
     client.put(prefix + b"other")
     client.compact(deletion, physical=True)
     lost = stream.create(key=prefix, start_revision=first).watch_id
-    answer = stream.next()
-    assert (answer.watch_id, answer.canceled, answer.compact_revision) == (lost, True, deletion)
+    response = stream.next()
+    assert (response.watch_id, response.canceled, response.compact_revision) == (lost, True, deletion)
     stream.create(key=prefix, start_revision=deletion)
     assert stream.events(1) == [(DELETE, prefix, b"", deletion)]
 
@@ -190,7 +190,7 @@ def test_large_transaction_in_fragments(client, stream, prefix):
     whole = stream.create(key=prefix, range_end=prefix_end(prefix), prev_kv=True,
                           filters=[NOPUT]).watch_id
     fragmented = stream.create(FRAGMENT, key=prefix, range_end=prefix_end(prefix), prev_kv=True,
-                        filters=[NOPUT]).watch_id
+                               filters=[NOPUT]).watch_id
     for i in range(40):
         client.put(prefix + b"%d" % i, b"v" * 100_000)
     client.delete(prefix, range_end=prefix_end(prefix))
@@ -210,9 +210,9 @@ def test_large_revision_over_json(cluster, client, prefix):
     create = {"key": base64.b64encode(prefix).decode(), "prev_kv": True, "start_revision": revision,
               "range_end": base64.b64encode(prefix_end(prefix)).decode()}
     with urllib.request.urlopen(cluster.nodes[0].client_url + "/v3/watch", timeout=DEADLINE_S,
-                                data=json.dumps({"create_request": create}).encode()) as answer:
-        assert json.loads(answer.readline())["result"]["created"]
-        events = json.loads(answer.readline())["result"]["events"]
+                                data=json.dumps({"create_request": create}).encode()) as response:
+        assert json.loads(response.readline())["result"]["created"]
+        events = json.loads(response.readline())["result"]["events"]
     assert [base64.b64decode(e["prev_kv"]["value"]) for e in events] == values
 
 
@@ -315,11 +315,11 @@ def test_json_gateway(cluster, client, prefix):
     """One line per response, as python3-etcd3gw and curl expect."""
     request = {"create_request": {"key": base64.b64encode(prefix).decode()}}
     with urllib.request.urlopen(cluster.nodes[0].client_url + "/v3/watch",
-                                json.dumps(request).encode(), DEADLINE_S) as answer:
-        assert json.loads(answer.readline())["result"]["created"]
+                                json.dumps(request).encode(), DEADLINE_S) as response:
+        assert json.loads(response.readline())["result"]["created"]
         for value in [b"1", b"2"]:
             client.put(prefix, value)
-            events = json.loads(answer.readline())["result"]["events"]
+            events = json.loads(response.readline())["result"]["events"]
             assert base64.b64decode(events[0]["kv"]["value"]) == value
 
 

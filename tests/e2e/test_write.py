@@ -72,26 +72,26 @@ def responses_to(node, calls):
         connection = Attacker(socket)
         socket.sendall(b"".join(connection.frames(fields(method), message(request))
                                 for method, request in calls))
-        answers = []
-        while len(answers) < len(calls):
+        responses = []
+        while len(responses) < len(calls):
             head = read_exactly(socket, 9)
             payload = read_exactly(socket, int.from_bytes(head[:3], "big"))
             if head[3] == DATA:
-                answers.append((int.from_bytes(head[5:], "big") // 2, payload[5:]))
-        return answers
+                responses.append((int.from_bytes(head[5:], "big") // 2, payload[5:]))
+        return responses
 
 
 def test_writes_overtake_a_background_delete(cluster, client, prefix):
     """A put after a delete of many keys completes first, if it touches none of them."""
     many, keys = prefix + b"many/", 60000
     fill(client, many, keys)
-    answers = responses_to(cluster.nodes[-1], [
+    responses = responses_to(cluster.nodes[-1], [
         ("KV/DeleteRange", Delete(key=many, range_end=prefix_end(many))),
         ("KV/Put", Put(key=prefix + b"other")),
         ("KV/Put", Put(key=many + b"0000001"))])
-    assert [index for index, _ in answers] == [1, 0, 2]
-    other, delete, within = (kind.FromString(answer) for kind, (_, answer) in zip(
-        [pb.PutResponse, pb.DeleteRangeResponse, pb.PutResponse], answers))
+    assert [index for index, _ in responses] == [1, 0, 2]
+    other, delete, within = (kind.FromString(response) for kind, (_, response) in zip(
+        [pb.PutResponse, pb.DeleteRangeResponse, pb.PutResponse], responses))
     assert delete.deleted == keys
     assert other.header.revision == delete.header.revision + 1
     assert within.header.revision == other.header.revision + 1
@@ -128,9 +128,9 @@ def test_compare(client, prefix, target, field):
     client.put(prefix + b"k", b"m")
     client.put(prefix + b"k", b"m")
     exact = getattr(client.range(prefix + b"k").kvs[0], field)
-    below, above = (b"l", b"n") if field == "value" else (exact - 1, exact + 1)
+    below, issuer = (b"l", b"n") if field == "value" else (exact - 1, exact + 1)
     for operand, true_for in [(below, {GREATER, NOT_EQUAL}), (exact, {EQUAL}),
-                              (above, {LESS, NOT_EQUAL})]:
+                              (issuer, {LESS, NOT_EQUAL})]:
         for result in [EQUAL, GREATER, LESS, NOT_EQUAL]:
             assert holds(client, key=prefix + b"k", target=target, result=result,
                          **{field: operand}) == (result in true_for)

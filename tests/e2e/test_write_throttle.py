@@ -7,7 +7,7 @@ import time
 import pytest
 from etcd3 import etcdrpc as pb
 
-from harness.auth import FLAGS, READWRITE, User, events, permit, users_make
+from harness.auth import FLAGS, READWRITE, User, create_users, events, permit
 from harness.cluster import WAIT_S, Cluster, leader_of, status, wait_until
 from harness.faults import FarNode, SlowLink
 from harness.locks import LOCK, lock_request
@@ -51,11 +51,11 @@ def test_the_cleanups_of_cancelled_locks_are_paced(members):
             def index():
                 return user.call(user.maintenance.Status, pb.StatusRequest()).raftIndex
             last = index() + len(calls)
-            began = time.monotonic()
+            started = time.monotonic()
             for call in calls:
                 call.cancel()
             wait_until(lambda: index() >= last)
-            assert time.monotonic() - began > 3, "60 MB at 16 MiB/s, minus the burst"
+            assert time.monotonic() - started > 3, "60 MB at 16 MiB/s, minus the burst"
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
@@ -63,7 +63,7 @@ def test_the_cleanup_of_a_cancelled_lock_is_audited(tmp_path, is_deleted):
     log = str(tmp_path / "audit.log")
     with Cluster(1, ["--audit-log", log, *FLAGS]) as cluster:
         node = cluster.start().nodes[0]
-        users_make(node.endpoint).channel.close()
+        create_users(node.endpoint).channel.close()
         with User(node.endpoint, "root", "root's") as root:
             permit(root, "ann", READWRITE, b"q/", b"q0")
             with User(node.endpoint, "ann", "ann's") as ann:

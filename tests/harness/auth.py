@@ -44,10 +44,10 @@ class User(Client):
         """Returns the reason why the watch is rejected, or "" if it is created."""
         request = pb.WatchRequest(create_request=pb.WatchCreateRequest(**create))
         stream = self.watch.Watch(iter([request]), timeout=DEADLINE_S, metadata=self.metadata)
-        answer = next(stream)
+        response = next(stream)
         stream.cancel()
-        assert answer.created and answer.canceled == bool(answer.cancel_reason)
-        return answer.cancel_reason
+        assert response.created and response.canceled == bool(response.cancel_reason)
+        return response.cancel_reason
 
 
 def permit(root, role, kind, key, range_end=b""):
@@ -56,18 +56,18 @@ def permit(root, role, kind, key, range_end=b""):
     root.call(root.auth.RoleGrantPermission, permission)
 
 
-def users_make(endpoint):
+def create_users(endpoint):
     """Creates root and ann, and enables authentication. ann may read r*, write w*, and do both on "both"."""
-    nobody = User(endpoint)
+    anonymous = User(endpoint)
     for name in ("root", "ann"):
-        nobody.call(nobody.auth.UserAdd, pb.AuthUserAddRequest(name=name, password=name + "'s"))
-        nobody.call(nobody.auth.RoleAdd, pb.AuthRoleAddRequest(name=name))
-        nobody.call(nobody.auth.UserGrantRole, pb.AuthUserGrantRoleRequest(user=name, role=name))
-    permit(nobody, "ann", READ, b"r", b"s")
-    permit(nobody, "ann", WRITE, b"w", b"x")
-    permit(nobody, "ann", READWRITE, b"both")
-    nobody.call(nobody.auth.AuthEnable, pb.AuthEnableRequest())
-    return nobody
+        anonymous.call(anonymous.auth.UserAdd, pb.AuthUserAddRequest(name=name, password=name + "'s"))
+        anonymous.call(anonymous.auth.RoleAdd, pb.AuthRoleAddRequest(name=name))
+        anonymous.call(anonymous.auth.UserGrantRole, pb.AuthUserGrantRoleRequest(user=name, role=name))
+    permit(anonymous, "ann", READ, b"r", b"s")
+    permit(anonymous, "ann", WRITE, b"w", b"x")
+    permit(anonymous, "ann", READWRITE, b"both")
+    anonymous.call(anonymous.auth.AuthEnable, pb.AuthEnableRequest())
+    return anonymous
 
 
 def events(path, method):

@@ -14,12 +14,12 @@ RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 class Backup:
     """A repository directory, and the keys that `backup init` generates for it."""
 
-    def __init__(self, folder):
-        self.root = folder / "repository"
+    def __init__(self, directory):
+        self.root = directory / "repository"
         self.root.mkdir()
         self.url = f"file://{self.root}"
-        self.members = folder / "members.keys"
-        self.recovery = folder / "recovery.key"
+        self.members = directory / "members.keys"
+        self.recovery = directory / "recovery.key"
         self.recovery.touch(0o600)
 
     def init(self, confirm=lambda key: key, flags=()):
@@ -34,8 +34,8 @@ class Backup:
                 assert lines[-1], lines
                 lines.append(process.stdout.readline())
             self.recovery.write_text("".join(lines[-3:]))
-            said, _ = process.communicate(confirm(lines[-1]))
-        return process.returncode, said
+            output, _ = process.communicate(confirm(lines[-1]))
+        return process.returncode, output
 
     def ctl(self, *words, keys=None, check=True):
         out = run([HOLDFASTCTL, *words, "--repository", self.url, "--keys", keys or self.recovery],

@@ -26,14 +26,14 @@ def openssl(*arguments):
 
 
 class Authority:
-    """A CA that is signed by `above`, or self-signed if there is none."""
+    """A CA that is signed by `issuer`, or self-signed if there is none."""
 
-    def __init__(self, directory, name="ca", above=None):
+    def __init__(self, directory, name="ca", issuer=None):
         self.directory = directory
         self.cert, self.key = self.paths(name)
         openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
                 "-keyout", self.key, "-out", self.cert, "-days", "30", "-subj", f"/CN={name}",
-                *(["-CA", above.cert, "-CAkey", above.key] if above else []))
+                *(["-CA", issuer.cert, "-CAkey", issuer.key] if issuer else []))
 
     def paths(self, name):
         return (os.path.join(self.directory, f"{name}.crt"),
@@ -57,7 +57,7 @@ class Authority:
             return into
         return cert, key
 
-    def keep_books(self, *arguments):
+    def run_ca(self, *arguments):
         """Runs `openssl ca`, which keeps a database of the certificates that it has signed."""
         state = os.path.join(self.directory, "books")
         if not os.path.isdir(state):
@@ -68,19 +68,19 @@ class Authority:
         openssl("ca", "-batch", "-config", os.path.join(state, "config"), "-cert", self.cert,
                 "-keyfile", self.key, *arguments)
 
-    def sign_for_the_past(self, name):
+    def sign_expired(self, name):
         """Returns an expired certificate and its key."""
         cert, key = self.sign(name)
-        self.keep_books("-in", os.path.join(self.directory, f"{name}.csr"), "-out", cert, "-notext",
-                        "-startdate", "20200101000000Z", "-enddate", "20200102000000Z", "-extfile",
-                        os.path.join(self.directory, f"{name}.ext"))
+        self.run_ca("-in", os.path.join(self.directory, f"{name}.csr"), "-out", cert, "-notext",
+                    "-startdate", "20200101000000Z", "-enddate", "20200102000000Z", "-extfile",
+                    os.path.join(self.directory, f"{name}.ext"))
         return cert, key
 
     def revoke(self, *names):
         """Revokes the certificates, atomically replaces the CRL, and returns its path."""
         path = os.path.join(self.directory, "revoked")
         for name in names:
-            self.keep_books("-revoke", self.paths(name)[0])
-        self.keep_books("-gencrl", "-out", path + ".new")
+            self.run_ca("-revoke", self.paths(name)[0])
+        self.run_ca("-gencrl", "-out", path + ".new")
         os.replace(path + ".new", path)
         return path

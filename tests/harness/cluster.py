@@ -25,7 +25,7 @@ HOLDFASTCTL = os.path.join(BUILD, "holdfastctl")
 READY = "ready to serve client requests"
 WAIT_S = 180  # for an event that must happen; no test asserts on how soon
 # etcdctl's default timeouts (5 s per command, 2 s to connect) are too short on a busy machine.
-PATIENT = {"ETCDCTL_COMMAND_TIMEOUT": "60s", "ETCDCTL_DIAL_TIMEOUT": "20s"}
+LONG_TIMEOUTS = {"ETCDCTL_COMMAND_TIMEOUT": "60s", "ETCDCTL_DIAL_TIMEOUT": "20s"}
 assigned_ports = set()
 
 
@@ -110,12 +110,12 @@ class Node:
     def drain(self, pipe):
         decoder = codecs.getincrementaldecoder("utf-8")(errors="replace")
         while True:
-            piece = os.read(pipe.fileno(), 1 << 16)
+            chunk = os.read(pipe.fileno(), 1 << 16)
             with self.log_grew:
-                self.keep(decoder.decode(piece, final=not piece))
-                self.log_ended = not piece
+                self.keep(decoder.decode(chunk, final=not chunk))
+                self.log_ended = not chunk
                 self.log_grew.notify_all()
-            if not piece:
+            if not chunk:
                 return
 
     def keep(self, more):
@@ -135,7 +135,7 @@ class Node:
     def wait_ready(self):
         return self.wait_for(READY)
 
-    def serves_or_ends(self, timeout_s=WAIT_S):
+    def serves_or_exits(self, timeout_s=WAIT_S):
         """Waits until the node is ready or exits. Returns true if it is ready."""
         with self.log_grew:
             in_time = self.log_grew.wait_for(lambda: READY in self.log or self.log_ended, timeout_s)
@@ -231,7 +231,7 @@ class Cluster:
 def run(command, check=True, stdin=b"", env=None, timeout_s=WAIT_S):
     result = subprocess.run(
         command, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=timeout_s,
-        env={**os.environ, **PATIENT, **(env or {})})
+        env={**os.environ, **LONG_TIMEOUTS, **(env or {})})
     if check and result.returncode != 0:
         raise AssertionError(f"{command} exited with {result.returncode}:\n"
                              f"{result.stdout.decode(errors='replace')}\n"
@@ -266,8 +266,8 @@ def wait_until(condition, what="timed out waiting for the condition", timeout_s=
 def wait_for_version(node):
     """Waits until etcd has agreed on the cluster version, which takes a few seconds and a log entry."""
     def is_known():
-        with urllib.request.urlopen(f"{node.client_url}/version", timeout=WAIT_S) as answer:
-            version = json.load(answer)
+        with urllib.request.urlopen(f"{node.client_url}/version", timeout=WAIT_S) as response:
+            version = json.load(response)
         return version["etcdcluster"] == version["storage"]
     wait_until(is_known, "the cluster has no version")
 

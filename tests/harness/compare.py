@@ -54,12 +54,12 @@ def normalize_ties(request, reply):
         reply.kvs.extend(kvs)
     elif hasattr(reply, "responses"):
         ops = request.success if reply.succeeded else request.failure
-        for inner, answer in zip(ops, reply.responses):
+        for inner, response in zip(ops, reply.responses):
             normalize_ties(getattr(inner, inner.WhichOneof("request")),
-                        getattr(answer, answer.WhichOneof("response")))
+                           getattr(response, response.WhichOneof("response")))
 
 
-def settled(request, outcome):
+def normalized(request, outcome):
     """Normalizes a response, or an error given as (code, text), for comparison."""
     if isinstance(outcome, tuple):
         if isinstance(request, Txn) and outcome[1] in CHECKED_BY_STATE:

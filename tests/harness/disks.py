@@ -74,12 +74,12 @@ def lacks_space(node):
     return b"NOSPACE" in listed.stdout
 
 
-def has_ended(node):
+def has_exited(node):
     return node.process.poll() is not None
 
 
 def restart_and_recover(cluster):
-    assert not any(has_ended(node) for node in cluster.nodes)
+    assert not any(has_exited(node) for node in cluster.nodes)
     for node in cluster.nodes:
         node.kill()
         node.start()

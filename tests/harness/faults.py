@@ -35,9 +35,9 @@ class Writers:
     def ask(self, command):
         self.process.stdin.write(command.encode() + b"\n")
         self.process.stdin.flush()
-        answer = self.process.stdout.readline()
-        assert answer, f"writers exited with {self.process.wait()} during {command!r}"
-        return json.loads(answer)
+        response = self.process.stdout.readline()
+        assert response, f"writers exited with {self.process.wait()} during {command!r}"
+        return json.loads(response)
 
     def run(self):
         self.ask("run")
@@ -126,15 +126,15 @@ class SlowLink:
 
     def carry(self, source, wire, in_flight):
         with contextlib.suppress(OSError):
-            while piece := source.recv(self.CHUNK_BYTES):
-                in_flight.put((wire.take(len(piece)), piece))
+            while chunk := source.recv(self.CHUNK_BYTES):
+                in_flight.put((wire.take(len(chunk)), chunk))
         in_flight.put(None)
 
     def deliver(self, source, sink, in_flight):
         with contextlib.suppress(OSError):
-            for arrives_at, piece in iter(in_flight.get, None):
+            for arrives_at, chunk in iter(in_flight.get, None):
                 time.sleep(max(0, arrives_at - time.monotonic()))
-                sink.sendall(piece)
+                sink.sendall(chunk)
         for end in (source, sink):
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)

@@ -13,15 +13,15 @@ from harness.standby import Site, standby_of
 
 @pytest.fixture(scope="module", params=[1, 3], ids=["one", "three"])
 def cluster(request):
-    with Cluster(request.param) as made:
-        yield made.start()
+    with Cluster(request.param) as cluster:
+        yield cluster.start()
 
 
 @pytest.fixture(scope="module")
 def client(cluster):
     """Connects to the last node, which in a cluster is not necessarily the leader."""
-    with Client(cluster.nodes[-1].endpoint) as made:
-        yield made
+    with Client(cluster.nodes[-1].endpoint) as client:
+        yield client
 
 
 @pytest.fixture
@@ -38,8 +38,8 @@ def repository(tmp_path):
 @pytest.fixture
 def archived(repository):
     """Three members whose log is archived."""
-    with Cluster(3, flags=["--backup-repository", repository]) as made:
-        yield made.start()
+    with Cluster(3, flags=["--backup-repository", repository]) as cluster:
+        yield cluster.start()
 
 
 @pytest.fixture
@@ -52,11 +52,11 @@ def saved(backup):
     """A cluster whose archive is encrypted and signed."""
     assert backup.init()[0] == 0
     with Cluster(1, flags=["--backup-repository", backup.url, "--backup-keys",
-                           str(backup.members)]) as made:
-        made.start()
-        holdfastctl(made.endpoints, "put", "app/name", "a secret")
-        wait_archived(made)
-        yield made
+                           str(backup.members)]) as cluster:
+        cluster.start()
+        holdfastctl(cluster.endpoints, "put", "app/name", "a secret")
+        wait_archived(cluster)
+        yield cluster
 
 
 @pytest.fixture
@@ -76,8 +76,8 @@ def site(tmp_path):
         "--standby-keys", standbys, "--recipient", RECIPIENT)
     with Cluster(1, flags=["--backup-repository", f"file://{root}",
                            "--backup-keys", str(members)]) as cluster:
-        made = Site(cluster.start(), root, standbys)
-        made.put("old")
+        site = Site(cluster.start(), root, standbys)
+        site.put("old")
         wait_until(lambda: list(root.glob("*/*/base/*/manifest")), "no base backup")
-        yield made
-        made.standby.kill()
+        yield site
+        site.standby.kill()

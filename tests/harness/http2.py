@@ -25,17 +25,17 @@ def read_all(s):
     """Reads until the node closes or resets the connection."""
     data = b""
     with contextlib.suppress(ConnectionResetError):
-        while piece := s.recv(65536):
-            data += piece
+        while chunk := s.recv(65536):
+            data += chunk
     return data
 
 
 def read_exactly(s, size):
     data = b""
     while len(data) < size:
-        piece = s.recv(size - len(data))
-        assert piece, "closed early"
-        data += piece
+        chunk = s.recv(size - len(data))
+        assert chunk, "closed early"
+        data += chunk
     return data
 
 
@@ -103,7 +103,7 @@ class Attacker:
                            for stream in range(1, self.stream + 1, 2)))
 
 
-class Scene(contextlib.ExitStack):
+class AttackScenario(contextlib.ExitStack):
     """Keeps the attackers' connections open until the context exits."""
 
     def __init__(self, node):

@@ -20,8 +20,8 @@ class Service:
         self.client = client
 
     def call(self, path, request, timeout_s=DEADLINE_S):
-        answer = self.client.channel.unary_unary(path)(request, timeout=timeout_s)
-        return dict(read_fields(answer))
+        response = self.client.channel.unary_unary(path)(request, timeout=timeout_s)
+        return dict(read_fields(response))
 
     def refused(self, path, request, **how):
         with pytest.raises(grpc.RpcError) as refused:
@@ -29,9 +29,9 @@ class Service:
         return refused.value.code().name, refused.value.details()
 
     def lease(self, ttl_s=60):
-        answer = self.client.channel.unary_unary("/etcdserverpb.Lease/LeaseGrant")(
+        response = self.client.channel.unary_unary("/etcdserverpb.Lease/LeaseGrant")(
             number_field(1, ttl_s), timeout=DEADLINE_S)
-        return next(value for number, value in numbers(answer) if number == 2)
+        return next(value for number, value in numbers(response) if number == 2)
 
     def revoke(self, lease):
         self.call("/etcdserverpb.Lease/LeaseRevoke", number_field(1, lease))

@@ -8,7 +8,7 @@ from harness.cluster import WAIT_S
 MB = 1 << 20
 
 
-def own_bytes(node):
+def anon_bytes(node):
     """Returns the resident size without mapped files, whose pages the kernel can reclaim."""
     with open(f"/proc/{node.process.pid}/status", encoding="ascii") as status:
         return next(int(line.split()[1]) * 1024 for line in status if line.startswith("RssAnon"))

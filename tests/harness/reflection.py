@@ -10,11 +10,11 @@ def ask(client, version, *requests):
     """Returns the response to each request, as (number, payload) of its result field."""
     stream = client.channel.stream_stream(
         f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo")
-    return [next(f for f in read_fields(answer) if f[0] > 2)
-            for answer in stream(iter(requests), timeout=WAIT_S)]
+    return [next(f for f in read_fields(response) if f[0] > 2)
+            for response in stream(iter(requests), timeout=WAIT_S)]
 
 
 def file_of(client, version, request):
-    (number, answer), = ask(client, version, request)
+    (number, response), = ask(client, version, request)
     assert number == 4
-    return descriptor_pb2.FileDescriptorProto.FromString(next(read_fields(answer))[1])
+    return descriptor_pb2.FileDescriptorProto.FromString(next(read_fields(response))[1])

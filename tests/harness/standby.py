@@ -87,11 +87,11 @@ def has_value(node, key, value):
     return stale(node, key, "--print-value-only") == value.encode() + b"\n"
 
 
-def takes_writes(endpoints):
+def accepts_writes(endpoints):
     return holdfastctl(endpoints, "put", "key001", "here", check=False).returncode == 0
 
 
-def claim_folder(repository):
+def claim_directory(repository):
     return max(pathlib.Path(repository[7:]).glob("*/*/base")).with_name("claim")
 
 
@@ -111,7 +111,8 @@ def state(node):
 
 def wait_linked(group):
     for node in group.nodes:
-        wait_until(lambda n=node: "replicating from the member at" in state(n), "the standby is not connected to a member")
+        wait_until(lambda n=node: "replicating from the member at" in state(n),
+                   "the standby is not connected to a member")
 
 
 def wait_value(group, value):
@@ -120,9 +121,9 @@ def wait_value(group, value):
 
 
 @contextlib.contextmanager
-def away(folder):
-    folder.rename(folder.with_suffix(".away"))
-    folder.touch()  # so that the directory cannot be recreated
+def unreachable(directory):
+    directory.rename(directory.with_suffix(".away"))
+    directory.touch()  # so that the directory cannot be recreated
     yield
-    folder.unlink()
-    folder.with_suffix(".away").rename(folder)
+    directory.unlink()
+    directory.with_suffix(".away").rename(directory)

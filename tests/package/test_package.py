@@ -140,7 +140,7 @@ def test_the_build_is_reproducible(tmp_path):
         shutil.copy2(name, target)
     when = run(["git", "log", "-1", "--format=%ct"]).stdout.decode().strip()
     result = subprocess.run(["make", "deb", f"SOURCE_DATE_EPOCH={when}"], cwd=tmp_path,
-                          capture_output=True, text=True)
+                            capture_output=True, text=True)
     assert result.returncode == 0, result.stderr
     for name in ("holdfast", "holdfast-dbg"):
         first = pathlib.Path(package(name))
