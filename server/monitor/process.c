@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 uint64_t process_cpu_us(void)
 {
@@ -27,8 +28,9 @@ struct process_usage process_usage(void)
     uint64_t pages;
     uint64_t resident_pages;
     if (statm && fscanf(statm, "%" SCNu64 " %" SCNu64, &pages, &resident_pages) == 2) {
-        u.virtual_bytes = pages * 4096;
-        u.resident_bytes = resident_pages * 4096;
+        uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
+        u.virtual_bytes = pages * page_bytes;
+        u.resident_bytes = resident_pages * page_bytes;
     }
     if (statm)
         fclose(statm);

@@ -4,7 +4,7 @@
  * address. An unreadable sector causes SIGBUS at an address inside the file; that is an I/O error
  * rather than damage, and nothing is marked. While the handler is installed, these count as damage:
  *   - any other SIGSEGV or SIGBUS in the map of an open store, in LMDB's shared object, or in a
- *     store_fault_handler_enter section (except near address 0);
+ *     store_fault_handler_enter section, except near address 0;
  *   - an abort in such a section other than our own ASSERT, which indicates a corrupted heap;
  *   - a failed assertion in LMDB.
  * The handler durably writes the STORE_LOST mark (repair_mark.h) through the directory's descriptor

@@ -86,7 +86,6 @@ struct sim_fd {
 uint64_t sim_link_arrival(struct sim_net *net, struct sim_link *l, uint64_t now_us, size_t size);
 bool sim_link_passes(const struct sim_net *net, uint32_t from, uint32_t to);
 
-void sim_conn_init_ends(struct sim_conn *c, uint32_t from, uint32_t to);
 void sim_conn_free_if_done(struct sim_conn *c);
 
 /* net_stream.c */

@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 
-enum { SKIPPABLE = 0x184D2A50, SEALED_FORMAT = 1, MAGIC_BYTES = 8 };
+enum { SKIPPABLE = 0x184D2A50, SEALED_FORMAT = 2, MAGIC_BYTES = 8 };
 
 enum {
     AT_SIZE = 4,

@@ -67,7 +67,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
                                                .ca_file = getenv("AWS_CA_BUNDLE") };
     struct s3_client *c = calloc(1, sizeof *c);
     if (c == NULL)
-        return S3_E_NOMEM;
+        return FAIL(error, S3_E_NOMEM, "out of memory");
     if (curl_library() == NULL) {
         error_set(error, "S3 requires libcurl: install the libcurl4 package");
         free(c);
@@ -79,7 +79,7 @@ enum s3_err s3_client_open(struct s3_client **ret_client, const struct s3_option
         options->credentials_file != NULL ? strdup(options->credentials_file) : NULL;
     if (c->exchange == NULL || (options->credentials_file != NULL && c->credentials_file == NULL)) {
         s3_client_close(c);
-        return S3_E_NOMEM;
+        return FAIL(error, S3_E_NOMEM, "out of memory");
     }
     if (!endpoint_set(c, options)) {
         error_set(error, "the endpoint, bucket or region name is too long");
