@@ -90,7 +90,7 @@ void raft_append_ack_if_due(struct raft *r)
                              .type = RAFT_MSG_APPEND_RESULT,
                              .to = r->term_leader,
                              .append_result = { .match = match,
-                                                .window_free_bytes = raft_log_room(&r->log),
+                                                .window_free_bytes = raft_log_free_bytes(&r->log),
                                                 .repair_id = raft_repair_id(r) },
                          });
     if (match > r->acked)
@@ -116,7 +116,7 @@ void raft_append_ack_again(struct raft *r)
 /* A leader that received window_full has paused, so notify it when there is space again. */
 void raft_append_on_flushed(struct raft *r)
 {
-    if (!r->sent_window_full || raft_log_room(&r->log) == 0)
+    if (!r->sent_window_full || raft_log_free_bytes(&r->log) == 0)
         return;
     r->sent_window_full = false;
     raft_append_ack_again(r);
@@ -132,7 +132,7 @@ static void push_rejection(struct raft *r, uint64_t to, uint64_t rejected_prev,
                                                 .window_full = window_full,
                                                 .rejected_prev = rejected_prev,
                                                 .hint = hint,
-                                                .window_free_bytes = raft_log_room(&r->log),
+                                                .window_free_bytes = raft_log_free_bytes(&r->log),
                                                 .repair_id = raft_repair_id(r) },
                          });
 }

@@ -67,14 +67,15 @@ void raft_on_heartbeat(struct raft *r, const struct raft_msg *msg)
     if (commit > r->log.commit)
         r->log.commit = commit;
     r->keep_index = msg->heartbeat.keep_index;
-    raft_push_message(r, &(struct raft_msg){
-                             .type = RAFT_MSG_HEARTBEAT_RESULT,
-                             .to = msg->from,
-                             .heartbeat_result = { .round = msg->heartbeat.round,
-                                                   .state = r->state,
-                                                   .window_free_bytes = raft_log_room(&r->log),
-                                                   .repair_id = raft_repair_id(r) },
-                         });
+    raft_push_message(r,
+                      &(struct raft_msg){
+                          .type = RAFT_MSG_HEARTBEAT_RESULT,
+                          .to = msg->from,
+                          .heartbeat_result = { .round = msg->heartbeat.round,
+                                                .state = r->state,
+                                                .window_free_bytes = raft_log_free_bytes(&r->log),
+                                                .repair_id = raft_repair_id(r) },
+                      });
 }
 
 /* The member is alive, but if an append has gone unacknowledged for a heartbeat interval, it may

@@ -28,7 +28,7 @@ static bool has_slot(const struct raft_log *log)
     return log->last.index - log->flushed < log->capacity;
 }
 
-uint64_t raft_log_room(const struct raft_log *log)
+uint64_t raft_log_free_bytes(const struct raft_log *log)
 {
     uint64_t used = pinned_bytes(log);
     return !has_slot(log) || used >= log->bytes_max ? 0 : log->bytes_max - used;
@@ -43,7 +43,8 @@ bool raft_log_admits(const struct raft_log *log, enum raft_entry_type type, uint
 {
     if (!has_slot(log))
         return false;
-    return type != RAFT_ENTRY_COMMAND || bytes <= raft_log_room(log) || pinned_bytes(log) == 0;
+    return type != RAFT_ENTRY_COMMAND || bytes <= raft_log_free_bytes(log) ||
+           pinned_bytes(log) == 0;
 }
 
 static void drop_first(struct raft_log *log)

@@ -62,7 +62,7 @@ bool raft_log_last_of_term(const struct raft_log *log, uint64_t index, uint64_t 
 uint64_t raft_log_bytes(const struct raft_log *log, uint64_t after, uint64_t up_to);
 
 /* Returns the free space in the window, in bytes. */
-uint64_t raft_log_room(const struct raft_log *log);
+uint64_t raft_log_free_bytes(const struct raft_log *log);
 
 /* Returns whether an entry of this type and size can be appended. */
 bool raft_log_admits(const struct raft_log *log, enum raft_entry_type type, uint64_t bytes);

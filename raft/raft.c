@@ -418,7 +418,7 @@ bool raft_member_progress(const struct raft *r, uint64_t member,
             (struct raft_member_progress){ .match = r->log.durable,
                                            .active = true,
                                            .heard_ms = r->now_ms,
-                                           .window_free_bytes = raft_log_room(&r->log) };
+                                           .window_free_bytes = raft_log_free_bytes(&r->log) };
         return true;
     }
     *ret_progress = (struct raft_member_progress){

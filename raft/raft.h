@@ -382,7 +382,7 @@ uint64_t raft_persist_seq_at(const struct raft *r, uint64_t index);
 struct raft_pos raft_next_pos(const struct raft *r);
 
 /* Returns whether a proposal of `count` commands, totalling `bytes`, would fit now. */
-bool raft_has_room(const struct raft *r, uint32_t count, uint64_t bytes);
+bool raft_has_capacity(const struct raft *r, uint32_t count, uint64_t bytes);
 
 struct raft_status raft_status(const struct raft *r);
 struct raft_pos raft_last_pos(const struct raft *r);

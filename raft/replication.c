@@ -31,7 +31,7 @@ static bool fits(uint64_t used, uint64_t more, uint64_t max, uint32_t count)
 
 /* At most half of the window may be uncommitted. The other half leaves space for entries that a
  * follower can apply and flush, and for the NOOPs of later leaders. */
-bool raft_has_room(const struct raft *r, uint32_t count, uint64_t bytes)
+bool raft_has_capacity(const struct raft *r, uint32_t count, uint64_t bytes)
 {
     const struct raft_log *log = &r->log;
     if (log->last.index - log->commit + count > log->capacity / 2 ||
@@ -43,14 +43,14 @@ bool raft_has_room(const struct raft *r, uint32_t count, uint64_t bytes)
            fits(pinned, bytes, log->bytes_max, count);
 }
 
-static bool has_room(const struct raft *r, const struct raft_entry *entries, uint32_t count)
+static bool has_capacity(const struct raft *r, const struct raft_entry *entries, uint32_t count)
 {
     if (count == 1 && entries[0].type != RAFT_ENTRY_COMMAND)
         return raft_log_admits(&r->log, entries[0].type, entries[0].bytes.size);
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < count; i++)
         bytes += entries[i].bytes.size;
-    return raft_has_room(r, count, bytes);
+    return raft_has_capacity(r, count, bytes);
 }
 
 enum raft_err raft_propose_check(const struct raft *r, const struct raft_event *event)
@@ -75,7 +75,7 @@ enum raft_err raft_propose_check(const struct raft *r, const struct raft_event *
         return RAFT_E_CONFIG;
     if (r->transferee != 0 && !is_first)
         return RAFT_E_FULL; /* more entries would keep the transfer target from catching up */
-    if (r->log.last.index > RAFT_INDEX_MAX - count || !has_room(r, entries, count))
+    if (r->log.last.index > RAFT_INDEX_MAX - count || !has_capacity(r, entries, count))
         return RAFT_E_FULL;
     return RAFT_OK;
 }

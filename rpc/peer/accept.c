@@ -5,10 +5,10 @@
  * attacker could send the same.
  *
  * A known host is a member's host, or one from which a connection has authenticated. It is matched
- * by its full address and has reserved slots that are never evicted. All other handshakes are
- * strangers, which are evicted oldest first. One source (addr_source_of) may fill half of their
- * pool, so a stranger survives at least that many arrivals, and one source alone cannot evict
- * another. */
+ * by its full address and has reserved slots that are never evicted. All other handshakes
+ * share one pool of unidentified connections, which are evicted oldest first. One source
+ * (addr_source_of) may fill half of that pool, so a connection survives at least that many
+ * arrivals, and one source alone cannot evict another. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -80,11 +80,11 @@ void peer_accept_on_authenticated(struct peer_conn *c)
     known_host_remember(c->net, c->host);
 }
 
-/* ---- strangers ---- */
+/* ---- unidentified connections ---- */
 
 static uint64_t source_key(const struct peer_net *net, struct addr_source source)
 {
-    return map_key_of(&net->strangers_by_source, slice_of(source.bytes, sizeof source.bytes));
+    return map_key_of(&net->unidentified_by_source, slice_of(source.bytes, sizeof source.bytes));
 }
 
 static void evict(struct peer_conn *c)
@@ -94,21 +94,21 @@ static void evict(struct peer_conn *c)
 }
 
 /* Returns false if too many evicted connections still hold their descriptors. */
-static bool strangers_make_space(struct peer_net *net, struct addr_source source)
+static bool unidentified_make_space(struct peer_net *net, struct addr_source source)
 {
-    uint32_t max = net->options.strangers_max;
-    uint32_t files = peer_stranger_files(max);
-    struct peer_strangers *same = map_get(&net->strangers_by_source, source_key(net, source));
-    if (net->strangers.count >= files || (same && same->count >= files / 2))
+    uint32_t max = net->options.unidentified_max;
+    uint32_t files = peer_unidentified_files(max);
+    struct peer_unidentified *same = map_get(&net->unidentified_by_source, source_key(net, source));
+    if (net->unidentified.count >= files || (same && same->count >= files / 2))
         return false;
     if (same && same->open_count >= max / 2)
         evict(LIST_ENTRY(same->open.next, struct peer_conn, source_link));
-    else if (net->strangers.open_count >= max)
-        evict(LIST_ENTRY(net->strangers.open.next, struct peer_conn, pool_link));
+    else if (net->unidentified.open_count >= max)
+        evict(LIST_ENTRY(net->unidentified.open.next, struct peer_conn, pool_link));
     return true;
 }
 
-static void strangers_push(struct peer_strangers *s, struct list *link)
+static void unidentified_push(struct peer_unidentified *s, struct list *link)
 {
     list_push_back(&s->open, link);
     s->open_count++;
@@ -116,22 +116,22 @@ static void strangers_push(struct peer_strangers *s, struct list *link)
 }
 
 /* Returns false if out of memory. */
-static bool stranger_add(struct peer_conn *c)
+static bool unidentified_add(struct peer_conn *c)
 {
     struct peer_net *net = c->net;
     uint64_t key = source_key(net, c->host.source);
-    struct peer_strangers *same = map_get(&net->strangers_by_source, key);
+    struct peer_unidentified *same = map_get(&net->unidentified_by_source, key);
     if (!same) {
         same = calloc(1, sizeof *same);
-        if (!same || !map_put(&net->strangers_by_source, key, same)) {
+        if (!same || !map_put(&net->unidentified_by_source, key, same)) {
             free(same);
             return false;
         }
         list_init(&same->open);
     }
     c->same_source = same;
-    strangers_push(same, &c->source_link);
-    strangers_push(&net->strangers, &c->pool_link);
+    unidentified_push(same, &c->source_link);
+    unidentified_push(&net->unidentified, &c->pool_link);
     return true;
 }
 
@@ -142,7 +142,7 @@ static void pool_unlink(struct peer_conn *c)
 {
     if (!list_is_empty(&c->source_link)) {
         c->same_source->open_count--;
-        c->net->strangers.open_count--;
+        c->net->unidentified.open_count--;
     }
     list_remove(&c->source_link);
     list_remove(&c->pool_link);
@@ -155,9 +155,9 @@ static void pool_leave(struct peer_conn *c)
     if (c->known_host)
         c->known_host->slots_used--;
     if (c->same_source) {
-        net->strangers.count--;
+        net->unidentified.count--;
         if (--c->same_source->count == 0)
-            free(map_remove(&net->strangers_by_source, source_key(net, c->host.source)));
+            free(map_remove(&net->unidentified_by_source, source_key(net, c->host.source)));
     }
     c->known_host = NULL;
     c->same_source = NULL;
@@ -309,9 +309,9 @@ void peer_accept_init(struct peer_net *net)
 {
     struct io *io = net->options.io;
     list_init(&net->readers);
-    list_init(&net->strangers.open);
-    map_init(&net->strangers_by_source, net->by_id.seed,
-             peer_stranger_files(net->options.strangers_max));
+    list_init(&net->unidentified.open);
+    map_init(&net->unidentified_by_source, net->by_id.seed,
+             peer_unidentified_files(net->options.unidentified_max));
     for (struct peer_pool_time *t = net->pool_time; t < net->pool_time + PEER_POOL_COUNT; t++) {
         t->net = net;
         handshake_queue_init(&t->handshakes, io, net->by_id.seed);
@@ -322,8 +322,8 @@ void peer_accept_init(struct peer_net *net)
 
 void peer_accept_done(struct peer_net *net)
 {
-    ASSERT(net->strangers.count == 0);
-    map_done(&net->strangers_by_source);
+    ASSERT(net->unidentified.count == 0);
+    map_done(&net->unidentified_by_source);
     for (struct peer_pool_time *t = net->pool_time; t < net->pool_time + PEER_POOL_COUNT; t++) {
         io_timer_cancel(net->options.io, &t->timer);
         handshake_queue_done(&t->handshakes);
@@ -340,7 +340,7 @@ static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter
     io->ops->remote(io, fd, &remote);
     struct addr_host host = addr_host_of(&remote);
     struct peer_known_host *known_host = known_host_with_slot(net, host);
-    if (net->closing || (!known_host && !strangers_make_space(net, host.source))) {
+    if (net->closing || (!known_host && !unidentified_make_space(net, host.source))) {
         if (io->ops->discard)
             io->ops->discard(io, fd);
         io->ops->close(io, fd);
@@ -352,10 +352,10 @@ static bool accept_conn(struct peer_net *net, int fd, struct wire_filter *filter
     c->from = remote.addr;
     c->host = host;
     c->known_host = known_host;
-    c->pool = known_host ? PEER_POOL_KNOWN_HOSTS : PEER_POOL_STRANGERS;
+    c->pool = known_host ? PEER_POOL_KNOWN_HOSTS : PEER_POOL_UNIDENTIFIED;
     if (known_host) {
         known_host->slots_used++;
-    } else if (!stranger_add(c)) {
+    } else if (!unidentified_add(c)) {
         peer_conn_close(c);
         return false;
     }

@@ -111,7 +111,7 @@ static char *pb_text(const char *text)
 }
 
 struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *refusal,
-                                   enum peer_unwelcome kind)
+                                   enum peer_rejection kind)
 {
     char version[PEER_VERSION_BYTES_MAX + 1];
     char why[PEER_REFUSAL_BYTES_MAX + 1];
@@ -129,9 +129,9 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.server_version = version;
     pb.refusal = why;
     pb.lane = (Holdfastpb__Lane)hello->lane;
-    pb.refusal_is_final = kind != PEER_UNWELCOME_NOW;
-    pb.refusal_is_removal = kind == PEER_UNWELCOME_REMOVED || kind == PEER_UNWELCOME_FENCED;
-    pb.refusal_is_fence = kind == PEER_UNWELCOME_FENCED;
+    pb.refusal_is_final = kind != PEER_REJECTION_TEMPORARY;
+    pb.refusal_is_removal = kind == PEER_REJECTION_REMOVED || kind == PEER_REJECTION_FENCED;
+    pb.refusal_is_fence = kind == PEER_REJECTION_FENCED;
     pb.era = hello->era;
     char *urls[PEER_URLS_MAX];
     for (uint32_t i = 0; i < hello->peer_url_count; i++)

@@ -30,7 +30,7 @@ struct peer_out {
 struct peer_out *peer_encode_ping(void);
 /* `refusal` is the reason for refusing the connection, or NULL to accept it. */
 struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *refusal,
-                                   enum peer_unwelcome why);
+                                   enum peer_rejection why);
 struct peer_out *peer_encode_raft(const struct raft_msg *msg, uint32_t frame_bytes_max);
 /* `formation` is an encoded holdfastpb.Formation. Also returns NULL if it is invalid. */
 struct peer_out *peer_encode_formation(struct slice formation);

@@ -406,7 +406,7 @@ void peer_conn_flush(struct peer_conn *c)
 }
 
 static struct peer_out *hello_to(const struct peer_conn *c, uint64_t to, const char *text,
-                                 enum peer_unwelcome why)
+                                 enum peer_rejection why)
 {
     struct peer_hello hello = c->net->options.self;
     hello.to_member_id = to;
@@ -416,18 +416,18 @@ static struct peer_out *hello_to(const struct peer_conn *c, uint64_t to, const c
 
 void peer_conn_send_hello(struct peer_conn *c, uint64_t to)
 {
-    if (!peer_conn_queue(c, hello_to(c, to, NULL, PEER_UNWELCOME_NOW)))
+    if (!peer_conn_queue(c, hello_to(c, to, NULL, PEER_REJECTION_TEMPORARY)))
         peer_conn_lose(c);
 }
 
-void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum peer_unwelcome why)
+void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum peer_rejection why)
 {
     peer_complain(c->net, to, text);
     c->net->counters.hellos_refused++;
     /* Only a final refusal needs to identify us, and only an authenticated sender gets one. */
     static const struct peer_hello anonymous = { .lane = PEER_LANE_COMMON };
-    peer_conn_end_with(c, why == PEER_UNWELCOME_NOW ? peer_encode_hello(&anonymous, text, why)
-                                                    : hello_to(c, to, text, why));
+    peer_conn_end_with(c, why == PEER_REJECTION_TEMPORARY ? peer_encode_hello(&anonymous, text, why)
+                                                          : hello_to(c, to, text, why));
 }
 
 void peer_conn_end_with(struct peer_conn *c, struct peer_out *out)
@@ -499,8 +499,8 @@ static bool on_frame(struct peer_conn *c, struct block *body)
 /* Until its Hello arrives, the peer may not make us allocate more than a Hello needs. */
 static uint32_t frame_cap(const struct peer_conn *c)
 {
-    bool is_stranger = c->state == PEER_CONN_HELLO || c->reader != 0;
-    return is_stranger ? PEER_FIRST_FRAME_BYTES_MAX : c->net->options.frame_bytes_max;
+    bool is_not_member = c->state == PEER_CONN_HELLO || c->reader != 0;
+    return is_not_member ? PEER_FIRST_FRAME_BYTES_MAX : c->net->options.frame_bytes_max;
 }
 
 /* Consumes the rest of the header from *bytes. Returns false if it is invalid or memory runs

@@ -123,7 +123,7 @@ static void reject(struct peer_conn *c, const struct request *request, const cha
     peer_observe(c, request->message, PEER_OUTCOME_UNAUTHENTICATED);
     switch (request->type) {
     case REQUEST_HELLO:
-        peer_conn_refuse(c, 0, why, PEER_UNWELCOME_NOW);
+        peer_conn_refuse(c, 0, why, PEER_REJECTION_TEMPORARY);
         break;
     case REQUEST_JOIN:
         snprintf(join.refusal, sizeof join.refusal, "%s", why);
@@ -147,7 +147,7 @@ const char *peer_hello_decode(const Holdfastpb__Hello *pb, struct peer_hello *re
 }
 
 const char *peer_hello_check(const struct peer_conn *c, const struct peer_hello *hello,
-                             enum peer_unwelcome *ret_why)
+                             enum peer_rejection *ret_why)
 {
     const struct peer_hello *self = &c->net->options.self;
     const struct peer_handlers *h = &c->net->options.handlers;
@@ -177,17 +177,17 @@ static bool has_tls_url(const struct peer_member *m)
     return false;
 }
 
-enum peer_unwelcome peer_refusal_kind(const struct peer_conn *c, const Holdfastpb__Hello *pb)
+enum peer_rejection peer_refusal_kind(const struct peer_conn *c, const Holdfastpb__Hello *pb)
 {
     const struct peer_hello *self = &c->net->options.self;
     if (!is_tls(c) && has_tls_url(c->member))
-        return PEER_UNWELCOME_NOW;
+        return PEER_REJECTION_TEMPORARY;
     if (pb->cluster_id != self->cluster_id || pb->member_id != c->member->id ||
         pb->to_member_id != self->member_id)
-        return PEER_UNWELCOME_NOW; /* the response is from a different process */
+        return PEER_REJECTION_TEMPORARY; /* the response is from a different process */
     if (pb->refusal_is_removal)
-        return pb->refusal_is_fence ? PEER_UNWELCOME_FENCED : PEER_UNWELCOME_REMOVED;
-    return pb->refusal_is_final ? PEER_UNWELCOME_DISK : PEER_UNWELCOME_NOW;
+        return pb->refusal_is_fence ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
+    return pb->refusal_is_final ? PEER_REJECTION_DISK : PEER_REJECTION_TEMPORARY;
 }
 
 /* ---- authenticated requests ---- */
@@ -217,7 +217,7 @@ static void accept_urgent(struct peer_conn *c, const struct peer_hello *hello)
 
 static void accept_member(struct peer_conn *c, const struct peer_hello *hello)
 {
-    enum peer_unwelcome why = PEER_UNWELCOME_NOW;
+    enum peer_rejection why = PEER_REJECTION_TEMPORARY;
     const char *text = peer_hello_check(c, hello, &why);
     if (c->state != PEER_CONN_HELLO)
         return; /* the handler has closed the net */
@@ -302,6 +302,6 @@ bool peer_handshake_on_message(struct peer_conn *c, const Holdfastpb__PeerMessag
     const char *refusal = peer_hello_decode(message->hello, &request.hello);
     if (!refusal)
         return serve(c, &request);
-    peer_conn_refuse(c, 0, refusal, PEER_UNWELCOME_NOW);
+    peer_conn_refuse(c, 0, refusal, PEER_REJECTION_TEMPORARY);
     return true;
 }

@@ -45,10 +45,10 @@ enum peer_conn_state {
 
 /* Which limit an accepted connection counts against. */
 enum peer_pool {
-    PEER_POOL_NONE,        /* dialled, or a member's */
-    PEER_POOL_KNOWN_HOSTS, /* handshaking, in a slot reserved for its host */
-    PEER_POOL_STRANGERS,   /* handshaking, without a reserved slot */
-    PEER_POOL_READERS,     /* an authenticated standby reading the log */
+    PEER_POOL_NONE,         /* dialled, or a member's */
+    PEER_POOL_KNOWN_HOSTS,  /* handshaking, in a slot reserved for its host */
+    PEER_POOL_UNIDENTIFIED, /* handshaking, without a reserved slot */
+    PEER_POOL_READERS,      /* an authenticated standby reading the log */
     PEER_POOL_COUNT,
 };
 
@@ -74,7 +74,7 @@ struct peer_known_hosts {
 };
 
 /* Unauthenticated connections from unknown hosts: all of them, or those of one source. */
-struct peer_strangers {
+struct peer_unidentified {
     struct list open; /* oldest first */
     uint32_t open_count;
     uint32_t count; /* includes connections that are closed but not yet freed */
@@ -84,11 +84,11 @@ struct peer_member;
 
 struct peer_conn {
     struct peer_net *net;
-    struct list deferred_link;          /* peer_pool_time.deferred */
-    struct list pool_link;              /* net->strangers.open or net->readers */
-    struct list source_link;            /* same_source->open */
-    struct peer_strangers *same_source; /* in PEER_POOL_STRANGERS */
-    struct peer_known_host *known_host; /* in PEER_POOL_KNOWN_HOSTS */
+    struct list deferred_link;             /* peer_pool_time.deferred */
+    struct list pool_link;                 /* net->unidentified.open or net->readers */
+    struct list source_link;               /* same_source->open */
+    struct peer_unidentified *same_source; /* in PEER_POOL_UNIDENTIFIED */
+    struct peer_known_host *known_host;    /* in PEER_POOL_KNOWN_HOSTS */
     struct addr_host host;
     struct list done_link;      /* net->done */
     struct list link;           /* net->conns */
@@ -230,8 +230,8 @@ struct peer_net {
     struct list done;    /* connections that peer_net_leave will free */
     struct list readers; /* open reader connections, oldest first */
     struct peer_known_hosts known_hosts;
-    struct peer_strangers strangers;
-    struct map strangers_by_source; /* struct peer_strangers */
+    struct peer_unidentified unidentified;
+    struct map unidentified_by_source; /* struct peer_unidentified */
     struct peer_pool_time pool_time[PEER_POOL_COUNT];
     struct list dirty;
     bool timer_refused; /* a link could not set its timer: retry at the next flush */
@@ -241,7 +241,7 @@ struct peer_net {
     struct peer_log log;
     struct peer_observer observer;
     struct peer_counters counters;
-    struct log_limit complaints; /* about strangers */
+    struct log_limit complaints; /* about unidentified connections */
     uint32_t depth;              /* callback nesting depth */
     bool closing;
     void (*on_closed)(void *owner);
@@ -293,7 +293,7 @@ void peer_conn_send_hello(struct peer_conn *c, uint64_t to);
 void peer_conn_up(struct peer_conn *c);
 
 /* Sends the reason, then closes. */
-void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum peer_unwelcome why);
+void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum peer_rejection why);
 
 /* Sends one frame, then closes. */
 void peer_conn_end_with(struct peer_conn *c, struct peer_out *out);
@@ -348,10 +348,10 @@ const char *peer_hello_decode(const Holdfastpb__Hello *pb, struct peer_hello *re
 /* Checks an authenticated sender's Hello, first against the generic rules and then with the owner's
  * on_hello. Returns the reason for refusing it, or NULL to accept it. */
 const char *peer_hello_check(const struct peer_conn *c, const struct peer_hello *hello,
-                             enum peer_unwelcome *ret_why);
+                             enum peer_rejection *ret_why);
 
 /* Decides how far to trust a refusal received on the dialled connection `c`. */
-enum peer_unwelcome peer_refusal_kind(const struct peer_conn *c, const Holdfastpb__Hello *pb);
+enum peer_rejection peer_refusal_kind(const struct peer_conn *c, const Holdfastpb__Hello *pb);
 
 /* ---- observe.c ---- */
 

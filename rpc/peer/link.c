@@ -264,13 +264,13 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
         struct slice text = slice_of_text(pb->refusal);
         text.size = text.size < PEER_REFUSAL_BYTES_MAX ? text.size : PEER_REFUSAL_BYTES_MAX;
         uint64_t id = m->id;
-        enum peer_unwelcome kind = peer_refusal_kind(c, pb);
+        enum peer_rejection kind = peer_refusal_kind(c, pb);
         peer_conn_lose(c);
         h->on_refused(h->owner, id, text, kind);
         return true;
     }
     struct peer_hello hello;
-    enum peer_unwelcome why = PEER_UNWELCOME_NOW;
+    enum peer_rejection why = PEER_REJECTION_TEMPORARY;
     const char *text = peer_hello_decode(pb, &hello);
     if (!text)
         text = peer_hello_check(c, &hello, &why);

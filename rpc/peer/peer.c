@@ -65,7 +65,7 @@ uint64_t peer_memory_bytes(const struct peer_options *options)
     uint64_t members = options->members_max;
     uint64_t conns = members * PEER_CONNS_PER_MEMBER + PEER_READERS_MAX;
     uint64_t handshakes =
-        PEER_KNOWN_HOSTS_MAX * PEER_HOST_SLOTS + peer_stranger_files(options->strangers_max);
+        PEER_KNOWN_HOSTS_MAX * PEER_HOST_SLOTS + peer_unidentified_files(options->unidentified_max);
     /* A member's accepted connection receives one frame at a time. Its link has a queue and one
      * frame in flight. */
     uint64_t member_bytes = sizeof(struct peer_member) + options->out_bytes_max +
@@ -83,7 +83,7 @@ enum peer_err peer_net_open(struct peer_net **ret_net, const struct peer_options
     if (options->members_max == 0 || options->frame_bytes_max < PEER_FRAME_BYTES_MIN ||
         options->frame_bytes_max > INT32_MAX || options->out_bytes_max < options->frame_bytes_max ||
         options->backoff_min_ms == 0 || options->backoff_max_ms < options->backoff_min_ms ||
-        options->handshake_timeout_ms == 0 || options->strangers_max < PEER_STRANGERS_MIN)
+        options->handshake_timeout_ms == 0 || options->unidentified_max < PEER_UNIDENTIFIED_MIN)
         return PEER_E_OPTIONS;
     struct peer_net *net = calloc(1, sizeof *net);
     if (!net)
@@ -452,7 +452,7 @@ static bool dispatch_refusal(struct peer_conn *c, const Holdfastpb__Hello *pb)
     text.size = text.size < PEER_REFUSAL_BYTES_MAX ? text.size : PEER_REFUSAL_BYTES_MAX;
     uint64_t id = c->member->id;
     peer_conn_close(c);
-    h->on_refused(h->owner, id, text, PEER_UNWELCOME_NOW);
+    h->on_refused(h->owner, id, text, PEER_REJECTION_TEMPORARY);
     return true;
 }
 

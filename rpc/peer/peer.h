@@ -21,7 +21,7 @@
  *           the new message. Snapshot chunks have their own queue of PEER_BULK_BYTES_MAX and are
  *           sent singly when nothing else is queued, so they delay other frames by at most one
  *           chunk. There are four connections per member. Until it authenticates, a connection uses
- *           a slot reserved for its host, or else one of strangers_max (rpc/peer/accept.c).
+ *           a slot reserved for its host, or else one of unidentified_max (rpc/peer/accept.c).
  * Backoff:  exponential with jitter, from backoff_min_ms to backoff_max_ms. An established link
  *           that is lost is redialled immediately, at most once per backoff_max_ms.
  * Timeouts: the dialling side pings every second, and drops the connection after three seconds
@@ -52,7 +52,7 @@ enum {
     PEER_BULK_BYTES_MAX = 8 << 20, /* queued snapshot frames per member */
     PEER_FORWARD_QUEUE_BYTES = 1 << 20,
     PEER_FRAME_BYTES_MIN = 1 << 17,
-    PEER_STRANGERS_MIN = 32,
+    PEER_UNIDENTIFIED_MIN = 32,
     PEER_HANDSHAKE_BYTES_MAX = 336 << 10, /* TLS state and buffers, and the first frame */
 };
 
@@ -79,11 +79,11 @@ struct peer_hello {
 };
 
 /* Why a member refuses another's Hello. */
-enum peer_unwelcome {
-    PEER_UNWELCOME_NOW,     /* temporary; a retry may succeed */
-    PEER_UNWELCOME_DISK,    /* permanent for the sender's data directory (I7a) */
-    PEER_UNWELCOME_REMOVED, /* the sender was removed from the cluster */
-    PEER_UNWELCOME_FENCED,  /* removed, and the cluster is in a later era than the sender */
+enum peer_rejection {
+    PEER_REJECTION_TEMPORARY, /* temporary; a retry may succeed */
+    PEER_REJECTION_DISK,      /* permanent for the sender's data directory (I7a) */
+    PEER_REJECTION_REMOVED,   /* the sender was removed from the cluster */
+    PEER_REJECTION_FENCED,    /* removed, and the cluster is in a later era than the sender */
 };
 
 /* A write that a follower forwards to the leader. */
@@ -205,13 +205,13 @@ struct peer_handlers {
     void *owner;
     /* Handles a member's Hello, on a connection dialled by either side. Returns NULL to accept it
      * (after adding the member and its URLs, if necessary), or a reason, which is sent back before
-     * the connection closes. *ret_why is preset to PEER_UNWELCOME_NOW. */
+     * the connection closes. *ret_why is preset to PEER_REJECTION_TEMPORARY. */
     const char *(*on_hello)(void *owner, const struct peer_hello *hello,
-                            enum peer_unwelcome *ret_why);
+                            enum peer_rejection *ret_why);
     /* The member refused our Hello. The link redials after a backoff. A reason stronger than
-     * PEER_UNWELCOME_NOW is reported only if it came from the member that we dialled, and over TLS
-     * if that member has an https URL. */
-    void (*on_refused)(void *owner, uint64_t member, struct slice text, enum peer_unwelcome why);
+     * PEER_REJECTION_TEMPORARY is reported only if it came from the member that we dialled, and
+     * over TLS if that member has an https URL. */
+    void (*on_refused)(void *owner, uint64_t member, struct slice text, enum peer_rejection why);
     /* Our dialled connection to the member has completed its handshake, or was lost. */
     void (*on_link)(void *owner, uint64_t member, bool up);
     /* The member's process has died: its host refused the connection, or a different process
@@ -250,8 +250,9 @@ struct peer_options {
     struct peer_hello self;        /* copied; to_member_id is filled in per member */
     struct peer_handlers handlers; /* all except owner are required */
     uint32_t members_max;
-    uint32_t strangers_max;   /* handshakes without a reserved slot; at least PEER_STRANGERS_MIN */
-    uint64_t out_bytes_max;   /* per member; at least frame_bytes_max */
+    uint32_t
+        unidentified_max;   /* handshakes without a reserved slot; at least PEER_UNIDENTIFIED_MIN */
+    uint64_t out_bytes_max; /* per member; at least frame_bytes_max */
     uint32_t frame_bytes_max; /* at least PEER_FRAME_BYTES_MIN */
     uint32_t backoff_min_ms;  /* > 0 */
     uint32_t backoff_max_ms;
@@ -259,9 +260,9 @@ struct peer_options {
 };
 
 /* An evicted connection keeps its descriptor until its operations complete. */
-static inline uint32_t peer_stranger_files(uint32_t strangers_max)
+static inline uint32_t peer_unidentified_files(uint32_t unidentified_max)
 {
-    return strangers_max + strangers_max / 4;
+    return unidentified_max + unidentified_max / 4;
 }
 
 struct peer_counters {

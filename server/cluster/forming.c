@@ -130,24 +130,24 @@ static void run_effects(struct node *node, const struct formation_effects *effec
 
 /* Returns NULL to accept the member, or the reason for rejecting it. */
 static const char *forming_check_hello(struct node *node, const struct peer_hello *hello,
-                                       enum peer_unwelcome *ret_why)
+                                       enum peer_rejection *ret_why)
 {
     struct formation_effects effects;
     bool is_final = false;
     const char *refusal =
         formation_on_hello(&node->forming->formation, hello->member_id, hello->incarnation,
                            hello->initial_cluster_hash, &is_final, &effects);
-    *ret_why = is_final ? PEER_UNWELCOME_DISK : PEER_UNWELCOME_NOW;
+    *ret_why = is_final ? PEER_REJECTION_DISK : PEER_REJECTION_TEMPORARY;
     run_effects(node, &effects);
     return refusal;
 }
 
-static void forming_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why)
+static void forming_on_refused(struct node *node, uint64_t member, enum peer_rejection why)
 {
     struct formation_effects effects;
-    if (why == PEER_UNWELCOME_REMOVED || why == PEER_UNWELCOME_FENCED)
+    if (why == PEER_REJECTION_REMOVED || why == PEER_REJECTION_FENCED)
         return; /* see removal.c */
-    formation_on_refused(&node->forming->formation, member, why == PEER_UNWELCOME_DISK, &effects);
+    formation_on_refused(&node->forming->formation, member, why == PEER_REJECTION_DISK, &effects);
     run_effects(node, &effects);
 }
 

@@ -97,12 +97,12 @@ static bool voters_agree(const struct node *node, uint64_t now_ms)
 
 /* A member repeats its rejection each time we connect. The node stops one heartbeat interval later,
  * because a client that requested the removal through this node may still await its response. */
-static void removal_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why)
+static void removal_on_refused(struct node *node, uint64_t member, enum peer_rejection why)
 {
     struct node_removal *r = node->removal;
     const struct membership *m = node_config_in_force(node);
     uint64_t now_ms = io_now_ms(node->io);
-    if (why != PEER_UNWELCOME_REMOVED && why != PEER_UNWELCOME_FENCED)
+    if (why != PEER_REJECTION_REMOVED && why != PEER_REJECTION_FENCED)
         return;
     /* A joining member without a log knows no other members, and has nothing to lose. */
     if (!node_config_is_member(node, member) && m->member_count > 0)
@@ -112,7 +112,7 @@ static void removal_on_refused(struct node *node, uint64_t member, enum peer_unw
         r->uncontested_ms = now_ms;
     uint64_t leaderless_max_ms =
         REMOVAL_LEADERLESS_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
-    bool is_fenced = why == PEER_UNWELCOME_FENCED;
+    bool is_fenced = why == PEER_REJECTION_FENCED;
     bool is_expected =
         node_rpc_on_removed(node) || membership_is_removed(m, node->identity.member_id);
     bool is_confirmed = !is_fenced && (is_expected || voters_agree(node, now_ms));

@@ -193,7 +193,7 @@ static struct node_options node_options_of(const struct daemon *d)
         .pre_vote = o->pre_vote,
         .request_bytes_max = (uint32_t)o->max_request_bytes,
         .requests_max = sizes->requests_max,
-        .peer_strangers_max = sizes->peer_strangers_max,
+        .peer_unidentified_max = sizes->peer_unidentified_max,
         .quota_bytes = o->quota_bytes,
         .lease_checkpoint_ms = sizes->lease_checkpoint_ms,
         .window_entries_max = sizes->window_entries_max,

@@ -26,9 +26,9 @@
 /* Memory and disk limits that have no flag. */
 struct daemon_sizes {
     uint32_t connections_max;
-    uint32_t peer_strangers_max; /* handshakes from unknown hosts on the peer port */
-    uint32_t calls_max;          /* concurrent client calls */
-    uint64_t headers_bytes_max;  /* total metadata of those calls */
+    uint32_t peer_unidentified_max; /* handshakes from unknown hosts on the peer port */
+    uint32_t calls_max;             /* concurrent client calls */
+    uint64_t headers_bytes_max;     /* total metadata of those calls */
     uint32_t requests_max;
     uint32_t window_entries_max;
     uint32_t views_max;

@@ -37,7 +37,7 @@ void disk_space_prepare(struct io *io, const char *data_dir, int64_t (*measure)(
         return;
     LOG_WARNF(
         "the disk is full; deleting the file \"reserve\" in order to start; free up disk space",
-        log_text("data-dir", data_dir), log_number("room-bytes", (uint64_t)available));
+        log_text("data-dir", data_dir), log_number("free-bytes", (uint64_t)available));
     reserve_change(io, data_dir, false);
 }
 
@@ -62,7 +62,7 @@ static void update_alarm(struct disk_space *r)
     if (r->measured_bytes < 0 || is_on == r->is_low || r->alarm.is_running)
         return;
     if (r->is_low)
-        LOG_WARNF("the disk is nearly full", log_number("room-bytes", (uint64_t)r->measured_bytes),
+        LOG_WARNF("the disk is nearly full", log_number("free-bytes", (uint64_t)r->measured_bytes),
                   log_number("reserved-bytes", node_flush_owed_bytes(r->node)));
     alarm_submit(r->node, &r->alarm, self, MACHINE_ALARM_DISK, r->is_low);
 }

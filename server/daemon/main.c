@@ -254,10 +254,11 @@ static enum exit_code open_log(struct main *m)
     return EXIT_CODE_OK;
 }
 
-static void limit_strangers(struct main *m, uint64_t max)
+static void limit_unidentified(struct main *m, uint64_t max)
 {
-    if (max < m->sizes.peer_strangers_max)
-        m->sizes.peer_strangers_max = max > PEER_STRANGERS_MIN ? (uint32_t)max : PEER_STRANGERS_MIN;
+    if (max < m->sizes.peer_unidentified_max)
+        m->sizes.peer_unidentified_max =
+            max > PEER_UNIDENTIFIED_MIN ? (uint32_t)max : PEER_UNIDENTIFIED_MIN;
 }
 
 /* Each client needs a file descriptor, so raise the limit as far as the hard limit allows. If that
@@ -265,19 +266,19 @@ static void limit_strangers(struct main *m, uint64_t max)
  * files and established peers. */
 static void limit_connections(struct main *m)
 {
-    enum { STRANGERS_SHARE = 16 };
+    enum { UNIDENTIFIED_SHARE = 16 };
     struct rlimit limit;
     m->sizes = daemon_sizes_default();
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return;
     rlim_t wanted = m->sizes.connections_max + RESERVED_FILES +
-                    peer_stranger_files(m->sizes.peer_strangers_max);
+                    peer_unidentified_files(m->sizes.peer_unidentified_max);
     limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
     if (setrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted)
         return;
     rlim_t reserve = limit.rlim_cur / 2 < RESERVED_FILES ? limit.rlim_cur / 2 : RESERVED_FILES;
-    limit_strangers(m, (limit.rlim_cur - reserve) / STRANGERS_SHARE);
-    reserve += peer_stranger_files(m->sizes.peer_strangers_max);
+    limit_unidentified(m, (limit.rlim_cur - reserve) / UNIDENTIFIED_SHARE);
+    reserve += peer_unidentified_files(m->sizes.peer_unidentified_max);
     m->sizes.connections_max = (uint32_t)(limit.rlim_cur - reserve);
     m->low_file_limit = limit.rlim_cur;
 }
@@ -286,9 +287,9 @@ static void limit_connections(struct main *m)
  * where a burst would otherwise get the process killed. */
 static void limit_memory(struct main *m)
 {
-    enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 4, MEMTABLE_SHARE = 24, STRANGERS_SHARE = 4 };
+    enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 4, MEMTABLE_SHARE = 24, UNIDENTIFIED_SHARE = 4 };
     uint64_t limit = memory_limit("/proc/self/cgroup", "/sys/fs/cgroup");
-    limit_strangers(m, limit / STRANGERS_SHARE / PEER_HANDSHAKE_BYTES_MAX);
+    limit_unidentified(m, limit / UNIDENTIFIED_SHARE / PEER_HANDSHAKE_BYTES_MAX);
     if (limit / REQUESTS_SHARE < m->sizes.requests_bytes_max)
         m->sizes.requests_bytes_max = limit / REQUESTS_SHARE;
     if (limit / RESPONSES_SHARE < m->sizes.responses_bytes_max)
@@ -333,7 +334,7 @@ static enum exit_code open_loop(struct main *m)
     struct loop_options options = {
         .engine = engine_of(m->options.io_engine),
         .op_count_max =
-            4 * (sizes->connections_max + peer_stranger_files(sizes->peer_strangers_max)) +
+            4 * (sizes->connections_max + peer_unidentified_files(sizes->peer_unidentified_max)) +
             NODE_OPERATIONS,
         .timer_count_max = timers_needed(sizes),
         .recv_buffer_count = RECV_BUFFERS,

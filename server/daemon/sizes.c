@@ -5,7 +5,7 @@ struct daemon_sizes daemon_sizes_default(void)
 {
     return (struct daemon_sizes){
         .connections_max = 16384,
-        .peer_strangers_max = 1024,
+        .peer_unidentified_max = 1024,
         .calls_max = 50000,
         .headers_bytes_max = 32 << 20,
         .requests_max = 8192,          /* 0.1 s of work; more would be served too late */

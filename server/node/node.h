@@ -51,8 +51,8 @@ struct node_options {
     const struct addr_listen *peer_addrs;
     struct wire_filter *peer_filter; /* peer TLS; NULL: no peer URL uses https */
     size_t peer_addr_count;
-    uint32_t peer_strangers_max; /* peer_options.strangers_max */
-    bool must_match_initial;     /* reject another cluster's data directory */
+    uint32_t peer_unidentified_max; /* peer_options.unidentified_max */
+    bool must_match_initial;        /* reject another cluster's data directory */
     uint32_t heartbeat_ms;
     uint32_t election_timeout_ms;
     uint64_t quota_bytes;         /* limit for the store; 0: none */

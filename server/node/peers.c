@@ -24,19 +24,19 @@ enum {
 /* ---- link events ---- */
 
 static const char *check_hello(struct node *node, const struct peer_hello *hello,
-                               enum peer_unwelcome *ret_why)
+                               enum peer_rejection *ret_why)
 {
     if (membership_is_removed(&node->membership, hello->member_id)) {
         node->counters.removed_refused++;
         bool is_fenced = hello->era < era_of(node->status.term);
-        *ret_why = is_fenced ? PEER_UNWELCOME_FENCED : PEER_UNWELCOME_REMOVED;
+        *ret_why = is_fenced ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
         return NODE_REMOVED_TEXT;
     }
     return node_modules_check_hello(node, hello, ret_why);
 }
 
 static const char *on_hello(void *owner, const struct peer_hello *hello,
-                            enum peer_unwelcome *ret_why)
+                            enum peer_rejection *ret_why)
 {
     struct node *node = owner;
     const char *refusal = check_hello(node, hello, ret_why);
@@ -48,7 +48,7 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
     return refusal;
 }
 
-static void on_refused(void *owner, uint64_t member, struct slice text, enum peer_unwelcome why)
+static void on_refused(void *owner, uint64_t member, struct slice text, enum peer_rejection why)
 {
     struct node *node = owner;
     if (node_config_should_log_refusal(node, member, text))
@@ -124,7 +124,7 @@ static struct peer_options peer_options_of(struct node *node)
                       .on_snapshot_chunk = node_on_snapshot_chunk,
                       .on_snapshot_ack = node_on_snapshot_ack },
         .members_max = NODE_LINKS_MAX,
-        .strangers_max = node->options.peer_strangers_max,
+        .unidentified_max = node->options.peer_unidentified_max,
         .out_bytes_max = PEER_OUT_BYTES_MAX + 4ull * node->options.request_bytes_max,
         .frame_bytes_max = (4u << 20) + 2 * node->options.request_bytes_max,
         .backoff_min_ms = PEER_BACKOFF_MIN_MS,

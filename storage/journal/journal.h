@@ -161,12 +161,12 @@ uint64_t journal_batch_bytes_max(const struct journal *j);
  * ms of finding the disk full. */
 void journal_release(struct journal *j, uint64_t flushed_index);
 
-/* Statistics for flow control and status. room_bytes is how much can be written before a flush must
+/* Statistics for flow control and status. free_bytes is how much can be written before a flush must
  * free a segment. The oldest segment in use becomes free once the log is flushed up to
  * release_index (0 if it is the only segment). When space is low and release_index is far ahead,
  * the caller rewrites the live tail. */
 struct journal_usage {
-    uint64_t room_bytes;
+    uint64_t free_bytes;
     uint64_t release_index;
     uint64_t size_bytes;    /* size of all segments on disk */
     uint64_t written_bytes; /* since open, including headers and padding */

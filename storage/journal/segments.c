@@ -238,7 +238,7 @@ struct journal_usage journal_usage(const struct journal *j)
         j->no_space || count >= j->segment_count_max ? 0 : j->segment_count_max - count;
     uint64_t each = j->segment_bytes - JOURNAL_ALIGN_BYTES;
     return (struct journal_usage){
-        .room_bytes = (current ? j->segment_bytes - current->end : 0) +
+        .free_bytes = (current ? j->segment_bytes - current->end : 0) +
                       ((uint64_t)j->free_count + to_create) * each,
         .release_index = release_index(j),
         .size_bytes = count * j->segment_bytes,

@@ -38,7 +38,7 @@ static bool closed;
 /* ---- link callbacks ---- */
 
 static const char *on_hello(void *owner, const struct peer_hello *hello,
-                            enum peer_unwelcome *ret_why)
+                            enum peer_rejection *ret_why)
 {
     (void)owner;
     if (hello->peer_url_count > 0)
@@ -48,15 +48,15 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
     struct formation_effects effects;
     const char *refusal = formation_on_hello(&formation, hello->member_id, hello->incarnation,
                                              hello->initial_cluster_hash, &is_final, &effects);
-    *ret_why = is_final ? PEER_UNWELCOME_DISK : PEER_UNWELCOME_NOW;
+    *ret_why = is_final ? PEER_REJECTION_DISK : PEER_REJECTION_TEMPORARY;
     return refusal;
 }
 
-static void on_refused(void *owner, uint64_t member, struct slice text, enum peer_unwelcome why)
+static void on_refused(void *owner, uint64_t member, struct slice text, enum peer_rejection why)
 {
     (void)owner, (void)text;
     struct formation_effects effects;
-    formation_on_refused(&formation, member, why == PEER_UNWELCOME_DISK, &effects);
+    formation_on_refused(&formation, member, why == PEER_REJECTION_DISK, &effects);
 }
 
 static void on_link(void *owner, uint64_t member, bool up)
@@ -250,7 +250,7 @@ static void node_create(uint8_t start)
             .on_lease_response = on_lease_response,
         },
         .members_max = 4,
-        .strangers_max = PEER_STRANGERS_MIN,
+        .unidentified_max = PEER_UNIDENTIFIED_MIN,
         .out_bytes_max = 1 << 20,
         .frame_bytes_max = FRAME_BYTES_MAX,
         .backoff_min_ms = 10,
@@ -343,7 +343,7 @@ static int reconnect(int fd, uint8_t member)
     if (fd < 0 || member == 0)
         return fd;
     struct peer_hello hello = hello_of(2 + member % 2, OWN);
-    struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW);
+    struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY);
     ASSERT(out);
     feed(fd, slice_of(out->bytes, out->size));
     free(out);
@@ -596,8 +596,8 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);
-    put_frame(peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
-    put_frame(peer_encode_hello(&hello, "go away", PEER_UNWELCOME_REMOVED));
+    put_frame(peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY));
+    put_frame(peer_encode_hello(&hello, "go away", PEER_REJECTION_REMOVED));
     seed_end(add, owner, "hellos");
     struct peer_out *out = peer_encode_ping();
     fuzz_put_u8(&writer, CORE_START_VOTERS);

@@ -317,7 +317,7 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .store_dirty_bytes_max = dirty,
         .compact_rows_max = (uint32_t)rows,
         .connections_max = 1024,
-        .peer_strangers_max = PEER_STRANGERS_MIN,
+        .peer_unidentified_max = PEER_UNIDENTIFIED_MIN,
         .calls_max = 8192,
         .headers_bytes_max = 4 << 20,
         .requests_max = 4096,

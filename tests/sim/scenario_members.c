@@ -202,7 +202,7 @@ static void report_removal(struct scenario_run *s, uint32_t node, uint64_t repor
     struct sim_host *h = scenario_host(s, node);
     for (int ms = 0; ms < LONG_MS && !scenario_has_failed(s); ms += REPORT_MS) {
         struct sim_proc *before = sim_proc_enter(h->proc);
-        node_removal_module.on_refused(sim_host_node(h), reporter, PEER_UNWELCOME_REMOVED);
+        node_removal_module.on_refused(sim_host_node(h), reporter, PEER_REJECTION_REMOVED);
         sim_proc_enter(before);
         sim_proc_wake(h->proc, s->sim->now_us);
         scenario_advance(s, REPORT_MS);

@@ -16,11 +16,11 @@ static void text_save(char to[PEER_RIG_TEXT_BYTES], struct slice text)
 }
 
 static const char *on_hello(void *owner, const struct peer_hello *hello,
-                            enum peer_unwelcome *ret_why)
+                            enum peer_rejection *ret_why)
 {
     struct peer_rig_node *n = owner;
     cr_assert_eq(hello->to_member_id, n->id);
-    cr_assert_eq(*ret_why, PEER_UNWELCOME_NOW);
+    cr_assert_eq(*ret_why, PEER_REJECTION_TEMPORARY);
     n->hellos++;
     n->hello_urls = hello->peer_url_count;
     if (n->add_on_hello)
@@ -29,7 +29,7 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
     return n->refuse;
 }
 
-static void on_refused(void *owner, uint64_t member, struct slice text, enum peer_unwelcome why)
+static void on_refused(void *owner, uint64_t member, struct slice text, enum peer_rejection why)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
@@ -265,7 +265,7 @@ void peer_rig_open(struct peer_rig *rig)
                           on_forward_query_result, on_join, on_rpc_request, on_rpc_response,
                           on_snapshot_chunk, on_snapshot_ack, on_lease_rpc, on_lease_response },
             .members_max = 4,
-            .strangers_max = PEER_STRANGERS_MIN,
+            .unidentified_max = PEER_UNIDENTIFIED_MIN,
             .out_bytes_max = 1 << 20,
             .frame_bytes_max = 1 << 20,
             .backoff_min_ms = 2,

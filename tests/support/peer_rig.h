@@ -19,14 +19,14 @@ struct peer_rig_node {
     struct io_addr addr;  /* listen address; kept across a restart */
     struct peer_options options;
     const char *refuse; /* what on_hello returns */
-    enum peer_unwelcome refuse_why;
+    enum peer_rejection refuse_why;
 
     uint32_t hellos;
     uint32_t links_up;
     uint32_t links_down;
     uint32_t deaths;
     uint32_t refusals;
-    enum peer_unwelcome refused_as;
+    enum peer_rejection refused_as;
     char refused_why[PEER_RIG_TEXT_BYTES];
     uint32_t complaints;
     uint64_t complaint_member; /* from the last complaint */

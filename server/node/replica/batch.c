@@ -37,7 +37,7 @@ bool batch_has_capacity(const struct node *node, const struct batch *b,
         headroom = node_uncommitted_bytes_max(node) / 2;
     if (priority == WRITE_PRIORITY_USER && bytes < headroom)
         bytes = headroom;
-    return raft_has_room(node->raft, b->count + 1, b->bytes + bytes);
+    return raft_has_capacity(node->raft, b->count + 1, b->bytes + bytes);
 }
 
 void batch_add(struct batch *b, struct entry_header header, struct slice payload)

@@ -54,7 +54,7 @@ static bool journal_is_short(const struct node *node)
 {
     struct journal_usage usage = journal_usage(node->journal);
     return usage.segments_in_use * 2 > node->options.journal_segment_count_max ||
-           usage.room_bytes < node->options.journal_segment_bytes * 2;
+           usage.free_bytes < node->options.journal_segment_bytes * 2;
 }
 
 /* May exceed 1000. */
@@ -403,24 +403,24 @@ uint64_t node_flush_disk_space(const struct node *node)
     return node->flush->knows_disk_space ? node->flush->disk_space_bytes : UINT64_MAX;
 }
 
-static uint64_t log_bytes_max(uint64_t limit, uint64_t room_bytes)
+static uint64_t log_bytes_max(uint64_t limit, uint64_t free_bytes)
 {
     uint64_t minimum = limit < LOG_KEPT_BYTES_MIN ? limit : LOG_KEPT_BYTES_MIN;
-    return room_bytes > limit ? limit : room_bytes < minimum ? minimum : room_bytes;
+    return free_bytes > limit ? limit : free_bytes < minimum ? minimum : free_bytes;
 }
 
 /* The log does not count against the quota, and keeps growing under NOSPACE. */
-void node_flush_on_disk_space(struct node *node, uint64_t room_bytes)
+void node_flush_on_disk_space(struct node *node, uint64_t free_bytes)
 {
     struct node_flush *f = node->flush;
     uint64_t reserved = store_published(node->store)->tombstone_bytes;
-    room_bytes -= reserved < room_bytes ? reserved : room_bytes;
+    free_bytes -= reserved < free_bytes ? reserved : free_bytes;
     f->knows_disk_space = true;
-    f->disk_space_bytes = room_bytes;
-    f->slot_retention.bytes_max = log_bytes_max(node->options.log_slot_bytes_max, room_bytes);
-    f->retention.bytes_max = log_bytes_max(node->options.log_retain_bytes_max, room_bytes);
+    f->disk_space_bytes = free_bytes;
+    f->slot_retention.bytes_max = log_bytes_max(node->options.log_slot_bytes_max, free_bytes);
+    f->retention.bytes_max = log_bytes_max(node->options.log_retain_bytes_max, free_bytes);
     f->recent.bytes_max = f->retention.bytes_max;
-    f->send_retention.bytes_max = log_bytes_max(UINT64_MAX, room_bytes);
+    f->send_retention.bytes_max = log_bytes_max(UINT64_MAX, free_bytes);
 }
 
 /* Whether the unflushed entries from `first` onwards fit on the disk. The retention limit does not
@@ -560,7 +560,7 @@ static void flush_begin(struct node *node)
 static void relieve_journal(struct node *node)
 {
     struct journal_usage usage = journal_usage(node->journal);
-    if (usage.room_bytes >= node->options.journal_segment_bytes * 2 || usage.segments_in_use < 3)
+    if (usage.free_bytes >= node->options.journal_segment_bytes * 2 || usage.segments_in_use < 3)
         return;
     journal_release(node->journal, store_published(node->store)->applied.index);
     node_persist_rewrite(node);

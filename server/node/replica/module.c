@@ -48,7 +48,7 @@ enum exit_code node_modules_check_start(struct node *node, struct error *error)
 }
 
 const char *node_modules_check_hello(struct node *node, const struct peer_hello *hello,
-                                     enum peer_unwelcome *ret_why)
+                                     enum peer_rejection *ret_why)
 {
     const char *refusal = NULL;
     FOR_EACH_HOOK (m, check_hello)
@@ -74,7 +74,7 @@ void node_modules_on_hello(struct node *node, const struct peer_hello *hello)
         (*m)->on_hello(node, hello);
 }
 
-void node_modules_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why)
+void node_modules_on_refused(struct node *node, uint64_t member, enum peer_rejection why)
 {
     FOR_EACH_HOOK (m, on_refused)
         (*m)->on_refused(node, member, why);

@@ -30,9 +30,9 @@ struct node_module {
 
     /* Returns the reason to reject a peer, or NULL (peer_handlers). The first rejection wins. */
     const char *(*check_hello)(struct node *node, const struct peer_hello *hello,
-                               enum peer_unwelcome *ret_why);
+                               enum peer_rejection *ret_why);
     void (*on_hello)(struct node *node, const struct peer_hello *hello); /* after it is accepted */
-    void (*on_refused)(struct node *node, uint64_t member, enum peer_unwelcome why); /* by a peer */
+    void (*on_refused)(struct node *node, uint64_t member, enum peer_rejection why); /* by a peer */
     void (*on_raft_refused)(struct node *node, const struct raft_msg *msg); /* by our Raft core */
 
     /* The role, term or leader has changed from `before` to node->status. */
@@ -64,11 +64,11 @@ enum exit_code node_modules_before_recovery(struct node *node, struct error *err
 enum exit_code node_modules_after_recovery(struct node *node, struct error *error);
 enum exit_code node_modules_check_start(struct node *node, struct error *error);
 const char *node_modules_check_hello(struct node *node, const struct peer_hello *hello,
-                                     enum peer_unwelcome *ret_why);
+                                     enum peer_rejection *ret_why);
 void node_modules_configure_peers(struct node *node, struct peer_options *options);
 void node_modules_on_peers_open(struct node *node);
 void node_modules_on_hello(struct node *node, const struct peer_hello *hello);
-void node_modules_on_refused(struct node *node, uint64_t member, enum peer_unwelcome why);
+void node_modules_on_refused(struct node *node, uint64_t member, enum peer_rejection why);
 void node_modules_on_link(struct node *node, uint64_t member, bool is_up);
 void node_modules_on_raft_refused(struct node *node, const struct raft_msg *msg);
 void node_modules_on_status(struct node *node, const struct raft_status *before);

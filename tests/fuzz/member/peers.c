@@ -53,7 +53,7 @@ static void hello_send(enum harness_side side, int fd)
                                 .process = { 1 },
                                 .feature_level_max = machine_level_max(),
                                 .server_version = slice_of_text(HOLDFAST_VERSION) };
-    out_send(side, fd, peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
+    out_send(side, fd, peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY));
 }
 
 static void on_added(struct member_change_request *request, enum etcd_error error)

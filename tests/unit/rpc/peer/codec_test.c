@@ -361,7 +361,7 @@ static struct peer_hello hello_sample(void)
 Test(peer_codec, hello_round_trips)
 {
     struct peer_hello hello = hello_sample();
-    struct peer_out *out = peer_encode_hello(&hello, "no", PEER_UNWELCOME_DISK);
+    struct peer_out *out = peer_encode_hello(&hello, "no", PEER_REJECTION_DISK);
     struct received r = receive(out);
     cr_assert_eq(r.message->message_case, HOLDFASTPB__PEER_MESSAGE__MESSAGE_HELLO);
     struct peer_hello back;
@@ -401,7 +401,7 @@ Test(peer_codec, a_long_refusal_is_truncated)
     memset(long_text, 'x', sizeof long_text - 1);
     long_text[sizeof long_text - 1] = '\0';
     struct peer_hello hello = hello_sample();
-    struct peer_out *out = peer_encode_hello(&hello, long_text, PEER_UNWELCOME_NOW);
+    struct peer_out *out = peer_encode_hello(&hello, long_text, PEER_REJECTION_TEMPORARY);
     struct received r = receive(out);
     cr_assert_eq(strlen(r.message->hello->refusal), PEER_REFUSAL_BYTES_MAX);
     received_done(&r);
@@ -635,7 +635,7 @@ Test(peer_codec, decoders_survive_corrupt_input)
         peer_encode_log_query(&(struct peer_log_query){ 7, { 2, 10 }, "http://a:1", true, true }),
         &prng);
     struct peer_hello hello = hello_sample();
-    torture(peer_encode_hello(&hello, "go away", PEER_UNWELCOME_NOW), &prng);
+    torture(peer_encode_hello(&hello, "go away", PEER_REJECTION_TEMPORARY), &prng);
     struct peer_forward forward = { 1, 3, 2, 4, slice_of_text("root"), slice_of_text("put a b") };
     torture(peer_encode_forward(&forward, FRAME_MAX), &prng);
     struct peer_snapshot_chunk chunk = chunk_sample();

@@ -116,7 +116,7 @@ static struct peer_out *hello_of(uint64_t member, const char *url, const char *s
     hello.peer_urls[0] = url;
     hello.peer_urls[1] = second_url;
     hello.peer_url_count = (url ? 1u : 0) + (second_url ? 1u : 0);
-    return peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW);
+    return peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY);
 }
 
 static struct peer_out *join_of(const char *url, const char *second_url)
@@ -204,12 +204,12 @@ Test(peer_handshake, removal_is_not_trusted_over_plaintext_from_a_member_with_tl
     char url[ADDR_TEXT_BYTES_MAX + 8];
     char text[ADDR_TEXT_BYTES_MAX];
     a->refuse = "removed";
-    a->refuse_why = PEER_UNWELCOME_REMOVED;
+    a->refuse_why = PEER_REJECTION_REMOVED;
     peer_rig_node_open(a, 1);
     snprintf(url, sizeof url, "http://%s", addr_format(&a->addr, text));
     cr_assert_eq(peer_net_add(b->net, a->id, (const char *[]){ url, PROVEN }, 2), PEER_OK);
     peer_rig_run(&rig, b_is_refused);
-    cr_assert_eq(b->refused_as, PEER_UNWELCOME_NOW);
+    cr_assert_eq(b->refused_as, PEER_REJECTION_TEMPORARY);
 }
 
 Test(peer_handshake, removal_is_not_trusted_on_an_accepted_connection)
@@ -222,15 +222,15 @@ Test(peer_handshake, removal_is_not_trusted_on_an_accepted_connection)
     cr_assert_eq(peer_net_add(b->net, a->id, &url, 1), PEER_OK);
     peer_rig_raw_open(&raw, b);
     greet(&raw);
-    struct peer_out *frames[] = { peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW),
-                                  peer_encode_hello(&hello, "removed", PEER_UNWELCOME_REMOVED) };
+    struct peer_out *frames[] = { peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY),
+                                  peer_encode_hello(&hello, "removed", PEER_REJECTION_REMOVED) };
     for (size_t i = 0; i < 2; i++) {
         mask(frames[i]->bytes, frames[i]->size);
         peer_rig_raw_send(&raw, slice_of(frames[i]->bytes, frames[i]->size));
         free(frames[i]);
     }
     peer_rig_run(&rig, b_is_refused);
-    cr_assert_eq(b->refused_as, PEER_UNWELCOME_NOW);
+    cr_assert_eq(b->refused_as, PEER_REJECTION_TEMPORARY);
     peer_rig_raw_close(&raw);
 }
 

@@ -239,11 +239,11 @@ Test(peer_link, a_refusal_reaches_the_dialler)
     peer_rig_node_open(a, 1);
     peer_rig_node_open(b, 2);
     b->refuse = "not you";
-    b->refuse_why = PEER_UNWELCOME_DISK;
+    b->refuse_why = PEER_REJECTION_DISK;
     peer_rig_add(a, b);
     peer_rig_run(&rig, a_is_refused);
     cr_assert_str_eq(a->refused_why, "not you");
-    cr_assert_eq(a->refused_as, PEER_UNWELCOME_DISK);
+    cr_assert_eq(a->refused_as, PEER_REJECTION_DISK);
     cr_assert_eq(a->links_up, 0);
     cr_assert_eq(a->hellos, 0);
     cr_assert_geq(peer_net_counters(b->net)->hellos_refused, 1);
@@ -262,7 +262,7 @@ Test(peer_link, a_refusal_reaches_the_acceptor)
     peer_rig_add(b, a);
     peer_rig_run(&rig, b_is_refused);
     cr_assert_str_eq(b->refused_why, "not your disk");
-    cr_assert_eq(b->refused_as, PEER_UNWELCOME_NOW);
+    cr_assert_eq(b->refused_as, PEER_REJECTION_TEMPORARY);
     cr_assert_eq(a->links_up, 0);
     peer_rig_close(&rig);
 }
@@ -271,7 +271,7 @@ Test(peer_link, a_refusal_reaches_the_acceptor)
 static const struct {
     const char *why;
     uint64_t cluster_id, member_id;
-} strangers[] = {
+} unidentified[] = {
     { "the peer belongs to another cluster", 8, 1 },
     { "the peer has the same ID as this member", 7, 2 },
     { "this member does not know the sender yet", 7, 9 },
@@ -279,15 +279,15 @@ static const struct {
 
 Test(peer_link, refusals_include_the_reason)
 {
-    for (size_t i = 0; i < sizeof strangers / sizeof strangers[0]; i++) {
+    for (size_t i = 0; i < sizeof unidentified / sizeof unidentified[0]; i++) {
         peer_rig_open(&rig);
         peer_rig_node_open(b, 2);
-        a->options.self.cluster_id = strangers[i].cluster_id;
-        a->options.self.member_id = strangers[i].member_id;
+        a->options.self.cluster_id = unidentified[i].cluster_id;
+        a->options.self.member_id = unidentified[i].member_id;
         peer_rig_node_open(a, 1);
         peer_rig_add(a, b);
         peer_rig_run(&rig, a_is_refused);
-        cr_assert_str_eq(a->refused_why, strangers[i].why);
+        cr_assert_str_eq(a->refused_why, unidentified[i].why);
         peer_rig_close(&rig);
     }
 }
@@ -564,10 +564,10 @@ Test(peer_link, a_refusal_can_report_removal)
     peer_rig_node_open(a, 1);
     peer_rig_node_open(b, 2);
     b->refuse = "removed";
-    b->refuse_why = PEER_UNWELCOME_REMOVED;
+    b->refuse_why = PEER_REJECTION_REMOVED;
     peer_rig_add(a, b);
     peer_rig_run(&rig, a_is_refused);
-    cr_assert_eq(a->refused_as, PEER_UNWELCOME_REMOVED);
+    cr_assert_eq(a->refused_as, PEER_REJECTION_REMOVED);
     peer_rig_close(&rig);
 }
 
@@ -577,10 +577,10 @@ Test(peer_link, a_refusal_from_another_cluster_is_never_final)
     b->options.self.cluster_id = 8; /* the node at b's URL belongs to another cluster */
     peer_rig_node_open(a, 1);
     peer_rig_node_open(b, 2);
-    b->refuse_why = PEER_UNWELCOME_REMOVED;
+    b->refuse_why = PEER_REJECTION_REMOVED;
     peer_rig_add(a, b);
     peer_rig_run(&rig, a_is_refused);
-    cr_assert_eq(a->refused_as, PEER_UNWELCOME_NOW);
+    cr_assert_eq(a->refused_as, PEER_REJECTION_TEMPORARY);
     peer_rig_close(&rig);
 }
 

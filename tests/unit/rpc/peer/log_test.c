@@ -155,7 +155,8 @@ Test(peer_log, a_reader_may_send_nothing_until_its_response)
     hello.to_member_id = member->id;
     peer_rig_add(member, standby);
     struct peer_out *second_frames[] = { peer_encode_log_query(&first), peer_encode_ping(),
-                                         peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW) };
+                                         peer_encode_hello(&hello, NULL,
+                                                           PEER_REJECTION_TEMPORARY) };
     for (size_t i = 0; i < sizeof second_frames / sizeof second_frames[0]; i++) {
         struct peer_rig_raw raw;
         struct peer_out *out = peer_encode_log_query(&first);

@@ -63,7 +63,7 @@ Test(peer_silence, silent_accepted_connection_is_closed, .init = fast_open, .fin
     peer_rig_raw_open(&raw, b);
     struct peer_hello hello = a->options.self;
     hello.to_member_id = b->id;
-    struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW);
+    struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY);
     peer_rig_raw_send(&raw, slice_of(out->bytes, out->size));
     free(out);
     peer_rig_run(&rig, b_noticed);
@@ -139,7 +139,8 @@ Test(peer_silence, silent_dialled_connection_is_closed, .init = fast_open, .fini
     struct io *io = rig.io;
     struct peer_hello hello = b->options.self;
     hello.to_member_id = a->id;
-    mute = (struct mute){ .fd = -1, .hello = peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW) };
+    mute = (struct mute){ .fd = -1,
+                          .hello = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY) };
     mute.listen_fd = io->ops->listen(io, &b->addr, &b->addr);
     cr_assert_geq(mute.listen_fd, 0);
     mute.accepting = true;

@@ -121,7 +121,7 @@ static void expect_member_accepted(struct peer_rig_raw *raw)
 {
     struct peer_hello hello = a->options.self;
     hello.to_member_id = b->id;
-    expect_response(raw, peer_encode_hello(&hello, NULL, PEER_UNWELCOME_NOW));
+    expect_response(raw, peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY));
 }
 
 static const struct peer_log_query log_query = { 7, { 3, 1 }, "http://127.0.0.1:1", false, false };
@@ -134,7 +134,7 @@ static struct peer_rig_raw *authenticate_from(uint32_t from)
     return raw;
 }
 
-Test(peer_strangers, from_one_host_do_not_evict_those_from_another, .fini = end)
+Test(peer_unidentified, from_one_host_do_not_evict_those_from_another, .fini = end)
 {
     begin(false);
     struct peer_rig_raw *member = flood_from(1);
@@ -144,7 +144,7 @@ Test(peer_strangers, from_one_host_do_not_evict_those_from_another, .fini = end)
     expect_member_accepted(member);
 }
 
-Test(peer_strangers, from_many_hosts_do_not_evict_a_member_or_a_standby, .fini = end)
+Test(peer_unidentified, from_many_hosts_do_not_evict_a_member_or_a_standby, .fini = end)
 {
     begin(false);
     struct peer_rig_raw *member = flood_from(htonl(INADDR_LOOPBACK));
@@ -156,7 +156,7 @@ Test(peer_strangers, from_many_hosts_do_not_evict_a_member_or_a_standby, .fini =
     expect_response(standby, peer_encode_log_query(&log_query));
 }
 
-Test(peer_strangers, from_one_ipv6_prefix_count_as_one_source, .fini = end)
+Test(peer_unidentified, from_one_ipv6_prefix_count_as_one_source, .fini = end)
 {
     begin(false);
     struct peer_rig_raw *member = flood_from(1);
@@ -168,7 +168,7 @@ Test(peer_strangers, from_one_ipv6_prefix_count_as_one_source, .fini = end)
 }
 
 /* Floods from many hosts until the first of those connections is evicted. */
-static void overflow_strangers(void)
+static void overflow_unidentified(void)
 {
     struct peer_rig_raw *first = &flood[flood_count];
     for (uint32_t i = 0; i < FLOOD; i++)
@@ -176,38 +176,38 @@ static void overflow_strangers(void)
     peer_rig_raw_wait_end(first);
 }
 
-Test(peer_strangers, in_the_prefix_of_a_member_do_not_evict_it, .fini = end)
+Test(peer_unidentified, in_the_prefix_of_a_member_do_not_evict_it, .fini = end)
 {
     begin(false);
     is_ipv6 = true;
     expect_member_accepted(flood_from(1));
     struct peer_rig_raw *member = flood_from(1);
-    overflow_strangers();
+    overflow_unidentified();
     expect_member_accepted(member);
 }
 
-Test(peer_strangers, do_not_evict_a_host_that_has_authenticated, .fini = end)
+Test(peer_unidentified, do_not_evict_a_host_that_has_authenticated, .fini = end)
 {
     begin(false);
     authenticate_from(1);
     struct peer_rig_raw *standby = flood_from(1);
-    overflow_strangers();
+    overflow_unidentified();
     expect_response(standby, peer_encode_log_query(&log_query));
 }
 
-Test(peer_strangers, include_a_known_host_beyond_its_slots, .fini = end)
+Test(peer_unidentified, include_a_known_host_beyond_its_slots, .fini = end)
 {
     begin(false);
     authenticate_from(1);
     for (int i = 0; i < PEER_HOST_SLOTS; i++)
         flood_from(1);
     struct peer_rig_raw *excess = flood_from(1);
-    overflow_strangers();
+    overflow_unidentified();
     peer_rig_raw_wait_end(excess);
     expect_member_accepted(&flood[1]);
 }
 
-Test(peer_strangers, include_a_forgotten_host_but_never_a_member, .fini = end)
+Test(peer_unidentified, include_a_forgotten_host_but_never_a_member, .fini = end)
 {
     begin(false);
     expect_member_accepted(flood_from(1));
@@ -215,7 +215,7 @@ Test(peer_strangers, include_a_forgotten_host_but_never_a_member, .fini = end)
         authenticate_from(2 + i);
     struct peer_rig_raw *member = flood_from(1);
     struct peer_rig_raw *forgotten = flood_from(2);
-    overflow_strangers();
+    overflow_unidentified();
     peer_rig_raw_wait_end(forgotten);
     expect_member_accepted(member);
 }
@@ -248,26 +248,26 @@ static void flood_with_handshake(uint32_t from)
     peer_rig_run(&rig, has_queued_all);
 }
 
-Test(peer_strangers, with_pending_handshakes_are_bounded_and_do_not_block_members, .fini = end)
+Test(peer_unidentified, with_pending_handshakes_are_bounded_and_do_not_block_members, .fini = end)
 {
     begin(true);
     holds_jobs = true;
-    for (uint32_t i = 0; i < 3 * PEER_STRANGERS_MIN; i++)
+    for (uint32_t i = 0; i < 3 * PEER_UNIDENTIFIED_MIN; i++)
         flood_with_handshake(1 + i / 2);
-    cr_assert_eq(filter.open, PEER_STRANGERS_MIN + HANDSHAKE_RUNNING_MAX);
+    cr_assert_eq(filter.open, PEER_UNIDENTIFIED_MIN + HANDSHAKE_RUNNING_MAX);
     cr_assert_eq(held_count, HANDSHAKE_RUNNING_MAX);
     flood_with_handshake(htonl(INADDR_LOOPBACK));
     cr_assert_eq(held_count, HANDSHAKE_RUNNING_MAX + 1, "a member does not wait for them");
 }
 
-Test(peer_strangers, are_evicted_by_age_whatever_they_send, .fini = end)
+Test(peer_unidentified, are_evicted_by_age_whatever_they_send, .fini = end)
 {
     begin(true);
     holds_jobs = true;
     flood_with_handshake(1);
     flood_with_handshake(1);
     const struct peer_conn *standby = newest_conn();
-    for (uint32_t i = 1; i < PEER_STRANGERS_MIN; i++)
+    for (uint32_t i = 1; i < PEER_UNIDENTIFIED_MIN; i++)
         flood_with_handshake(2 + i);
     cr_assert_eq(standby->state, PEER_CONN_HELLO);
     flood_from(2);
@@ -298,7 +298,7 @@ static bool has_read(struct peer_rig *r)
     return reads > 0;
 }
 
-Test(peer_strangers, get_only_a_share_of_the_time_for_decryption, .fini = end)
+Test(peer_unidentified, get_only_a_share_of_the_time_for_decryption, .fini = end)
 {
     static struct wire_filter_ops slow_ops;
     static uint8_t bytes[5 * WIRE_DECRYPT_BYTES] = SPLIT_FILTER_GREETING;

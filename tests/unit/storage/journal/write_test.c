@@ -50,7 +50,7 @@ Test(journal_write, full_journal_accepts_writes_again_after_a_release)
     }
     cr_assert_eq(err, JOURNAL_E_FULL);
     cr_assert_eq(journal_usage(lab->j).segments_in_use, 4);
-    cr_assert_lt(journal_usage(lab->j).room_bytes, half);
+    cr_assert_lt(journal_usage(lab->j).free_bytes, half);
     uint64_t release_index = journal_usage(lab->j).release_index;
     lab_flush(lab, release_index - 1);
     cr_assert_eq(journal_usage(lab->j).segments_in_use, 4, "one entry short of a release");
@@ -224,7 +224,7 @@ Test(journal_write, full_disk_only_reduces_capacity)
     cr_assert_eq(lab_open(lab), JOURNAL_OK, "one segment and the slots fit");
     fake_io_run(lab->fake);
     lab_append(lab, 1, 100);
-    cr_assert_lt(journal_usage(lab->j).room_bytes, LAB_SEGMENT_BYTES);
+    cr_assert_lt(journal_usage(lab->j).free_bytes, LAB_SEGMENT_BYTES);
     uint32_t near_max = (uint32_t)journal_batch_bytes_max(lab->j) - 64;
     struct lab_batch next = append_of(lab, 1, near_max);
     cr_assert_eq(lab_write(lab, &next), JOURNAL_E_FULL);
