@@ -12,8 +12,8 @@
  *
  * Two restores or forced restarts from the same point can still share an era. A standby
  * distinguishes those by their timelines (server/backup/standby/lineage.h). */
-#ifndef SERVER_REPLICA_ERA_H
-#define SERVER_REPLICA_ERA_H
+#ifndef SERVER_MEMBERS_ERA_H
+#define SERVER_MEMBERS_ERA_H
 
 #include <stdbool.h>
 #include <stdint.h>
