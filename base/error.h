@@ -38,6 +38,21 @@ bool error_append(struct error *error, const char *format, ...) PRINTF_FORMAT(2,
 /* error_set for functions that return a code: `return FAIL(error, STORE_E_IO, "...", ...)`. */
 #define FAIL(error, code, ...) (error_set(error, __VA_ARGS__), (code))
 
+/* A module lists its error codes in a macro of X(NAME, "text") rows. The header declares them with
+ * `enum kv_err { KV_ERRORS(ERROR_CONSTANT) };`, and DEFINE_STRERROR maps each to its text. */
+#define ERROR_CONSTANT(name, text) name,
+#define ERROR_TEXT_CASE(name, text) \
+    case name:                      \
+        return text;
+#define DEFINE_STRERROR(function, type, rows) \
+    const char *function(type err)            \
+    {                                         \
+        switch (err) {                        \
+            rows(ERROR_TEXT_CASE)             \
+        }                                     \
+        return "unknown error";               \
+    }
+
 static inline void error_clear(struct error *error)
 {
     error->message[0] = '\0';

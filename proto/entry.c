@@ -27,17 +27,7 @@ _Static_assert(AT_NUMBERS + NUMBERS == ENTRY_HEADER_BYTES_MIN, "minimum header s
 _Static_assert(NUMBERS_END_MAX + ENTRY_USER_BYTES_MAX == ENTRY_HEADER_BYTES_MAX,
                "maximum header size");
 
-const char *entry_strerror(enum entry_err err)
-{
-#define ENTRY_TEXT(name, text) \
-    case name:                 \
-        return text;
-    switch (err) {
-        ENTRY_ERRORS(ENTRY_TEXT)
-    }
-#undef ENTRY_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(entry_strerror, enum entry_err, ENTRY_ERRORS)
 
 size_t entry_payload_offset(const struct entry_header *header)
 {

@@ -22,6 +22,7 @@
 #define PROTO_ENTRY_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "raft/types.h"
 
 enum {
@@ -52,9 +53,7 @@ struct entry_header {
     X(ENTRY_E_CHECKSUM, "log entry checksum mismatch")                                    \
     X(ENTRY_E_BOUNDS, "log entry has an invalid length")
 
-#define ENTRY_ENUM_ENTRY(name, text) name,
-enum entry_err { ENTRY_ERRORS(ENTRY_ENUM_ENTRY) };
-#undef ENTRY_ENUM_ENTRY
+enum entry_err { ENTRY_ERRORS(ERROR_CONSTANT) };
 
 const char *entry_strerror(enum entry_err err);
 

@@ -1,17 +1,7 @@
 /* One step of the core: validate the event, run its handler, then collect the effects. */
 #include "raft/raft_internal.h"
 
-#define RAFT_ERROR_TEXT(name, text) \
-    case name:                      \
-        return text;
-
-const char *raft_strerror(enum raft_err err)
-{
-    switch (err) {
-        RAFT_ERRORS(RAFT_ERROR_TEXT)
-    }
-    return "unknown error";
-}
+DEFINE_STRERROR(raft_strerror, enum raft_err, RAFT_ERRORS)
 
 /* ---- helpers for handlers ---- */
 

@@ -17,6 +17,7 @@
 #define RAFT_RAFT_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "raft/types.h"
 
 struct raft;
@@ -34,9 +35,7 @@ enum { RAFT_READS_WAITING_MAX = 1024 };
     X(RAFT_E_CONFIG, "invalid configuration change")                                       \
     X(RAFT_E_TRANSFEREE, "no eligible target for leadership transfer")
 
-#define RAFT_ENUM_ENTRY(name, text) name,
-enum raft_err { RAFT_ERRORS(RAFT_ENUM_ENTRY) };
-#undef RAFT_ENUM_ENTRY
+enum raft_err { RAFT_ERRORS(ERROR_CONSTANT) };
 
 const char *raft_strerror(enum raft_err err);
 

@@ -27,6 +27,7 @@
 #define RPC_HTTP_GRPC_H
 
 #include "base/arena.h"
+#include "base/error.h"
 #include "base/histogram.h"
 #include "base/io.h"
 #include "proto/grpc_status.h"
@@ -140,9 +141,7 @@ struct grpc_method_counters {
     X(GRPC_SERVER_E_NOMEM, "out of memory") \
     X(GRPC_SERVER_E_OPTIONS, "options out of bounds, or methods not sorted")
 
-#define GRPC_SERVER_ENUM_ENTRY(name, text) name,
-enum grpc_err { GRPC_SERVER_ERRORS(GRPC_SERVER_ENUM_ENTRY) };
-#undef GRPC_SERVER_ENUM_ENTRY
+enum grpc_err { GRPC_SERVER_ERRORS(ERROR_CONSTANT) };
 
 const char *grpc_server_strerror(enum grpc_err err);
 

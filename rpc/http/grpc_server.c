@@ -6,15 +6,7 @@
 #include "rpc/http/grpc_internal.h"
 #include "rpc/http/grpc_local.h"
 
-#define GRPC_SERVER_TEXT_ENTRY(name, text) [name] = text,
-static const char *const err_texts[] = { GRPC_SERVER_ERRORS(GRPC_SERVER_TEXT_ENTRY) };
-#undef GRPC_SERVER_TEXT_ENTRY
-
-const char *grpc_server_strerror(enum grpc_err err)
-{
-    ASSERT((size_t)err < sizeof err_texts / sizeof err_texts[0]);
-    return err_texts[err];
-}
+DEFINE_STRERROR(grpc_server_strerror, enum grpc_err, GRPC_SERVER_ERRORS)
 
 /* ---- connections ---- */
 

@@ -9,15 +9,7 @@
 #include "base/assert.h"
 #include "rpc/loop/internal.h"
 
-#define LOOP_ERROR_TEXT(name, text) [name] = text,
-static const char *const error_texts[] = { LOOP_ERRORS(LOOP_ERROR_TEXT) };
-#undef LOOP_ERROR_TEXT
-
-const char *loop_strerror(enum loop_err err)
-{
-    size_t i = (size_t)err;
-    return i < sizeof error_texts / sizeof *error_texts ? error_texts[i] : "unknown error";
-}
+DEFINE_STRERROR(loop_strerror, enum loop_err, LOOP_ERRORS)
 
 /* ---- time and randomness ---- */
 

@@ -28,9 +28,7 @@
     X(LOOP_E_UNSUPPORTED, "the kernel lacks io_uring or a required operation") \
     X(LOOP_E_SYSTEM, "a system call failed")
 
-#define LOOP_ENUM_ENTRY(name, text) name,
-enum loop_err { LOOP_ERRORS(LOOP_ENUM_ENTRY) };
-#undef LOOP_ENUM_ENTRY
+enum loop_err { LOOP_ERRORS(ERROR_CONSTANT) };
 
 const char *loop_strerror(enum loop_err err);
 

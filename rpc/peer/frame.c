@@ -16,17 +16,7 @@ enum {
 
 static const uint8_t magic[4] = { 'H', 'F', 'P', 'F' };
 
-const char *peer_frame_strerror(enum peer_frame_err err)
-{
-#define PEER_FRAME_TEXT(name, text) \
-    case name:                      \
-        return text;
-    switch (err) {
-        PEER_FRAME_ERRORS(PEER_FRAME_TEXT)
-    }
-#undef PEER_FRAME_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(peer_frame_strerror, enum peer_frame_err, PEER_FRAME_ERRORS)
 
 void peer_frame_seal(uint8_t *frame, uint32_t head_bytes, uint32_t attachment_bytes)
 {

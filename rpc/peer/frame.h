@@ -19,6 +19,7 @@
 #define RPC_PEER_FRAME_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "base/slice.h"
 
 enum { PEER_FRAME_HEADER_BYTES = 32, PEER_FRAME_HEAD_BYTES_MAX = 1 << 16 };
@@ -38,9 +39,7 @@ struct peer_frame {
     X(PEER_FRAME_E_CHECKSUM, "frame checksum mismatch")                        \
     X(PEER_FRAME_E_BOUNDS, "frame length out of bounds")
 
-#define PEER_FRAME_ENUM_ENTRY(name, text) name,
-enum peer_frame_err { PEER_FRAME_ERRORS(PEER_FRAME_ENUM_ENTRY) };
-#undef PEER_FRAME_ENUM_ENTRY
+enum peer_frame_err { PEER_FRAME_ERRORS(ERROR_CONSTANT) };
 
 const char *peer_frame_strerror(enum peer_frame_err err);
 

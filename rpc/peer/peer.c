@@ -7,17 +7,7 @@
 #include "proto/pb_arena.h"
 #include "rpc/peer/internal.h"
 
-const char *peer_strerror(enum peer_err err)
-{
-#define PEER_TEXT(name, text) \
-    case name:                \
-        return text;
-    switch (err) {
-        PEER_ERRORS(PEER_TEXT)
-    }
-#undef PEER_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(peer_strerror, enum peer_err, PEER_ERRORS)
 
 /* ---- lifecycle ---- */
 

@@ -37,6 +37,7 @@
 #ifndef RPC_PEER_PEER_H
 #define RPC_PEER_PEER_H
 
+#include "base/error.h"
 #include "base/histogram.h"
 #include "base/io.h"
 #include "proto/promotion_point.h"
@@ -288,9 +289,7 @@ struct peer_counters {
     X(PEER_E_FULL, "too many members")         \
     X(PEER_E_ADDRESS, "invalid peer URL; expected http://host:port")
 
-#define PEER_ENUM_ENTRY(name, text) name,
-enum peer_err { PEER_ERRORS(PEER_ENUM_ENTRY) };
-#undef PEER_ENUM_ENTRY
+enum peer_err { PEER_ERRORS(ERROR_CONSTANT) };
 
 const char *peer_strerror(enum peer_err err);
 

@@ -11,17 +11,7 @@
 /* This limit never affects a result: an entry that needs more memory stops the node. */
 #define ARENA_BYTES_MAX ((size_t)8 << 30)
 
-const char *machine_strerror(enum machine_err err)
-{
-#define MACHINE_TEXT(name, text) \
-    case name:                   \
-        return text;
-    switch (err) {
-        MACHINE_ERRORS(MACHINE_TEXT)
-    }
-#undef MACHINE_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(machine_strerror, enum machine_err, MACHINE_ERRORS)
 
 static enum machine_err err_of(enum keyspace_err err)
 {

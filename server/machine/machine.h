@@ -15,6 +15,7 @@
 #ifndef SERVER_MACHINE_MACHINE_H
 #define SERVER_MACHINE_MACHINE_H
 
+#include "base/error.h"
 #include "command.pb-c.h"
 #include "proto/entry.h"
 #include "proto/etcd_error.h"
@@ -37,9 +38,7 @@
     X(MACHINE_E_UNKNOWN, "the log holds a command that this version does not know; install the " \
                          "version that the other members run")
 
-#define MACHINE_ENUM_ENTRY(name, text) name,
-enum machine_err { MACHINE_ERRORS(MACHINE_ENUM_ENTRY) };
-#undef MACHINE_ENUM_ENTRY
+enum machine_err { MACHINE_ERRORS(ERROR_CONSTANT) };
 
 const char *machine_strerror(enum machine_err err);
 

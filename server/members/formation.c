@@ -64,17 +64,7 @@
  *           other member is that of its live disk. All records then become equal, each is saved and
  *           announced, and every member forms or adopts. */
 
-const char *formation_strerror(enum formation_err err)
-{
-#define FORMATION_TEXT(name, text) \
-    case name:                     \
-        return text;
-    switch (err) {
-        FORMATION_ERRORS(FORMATION_TEXT)
-    }
-#undef FORMATION_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(formation_strerror, enum formation_err, FORMATION_ERRORS)
 
 /* ---- records ---- */
 

@@ -27,6 +27,7 @@
 #define SERVER_MEMBERS_FORMATION_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "server/members/membership.h"
 
 enum { FORMATION_BYTES_MAX = 1024, FORMATION_TEXT_BYTES = 512 };
@@ -39,9 +40,7 @@ enum { FORMATION_BYTES_MAX = 1024, FORMATION_TEXT_BYTES = 512 };
       "--initial-cluster lists different members than when this data directory was created")  \
     X(FORMATION_E_OWN, "this member is not in the initial cluster")
 
-#define FORMATION_ENUM_ENTRY(name, text) name,
-enum formation_err { FORMATION_ERRORS(FORMATION_ENUM_ENTRY) };
-#undef FORMATION_ENUM_ENTRY
+enum formation_err { FORMATION_ERRORS(ERROR_CONSTANT) };
 
 const char *formation_strerror(enum formation_err err);
 

@@ -14,17 +14,7 @@ _Static_assert((size_t)RAFT_MEMBERS_MAX *(MEMBERSHIP_NAME_BYTES_MAX + MEMBERSHIP
                    TEXTS_BYTES_MAX / 2,
                "the strings of a full membership must fit");
 
-const char *membership_strerror(enum membership_err err)
-{
-#define MEMBERSHIP_TEXT(name, text) \
-    case name:                      \
-        return text;
-    switch (err) {
-        MEMBERSHIP_ERRORS(MEMBERSHIP_TEXT)
-    }
-#undef MEMBERSHIP_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(membership_strerror, enum membership_err, MEMBERSHIP_ERRORS)
 
 void membership_init(struct membership *m)
 {

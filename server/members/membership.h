@@ -36,9 +36,7 @@ enum {
     X(MEMBERSHIP_E_MISMATCH, "conflicting flags")                          \
     X(MEMBERSHIP_E_MALFORMED, "malformed membership encoding")
 
-#define MEMBERSHIP_ENUM_ENTRY(name, text) name,
-enum membership_err { MEMBERSHIP_ERRORS(MEMBERSHIP_ENUM_ENTRY) };
-#undef MEMBERSHIP_ENUM_ENTRY
+enum membership_err { MEMBERSHIP_ERRORS(ERROR_CONSTANT) };
 
 const char *membership_strerror(enum membership_err err);
 

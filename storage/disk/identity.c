@@ -35,17 +35,7 @@ uint64_t identity_copy_id(const uint8_t incarnation[INCARNATION_BYTES])
     return checksum(slice_of(incarnation, INCARNATION_BYTES), 0) | 1;
 }
 
-const char *identity_strerror(enum identity_err err)
-{
-#define IDENTITY_TEXT(name, text) \
-    case name:                    \
-        return text;
-    switch (err) {
-        IDENTITY_ERRORS(IDENTITY_TEXT)
-    }
-#undef IDENTITY_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(identity_strerror, enum identity_err, IDENTITY_ERRORS)
 
 static enum identity_err err_of(int64_t negative_errno)
 {

@@ -12,6 +12,7 @@
 #define STORAGE_DISK_IDENTITY_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "base/io.h"
 
 enum { INCARNATION_BYTES = 16, IDENTITY_FORMATION_BYTES_MAX = 1 << 16 };
@@ -26,9 +27,7 @@ enum { INCARNATION_BYTES = 16, IDENTITY_FORMATION_BYTES_MAX = 1 << 16 };
                           "by a development build")                                               \
     X(IDENTITY_E_LOCKED, "the data directory is in use by another process")
 
-#define IDENTITY_ENUM_ENTRY(name, text) name,
-enum identity_err { IDENTITY_ERRORS(IDENTITY_ENUM_ENTRY) };
-#undef IDENTITY_ENUM_ENTRY
+enum identity_err { IDENTITY_ERRORS(ERROR_CONSTANT) };
 
 const char *identity_strerror(enum identity_err err);
 

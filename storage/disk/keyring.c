@@ -24,17 +24,7 @@ static const char magic[MAGIC_BYTES] = "HFKEYS";
 static const char name[] = "keys";
 static const char name_next[] = "keys.next";
 
-const char *keyring_strerror(enum keyring_err err)
-{
-#define KEYRING_TEXT(name, text) \
-    case name:                   \
-        return text;
-    switch (err) {
-        KEYRING_ERRORS(KEYRING_TEXT)
-    }
-#undef KEYRING_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(keyring_strerror, enum keyring_err, KEYRING_ERRORS)
 
 /* Returns a cipher for the operator's i-th key. */
 static struct cipher *owner_cipher(struct io *io, const struct keyring_owner *owner, uint32_t i)

@@ -11,6 +11,7 @@
 #ifndef STORAGE_DISK_KEYRING_H
 #define STORAGE_DISK_KEYRING_H
 
+#include "base/error.h"
 #include "storage/disk/cipher.h"
 
 #define KEYRING_ERRORS(X)                                                                        \
@@ -26,9 +27,7 @@
                          "another directory: restore the right file to read the data")           \
     X(KEYRING_E_VERSION, "its \"keys\" file was written by a newer version of this program")
 
-#define KEYRING_ENUM_ENTRY(name, text) name,
-enum keyring_err { KEYRING_ERRORS(KEYRING_ENUM_ENTRY) };
-#undef KEYRING_ENUM_ENTRY
+enum keyring_err { KEYRING_ERRORS(ERROR_CONSTANT) };
 
 const char *keyring_strerror(enum keyring_err err);
 

@@ -20,17 +20,7 @@ enum { REPAIR_MARK_FORMAT = 1, MAGIC_BYTES = 8 };
 
 static const char magic[MAGIC_BYTES + 1] = "HFREPAIR";
 
-const char *repair_mark_strerror(enum repair_mark_err err)
-{
-#define REPAIR_MARK_TEXT(name, text) \
-    case name:                       \
-        return text;
-    switch (err) {
-        REPAIR_MARK_ERRORS(REPAIR_MARK_TEXT)
-    }
-#undef REPAIR_MARK_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(repair_mark_strerror, enum repair_mark_err, REPAIR_MARK_ERRORS)
 
 const char *repair_cause_text(enum repair_cause cause)
 {

@@ -25,6 +25,7 @@
 #define STORAGE_DISK_REPAIR_MARK_H
 
 #include "base/assert.h"
+#include "base/error.h"
 #include "base/io.h"
 
 enum { REPAIR_MARK_BYTES = 32 };
@@ -38,9 +39,7 @@ enum { REPAIR_MARK_BYTES = 32 };
     X(REPAIR_MARK_E_NOSPACE, "no disk space for the repair mark")    \
     X(REPAIR_MARK_E_VERSION, "the repair mark was written by a newer version of this program")
 
-#define REPAIR_MARK_ENUM_ENTRY(name, text) name,
-enum repair_mark_err { REPAIR_MARK_ERRORS(REPAIR_MARK_ENUM_ENTRY) };
-#undef REPAIR_MARK_ENUM_ENTRY
+enum repair_mark_err { REPAIR_MARK_ERRORS(ERROR_CONSTANT) };
 
 const char *repair_mark_strerror(enum repair_mark_err err);
 

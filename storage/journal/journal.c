@@ -6,17 +6,7 @@
 #include "base/assert.h"
 #include "storage/journal/internal.h"
 
-const char *journal_strerror(enum journal_err err)
-{
-#define JOURNAL_TEXT(name, text) \
-    case name:                   \
-        return text;
-    switch (err) {
-        JOURNAL_ERRORS(JOURNAL_TEXT)
-    }
-#undef JOURNAL_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(journal_strerror, enum journal_err, JOURNAL_ERRORS)
 
 enum journal_err journal_err_of(int64_t negative_errno)
 {

@@ -34,9 +34,7 @@
     X(JOURNAL_E_FOREIGN, "the journal belongs to another cluster or data directory")   \
     X(JOURNAL_E_CORRUPT, "durable journal entries are damaged")
 
-#define JOURNAL_ENUM_ENTRY(name, text) name,
-enum journal_err { JOURNAL_ERRORS(JOURNAL_ENUM_ENTRY) };
-#undef JOURNAL_ENUM_ENTRY
+enum journal_err { JOURNAL_ERRORS(ERROR_CONSTANT) };
 
 const char *journal_strerror(enum journal_err err);
 

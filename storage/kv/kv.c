@@ -6,14 +6,7 @@
 #include "base/assert.h"
 #include "storage/kv/internal.h"
 
-const char *kv_strerror(enum kv_err err)
-{
-#define KV_TEXT_ENTRY(name, text) [name] = text,
-    static const char *const texts[] = { KV_ERRORS(KV_TEXT_ENTRY) };
-#undef KV_TEXT_ENTRY
-    ASSERT((size_t)err < sizeof texts / sizeof texts[0]);
-    return texts[err];
-}
+DEFINE_STRERROR(kv_strerror, enum kv_err, KV_ERRORS)
 
 enum kv_err kv_err_of_store(enum store_err err)
 {

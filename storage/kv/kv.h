@@ -16,6 +16,7 @@
 
 #include "base/arena.h"
 #include "base/assert.h"
+#include "base/error.h"
 #include "storage/store/store.h"
 
 enum {
@@ -31,9 +32,7 @@ enum {
     X(KV_E_IO, "the store cannot be read")      \
     X(KV_E_CORRUPT, "a row in the store has a bad checksum")
 
-#define KV_ENUM_ENTRY(name, text) name,
-enum kv_err { KV_ERRORS(KV_ENUM_ENTRY) };
-#undef KV_ENUM_ENTRY
+enum kv_err { KV_ERRORS(ERROR_CONSTANT) };
 
 const char *kv_strerror(enum kv_err err);
 

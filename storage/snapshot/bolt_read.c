@@ -12,17 +12,7 @@ enum {
     PAGE_BYTES_MAX = 64 << 10,
 };
 
-const char *bolt_strerror(enum bolt_err err)
-{
-    switch (err) {
-#define BOLT_TEXT(name, text) \
-    case name:                \
-        return text;
-        BOLT_ERRORS(BOLT_TEXT)
-#undef BOLT_TEXT
-    }
-    return "unknown error";
-}
+DEFINE_STRERROR(bolt_strerror, enum bolt_err, BOLT_ERRORS)
 
 PRINTF_FORMAT(2, 3) static enum bolt_err damaged(struct bolt_file *file, const char *format, ...)
 {

@@ -33,9 +33,7 @@ enum {
     X(BOLT_E_VERSION, "unsupported bbolt format version")      \
     X(BOLT_E_DAMAGED, "the file is damaged")
 
-#define BOLT_ENUM_ENTRY(name, text) name,
-enum bolt_err { BOLT_ERRORS(BOLT_ENUM_ENTRY) };
-#undef BOLT_ENUM_ENTRY
+enum bolt_err { BOLT_ERRORS(ERROR_CONSTANT) };
 
 const char *bolt_strerror(enum bolt_err err);
 

@@ -42,17 +42,7 @@ enum { MAGIC_BYTES = 8, ROW_RECORD = 1, ROW_TABLE = 2, ROW_TOMBSTONE = 1 };
 
 static const char magic[MAGIC_BYTES + 1] = "HFSNAPCH";
 
-const char *snapshot_strerror(enum snapshot_err err)
-{
-#define SNAPSHOT_TEXT(name, text) \
-    case name:                    \
-        return text;
-    switch (err) {
-        SNAPSHOT_ERRORS(SNAPSHOT_TEXT)
-    }
-#undef SNAPSHOT_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(snapshot_strerror, enum snapshot_err, SNAPSHOT_ERRORS)
 
 enum snapshot_err snapshot_err_of_store(enum store_err err)
 {

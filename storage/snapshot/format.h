@@ -50,6 +50,7 @@
 #define STORAGE_SNAPSHOT_FORMAT_H
 
 #include "base/arena.h"
+#include "base/error.h"
 #include "storage/memory/record.h"
 #include "storage/store/store.h"
 
@@ -78,9 +79,7 @@ enum {
     X(SNAPSHOT_E_FOREIGN, "the chunk belongs to another cluster or snapshot")                   \
     X(SNAPSHOT_E_SEQ, "a snapshot chunk is missing or out of order")
 
-#define SNAPSHOT_ENUM_ENTRY(name, text) name,
-enum snapshot_err { SNAPSHOT_ERRORS(SNAPSHOT_ENUM_ENTRY) };
-#undef SNAPSHOT_ENUM_ENTRY
+enum snapshot_err { SNAPSHOT_ERRORS(ERROR_CONSTANT) };
 
 const char *snapshot_strerror(enum snapshot_err err);
 

@@ -3,17 +3,7 @@
 #include <errno.h>
 #include <lmdb.h>
 
-const char *store_strerror(enum store_err err)
-{
-#define STORE_TEXT(name, text) \
-    case name:                 \
-        return text;
-    switch (err) {
-        STORE_ERRORS(STORE_TEXT)
-    }
-#undef STORE_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(store_strerror, enum store_err, STORE_ERRORS)
 
 /* LMDB's "internal" errors indicate inconsistent pages. MDB_PANIC follows a failed write of LMDB's
  * meta page, which is an I/O error rather than damage. Too many dirty pages would mean that our own

@@ -2,6 +2,8 @@
 #ifndef STORAGE_TREE_ERR_H
 #define STORAGE_TREE_ERR_H
 
+#include "base/error.h"
+
 #define STORE_ERRORS(X)                                                                      \
     X(STORE_OK, "ok")                                                                        \
     X(STORE_E_NOMEM, "out of memory")                                                        \
@@ -13,9 +15,7 @@
     X(STORE_E_CORRUPT, "a row in the store has a bad checksum")                              \
     X(STORE_E_GONE, "no longer in the log store")
 
-#define STORE_ENUM_ENTRY(name, text) name,
-enum store_err { STORE_ERRORS(STORE_ENUM_ENTRY) };
-#undef STORE_ENUM_ENTRY
+enum store_err { STORE_ERRORS(ERROR_CONSTANT) };
 
 const char *store_strerror(enum store_err err);
 

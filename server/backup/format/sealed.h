@@ -13,6 +13,7 @@
 #ifndef SERVER_BACKUP_FORMAT_SEALED_H
 #define SERVER_BACKUP_FORMAT_SEALED_H
 
+#include "base/error.h"
 #include "server/backup/format/age_key.h"
 #include "server/backup/format/signature.h"
 
@@ -36,9 +37,7 @@ enum {
     X(SEALED_E_TOO_LARGE, "the content is too large for one file")                      \
     X(SEALED_E_NOMEM, "out of memory")
 
-#define SEALED_ENUM_ENTRY(name, text) name,
-enum sealed_err { SEALED_ERRORS(SEALED_ENUM_ENTRY) };
-#undef SEALED_ENUM_ENTRY
+enum sealed_err { SEALED_ERRORS(ERROR_CONSTANT) };
 
 const char *sealed_strerror(enum sealed_err err);
 

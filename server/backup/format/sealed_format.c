@@ -29,17 +29,7 @@ _Static_assert(SEALED_FIRST_BYTES > (SEALED_HEAD_BYTES + SEALED_HEADER_BYTES_MAX
                                         128 * SEALED_RECIPIENTS_MAX + 256,
                "the header of an encrypted file must fit in SEALED_FIRST_BYTES");
 
-const char *sealed_strerror(enum sealed_err err)
-{
-#define SEALED_TEXT(name, text) \
-    case name:                  \
-        return text;
-    switch (err) {
-        SEALED_ERRORS(SEALED_TEXT)
-    }
-#undef SEALED_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(sealed_strerror, enum sealed_err, SEALED_ERRORS)
 
 static bool is_zero(const uint8_t *bytes, size_t size)
 {

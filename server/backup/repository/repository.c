@@ -16,17 +16,7 @@ static const struct repository_kind *const kinds[] = {
 
 enum { FIRST_GET_BYTES = 1 << 20 }; /* a log segment is rarely larger */
 
-const char *repository_strerror(enum repository_err err)
-{
-#define REPOSITORY_TEXT(name, text) \
-    case name:                      \
-        return text;
-    switch (err) {
-        REPOSITORY_ERRORS(REPOSITORY_TEXT)
-    }
-#undef REPOSITORY_TEXT
-    return "unknown error";
-}
+DEFINE_STRERROR(repository_strerror, enum repository_err, REPOSITORY_ERRORS)
 
 void repository_text_sanitize(char *text)
 {

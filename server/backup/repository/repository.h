@@ -44,9 +44,7 @@ enum {
     X(REPOSITORY_E_CANCELLED, "the operation was cancelled")                                      \
     X(REPOSITORY_E_NOMEM, "out of memory")
 
-#define REPOSITORY_ENUM_ENTRY(name, text) name,
-enum repository_err { REPOSITORY_ERRORS(REPOSITORY_ENUM_ENTRY) };
-#undef REPOSITORY_ENUM_ENTRY
+enum repository_err { REPOSITORY_ERRORS(ERROR_CONSTANT) };
 
 const char *repository_strerror(enum repository_err err);
 
