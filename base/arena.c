@@ -81,8 +81,7 @@ bool arena_copy(struct arena *a, struct slice bytes, struct slice *ret_copy)
     uint8_t *copy = arena_alloc(a, bytes.size);
     if (!copy)
         return false;
-    if (bytes.size > 0)
-        memcpy(copy, bytes.data, bytes.size);
+    slice_copy(copy, bytes);
     *ret_copy = slice_of(copy, bytes.size);
     return true;
 }

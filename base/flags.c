@@ -27,7 +27,7 @@ const struct flag *flags_find(const struct flag_set *set, struct slice name)
     size_t prefix_size = set->optional_prefix ? strlen(set->optional_prefix) : 0;
     for (;; name = skip(name, prefix_size)) {
         for (size_t i = 0; i < set->count; i++) {
-            if (slice_equal(name, slice_of_text(set->flags[i]->name)))
+            if (slice_is_text(name, set->flags[i]->name))
                 return set->flags[i];
         }
         if (prefix_size == 0 || name.size <= prefix_size ||

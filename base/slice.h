@@ -40,4 +40,39 @@ static inline bool slice_equal(struct slice a, struct slice b)
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
+static inline bool slice_is_text(struct slice bytes, const char *text)
+{
+    return slice_equal(bytes, slice_of_text(text));
+}
+
+static inline bool slice_has_prefix(struct slice bytes, struct slice prefix)
+{
+    return bytes.size >= prefix.size && slice_equal(slice_of(bytes.data, prefix.size), prefix);
+}
+
+/* Like memcpy, which must not be given the NULL of an empty slice. */
+static inline void slice_copy(void *to, struct slice from)
+{
+    if (from.size > 0)
+        memcpy(to, from.data, from.size);
+}
+
+/* Also appends a NUL, so `to` needs from.size + 1 bytes. */
+static inline void slice_copy_text(char *to, struct slice from)
+{
+    slice_copy(to, from);
+    to[from.size] = '\0';
+}
+
+static inline bool text_has_prefix(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* For qsort on an array of strings. */
+static inline int text_pointer_compare(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
 #endif

@@ -64,8 +64,7 @@ void entry_seal(uint8_t *buffer, const struct entry_header *header)
         buffer[AT_TYPE] |= TYPE_HAS_PASSWORD_EPOCH;
         to = varint_put(to, header->password_epoch);
     }
-    if (header->user.size > 0)
-        memcpy(to, header->user.data, header->user.size);
+    slice_copy(to, header->user);
     uint8_t *payload = to + header->user.size;
     size_t header_bytes = (size_t)(payload - buffer);
     buffer[AT_FORMAT] = ENTRY_FORMAT;

@@ -22,7 +22,7 @@ enum grpc_status etcd_error_status(enum etcd_error error)
 enum etcd_error etcd_error_of_text(struct slice text)
 {
     for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)
-        if (slice_equal(text, slice_of_text(errors[i].text)))
+        if (slice_is_text(text, errors[i].text))
             return (enum etcd_error)i;
     return ETCD_E_UNHEALTHY;
 }

@@ -409,8 +409,7 @@ static bool in_append(struct grpc_call *call, struct slice bytes, size_t message
         in->data = data;
         in->capacity = capacity;
     }
-    if (bytes.size > 0)
-        memcpy(in->data + in->size, bytes.data, bytes.size);
+    slice_copy(in->data + in->size, bytes);
     in->size = need;
     return true;
 }

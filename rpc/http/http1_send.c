@@ -26,8 +26,7 @@ bool http1_put(struct http1 *h, struct slice bytes)
         conn_fail(h->conn, CONN_END_NOMEM);
         return false;
     }
-    if (bytes.size > 0)
-        memcpy(to, bytes.data, bytes.size);
+    slice_copy(to, bytes);
     return true;
 }
 

@@ -189,8 +189,7 @@ struct websocket *websocket_open(struct http1 *h)
 {
     struct slice key = http1_header(h, "sec-websocket-key");
     struct slice version = http1_header(h, "sec-websocket-version");
-    if (http1_method(h) != HTTP1_GET || key.size != KEY_BYTES ||
-        !slice_equal(version, slice_of_text("13"))) {
+    if (http1_method(h) != HTTP1_GET || key.size != KEY_BYTES || !slice_is_text(version, "13")) {
         refuse(h);
         return NULL;
     }

@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 #include "rpc/peer/codec_internal.h"
 #include "rpc/peer/frame.h"
 
@@ -40,6 +41,13 @@ void peer_out_seal(struct peer_out *out, const uint8_t *attachment, size_t attac
     peer_frame_seal(out->bytes, (uint32_t)head_bytes, (uint32_t)attachment_bytes);
 }
 
+/* The envelope of a frame: PEER_MESSAGE(HELLO, hello, &pb). */
+#define PEER_MESSAGE(kind, field, content)                                      \
+    ((Holdfastpb__PeerMessage){                                                 \
+        .base = PROTOBUF_C_MESSAGE_INIT(&holdfastpb__peer_message__descriptor), \
+        .message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_##kind,               \
+        .field = (content) })
+
 /* Encodes a small message without an attachment. */
 static struct peer_out *out_of_head(const Holdfastpb__PeerMessage *message)
 {
@@ -57,8 +65,7 @@ static struct peer_out *out_with(const Holdfastpb__PeerMessage *message, struct 
     struct peer_out *out = peer_out_new(message, bytes.size, frame_bytes_max, &attachment);
     if (!out)
         return NULL;
-    if (bytes.size > 0)
-        memcpy(attachment, bytes.data, bytes.size);
+    slice_copy(attachment, bytes);
     peer_out_seal(out, attachment, bytes.size);
     return out;
 }
@@ -74,21 +81,6 @@ Holdfastpb__PeerMessage *peer_decode(struct slice head, struct arena *a)
                                                       head);
 }
 
-/* Casts away const for protobuf-c, which is safe because packing does not write to fields. */
-static ProtobufCBinaryData pb_bytes(struct slice bytes)
-{
-    union {
-        const uint8_t *read;
-        uint8_t *write;
-    } data = { .read = bytes.data };
-    return (ProtobufCBinaryData){ .len = bytes.size, .data = data.write };
-}
-
-static struct slice pb_slice(ProtobufCBinaryData bytes)
-{
-    return slice_of(bytes.data, bytes.len);
-}
-
 /* Copies a slice to a C string, truncating it to `max` bytes. */
 static void text_copy(char *to, size_t max, struct slice text)
 {
@@ -99,16 +91,6 @@ static void text_copy(char *to, size_t max, struct slice text)
 }
 
 /* ---- hello ---- */
-
-/* Like pb_bytes, for strings. */
-static char *pb_text(const char *text)
-{
-    union {
-        const char *read;
-        char *write;
-    } pointer = { .read = text };
-    return pointer.write;
-}
 
 struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *refusal,
                                    enum peer_rejection kind)
@@ -122,9 +104,9 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.cluster_id = hello->cluster_id;
     pb.member_id = hello->member_id;
     pb.to_member_id = hello->to_member_id;
-    pb.incarnation = pb_bytes(slice_of(hello->incarnation, PEER_INCARNATION_BYTES));
-    pb.process = pb_bytes(slice_of(hello->process, PEER_INCARNATION_BYTES));
-    pb.initial_cluster_hash = pb_bytes(hello->initial_cluster_hash);
+    pb.incarnation = pb_of_slice(slice_of(hello->incarnation, PEER_INCARNATION_BYTES));
+    pb.process = pb_of_slice(slice_of(hello->process, PEER_INCARNATION_BYTES));
+    pb.initial_cluster_hash = pb_of_slice(hello->initial_cluster_hash);
     pb.feature_level_max = hello->feature_level_max;
     pb.server_version = version;
     pb.refusal = why;
@@ -135,13 +117,10 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.era = hello->era;
     char *urls[PEER_URLS_MAX];
     for (uint32_t i = 0; i < hello->peer_url_count; i++)
-        urls[i] = pb_text(hello->peer_urls[i]);
+        urls[i] = pb_string(hello->peer_urls[i]);
     pb.n_peer_urls = hello->peer_url_count;
     pb.peer_urls = urls;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_HELLO;
-    message.hello = &pb;
-    return out_of_head(&message);
+    return out_of_head(&PEER_MESSAGE(HELLO, hello, &pb));
 }
 
 static bool hello_urls_decode(const Holdfastpb__Hello *pb, struct peer_hello *hello)
@@ -169,7 +148,7 @@ bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello
         .cluster_id = pb->cluster_id,
         .member_id = pb->member_id,
         .to_member_id = pb->to_member_id,
-        .initial_cluster_hash = pb_slice(pb->initial_cluster_hash),
+        .initial_cluster_hash = slice_of_pb(pb->initial_cluster_hash),
         .feature_level_max = pb->feature_level_max,
         .server_version = slice_of_text(pb->server_version),
         .lane = (enum peer_lane)pb->lane,
@@ -202,11 +181,8 @@ struct peer_out *peer_encode_forward(const struct peer_forward *forward, uint32_
     pb.term = forward->term;
     pb.auth_revision = forward->auth_revision;
     pb.password_epoch = forward->password_epoch;
-    pb.user = pb_bytes(forward->user);
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD;
-    message.forward = &pb;
-    return out_with(&message, forward->command, frame_bytes_max);
+    pb.user = pb_of_slice(forward->user);
+    return out_with(&PEER_MESSAGE(FORWARD, forward, &pb), forward->command, frame_bytes_max);
 }
 
 bool peer_decode_forward(const Holdfastpb__Forward *pb, struct slice attachment,
@@ -219,7 +195,7 @@ bool peer_decode_forward(const Holdfastpb__Forward *pb, struct slice attachment,
         .term = pb->term,
         .auth_revision = pb->auth_revision,
         .password_epoch = pb->password_epoch,
-        .user = pb_slice(pb->user),
+        .user = slice_of_pb(pb->user),
         .command = attachment,
     };
     return true;
@@ -241,10 +217,7 @@ struct peer_out *peer_encode_forward_refused(const struct peer_forward_refused *
         pb.reason = HOLDFASTPB__FORWARD_REFUSED__REASON__LEVEL;
         break;
     }
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_REFUSED;
-    message.forward_refused = &pb;
-    return out_of_head(&message);
+    return out_of_head(&PEER_MESSAGE(FORWARD_REFUSED, forward_refused, &pb));
 }
 
 bool peer_decode_forward_refused(const Holdfastpb__ForwardRefused *pb,
@@ -268,10 +241,7 @@ struct peer_out *peer_encode_forward_query(const struct peer_forward_query *quer
     Holdfastpb__ForwardQuery pb = HOLDFASTPB__FORWARD_QUERY__INIT;
     pb.term = query->term;
     pb.context = query->context;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY;
-    message.forward_query = &pb;
-    return out_of_head(&message);
+    return out_of_head(&PEER_MESSAGE(FORWARD_QUERY, forward_query, &pb));
 }
 
 struct peer_out *peer_encode_forward_query_result(const struct peer_forward_query_result *result)
@@ -280,10 +250,7 @@ struct peer_out *peer_encode_forward_query_result(const struct peer_forward_quer
     pb.term = result->term;
     pb.context = result->context;
     pb.last_index = result->last_index;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY_RESULT;
-    message.forward_query_result = &pb;
-    return out_of_head(&message);
+    return out_of_head(&PEER_MESSAGE(FORWARD_QUERY_RESULT, forward_query_result, &pb));
 }
 
 /* ---- leader RPCs ---- */
@@ -293,10 +260,8 @@ struct peer_out *peer_encode_rpc_request(const struct peer_rpc_request *request,
 {
     Holdfastpb__RpcRequest pb = HOLDFASTPB__RPC_REQUEST__INIT;
     pb.id = request->id;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_REQUEST;
-    message.rpc_request = &pb;
-    return out_with(&message, request->payload, frame_bytes_max);
+    return out_with(&PEER_MESSAGE(RPC_REQUEST, rpc_request, &pb), request->payload,
+                    frame_bytes_max);
 }
 
 struct peer_out *peer_encode_rpc_response(const struct peer_rpc_response *response,
@@ -305,17 +270,13 @@ struct peer_out *peer_encode_rpc_response(const struct peer_rpc_response *respon
     char error[PEER_REFUSAL_BYTES_MAX + 1];
     if (response->error.size >= sizeof error)
         return NULL;
-    if (response->error.size > 0)
-        memcpy(error, response->error.data, response->error.size);
-    error[response->error.size] = '\0';
+    slice_copy_text(error, response->error);
     Holdfastpb__RpcResponse pb = HOLDFASTPB__RPC_RESPONSE__INIT;
     pb.id = response->id;
     pb.error = error;
     pb.index = response->index;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_RPC_RESPONSE;
-    message.rpc_response = &pb;
-    return out_with(&message, response->payload, frame_bytes_max);
+    return out_with(&PEER_MESSAGE(RPC_RESPONSE, rpc_response, &pb), response->payload,
+                    frame_bytes_max);
 }
 
 /* ---- joining ---- */
@@ -325,8 +286,8 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     char *urls[PEER_URLS_MAX];
     Holdfastpb__JoinQuery pb = HOLDFASTPB__JOIN_QUERY__INIT;
     pb.protocol_version = PEER_PROTOCOL_VERSION;
-    pb.name = pb_text(query->name);
-    pb.zone = pb_text(query->zone);
+    pb.name = pb_string(query->name);
+    pb.zone = pb_string(query->zone);
     pb.kind = (Holdfastpb__JoinQuery__Kind)query->kind;
     pb.first_term = query->first_term;
     Holdfastpb__Position point = HOLDFASTPB__POSITION__INIT;
@@ -337,15 +298,12 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
         put_le64(hashes + i * sizeof(uint64_t), query->point.hashes[i]);
     pb.point = query->kind >= PEER_JOIN_PROMOTE ? &point : NULL;
     pb.timeline = query->point.timeline;
-    pb.state_hashes = pb_bytes(slice_of(hashes, query->point.hash_count * sizeof(uint64_t)));
+    pb.state_hashes = pb_of_slice(slice_of(hashes, query->point.hash_count * sizeof(uint64_t)));
     pb.n_peer_urls = query->peer_url_count;
     pb.peer_urls = urls;
     for (uint32_t i = 0; i < query->peer_url_count; i++)
-        urls[i] = pb_text(query->peer_urls[i]);
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY;
-    message.join_query = &pb;
-    return out_of_head(&message);
+        urls[i] = pb_string(query->peer_urls[i]);
+    return out_of_head(&PEER_MESSAGE(JOIN_QUERY, join_query, &pb));
 }
 
 bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_query *ret_query)
@@ -378,13 +336,10 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
 struct peer_out *peer_encode_join_response(const struct peer_join_response *response)
 {
     Holdfastpb__JoinResponse pb = HOLDFASTPB__JOIN_RESPONSE__INIT;
-    pb.refusal = pb_text(response->refusal);
+    pb.refusal = pb_string(response->refusal);
     pb.cluster_id = response->cluster_id;
     pb.member_id = response->member_id;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_RESPONSE;
-    message.join_response = &pb;
-    return out_of_head(&message);
+    return out_of_head(&PEER_MESSAGE(JOIN_RESPONSE, join_response, &pb));
 }
 
 bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
@@ -405,13 +360,10 @@ struct peer_out *peer_encode_log_query(const struct peer_log_query *query)
     Holdfastpb__LogQuery pb = HOLDFASTPB__LOG_QUERY__INIT;
     pb.cluster_id = query->cluster_id;
     pb.after = &after;
-    pb.peer_url = pb_text(query->peer_url);
+    pb.peer_url = pb_string(query->peer_url);
     pb.needs_read_index = query->needs_read_index;
     pb.is_probe = query->is_probe;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY;
-    message.log_query = &pb;
-    return out_of_head(&message);
+    return out_of_head(&PEER_MESSAGE(LOG_QUERY, log_query, &pb));
 }
 
 bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query *ret_query)
@@ -430,19 +382,16 @@ struct peer_out *peer_encode_log_response(const struct peer_log_response *respon
                                           uint32_t frame_bytes_max)
 {
     Holdfastpb__LogResponse pb = HOLDFASTPB__LOG_RESPONSE__INIT;
-    pb.refusal = pb_text(response->refusal);
+    pb.refusal = pb_string(response->refusal);
     pb.is_caught_up = response->is_caught_up;
-    pb.history = (ProtobufCBinaryData){ response->history.size,
-                                        (uint8_t *)(uintptr_t)response->history.data };
+    pb.history = pb_of_slice(response->history);
     Holdfastpb__Position applied = HOLDFASTPB__POSITION__INIT;
     applied.term = response->applied.term;
     applied.index = response->applied.index;
     pb.applied = &applied;
     pb.auth_epoch = response->auth_epoch;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_RESPONSE;
-    message.log_response = &pb;
-    return out_with(&message, response->segment, frame_bytes_max);
+    return out_with(&PEER_MESSAGE(LOG_RESPONSE, log_response, &pb), response->segment,
+                    frame_bytes_max);
 }
 
 /* ---- leases ---- */
@@ -453,10 +402,7 @@ struct peer_out *peer_encode_lease_rpc(const struct peer_lease_rpc *request)
     pb.context = request->context;
     pb.id = request->id;
     pb.renews = request->renews;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RPC;
-    message.lease_rpc = &pb;
-    return out_of_head(&message);
+    return out_of_head(&PEER_MESSAGE(LEASE_RPC, lease_rpc, &pb));
 }
 
 struct peer_out *peer_encode_lease_response(const struct peer_lease_response *response)
@@ -467,10 +413,7 @@ struct peer_out *peer_encode_lease_response(const struct peer_lease_response *re
     pb.found = response->found;
     pb.ttl_s = response->ttl_s;
     pb.remaining_s = response->remaining_s;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RESPONSE;
-    message.lease_response = &pb;
-    return out_of_head(&message);
+    return out_of_head(&PEER_MESSAGE(LEASE_RESPONSE, lease_response, &pb));
 }
 
 /* ---- snapshots ---- */
@@ -487,10 +430,8 @@ struct peer_out *peer_encode_snapshot_chunk(const struct peer_snapshot_chunk *ch
     pb.seq = chunk->seq;
     pb.pos = &pos;
     pb.last = chunk->last;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_CHUNK;
-    message.snapshot_chunk = &pb;
-    struct peer_out *out = out_with(&message, chunk->bytes, frame_bytes_max);
+    struct peer_out *out =
+        out_with(&PEER_MESSAGE(SNAPSHOT_CHUNK, snapshot_chunk, &pb), chunk->bytes, frame_bytes_max);
     if (out)
         out->is_bulk = true;
     return out;
@@ -520,10 +461,7 @@ struct peer_out *peer_encode_snapshot_ack(const struct peer_snapshot_ack *ack)
     pb.snapshot_id = ack->snapshot_id;
     pb.next_seq = ack->next_seq;
     pb.status = (Holdfastpb__SnapshotAck__Status)ack->status;
-    Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_ACK;
-    message.snapshot_ack = &pb;
-    return out_of_head(&message);
+    return out_of_head(&PEER_MESSAGE(SNAPSHOT_ACK, snapshot_ack, &pb));
 }
 
 /* Our enum must match the wire values. */

@@ -82,9 +82,7 @@ static bool copy_text(struct slice text, char *to, size_t to_bytes)
 {
     if (text.size >= to_bytes || (text.size > 0 && memchr(text.data, '\0', text.size)))
         return false;
-    if (text.size > 0)
-        memcpy(to, text.data, text.size);
-    to[text.size] = '\0';
+    slice_copy_text(to, text);
     return true;
 }
 

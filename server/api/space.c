@@ -24,9 +24,7 @@ static void alarm_raise(struct api_call *call)
     change.member_id = node_status(call->api->options.node).member_id;
     change.type = MACHINE_ALARM_NOSPACE;
     change.is_on = true;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
-    command.alarm = &change;
+    Holdfastpb__Command command = PB_COMMAND(ALARM, alarm, &change);
     call->auth_epoch = 0; /* proposed by this member, not by the caller */
     api_propose(call, &command, on_raised);
 }

@@ -159,8 +159,7 @@ static void slot_start(struct verifier *v, struct verifier_slot *slot, struct ve
     memcpy(slot->keys, a->keys, sizeof slot->keys);
     memcpy(slot->hash, a->hash, sizeof slot->hash);
     ASSERT(a->password.size < sizeof slot->password);
-    if (a->password.size > 0)
-        memcpy(slot->password, a->password.data, a->password.size);
+    slice_copy(slot->password, a->password);
     a->runs_in = slot;
     v->jobs_running++;
     io_offload(v->options.io, &slot->job);

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "command.pb-c.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 #include "server/node/replica/state.h"
 
 enum { RECORD_BYTES_MAX = 4 << 10 };
@@ -78,9 +79,7 @@ static void record_begin(struct node *node, struct seen *seen)
     attributes.member_id = seen->member;
     attributes.incarnation =
         (ProtobufCBinaryData){ MEMBERSHIP_INCARNATION_BYTES, seen->incarnation };
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES;
-    command.member_attributes = &attributes;
+    Holdfastpb__Command command = PB_COMMAND(MEMBER_ATTRIBUTES, member_attributes, &attributes);
     arena_init(&j->arena, RECORD_BYTES_MAX);
     j->request = (struct request){ .done = on_recorded };
     j->request.reply.arena = &j->arena;

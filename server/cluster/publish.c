@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "command.pb-c.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 #include "server/node/replica/state.h"
 
 enum { PUBLISH_BYTES_MAX = 16 << 10 };
@@ -65,9 +66,7 @@ static void publish_on_turn(struct node *node)
     attributes.n_client_urls = node->options.client_url_count;
     attributes.zone = (char *)node->options.zone;
     attributes.leader_priority = node->options.leader_priority;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES;
-    command.member_attributes = &attributes;
+    Holdfastpb__Command command = PB_COMMAND(MEMBER_ATTRIBUTES, member_attributes, &attributes);
     arena_init(&p->arena, PUBLISH_BYTES_MAX);
     p->request = (struct request){ .done = on_published };
     p->request.reply.arena = &p->arena;

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "command.pb-c.h"
+#include "proto/pb_value.h"
 
 enum {
     BY_REVISION_MS = 5 * 60 * 1000,
@@ -48,9 +49,7 @@ static void compact(struct auto_compaction *c, int64_t revision)
         return;
     Etcdserverpb__CompactionRequest compaction = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     compaction.revision = revision;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_COMPACTION;
-    command.compaction = &compaction;
+    Holdfastpb__Command command = PB_COMMAND(COMPACTION, compaction, &compaction);
     ASSERT(holdfastpb__command__get_packed_size(&command) <= sizeof c->command);
     size_t size = holdfastpb__command__pack(&command, c->command);
     arena_init(&c->arena, REPLY_BYTES_MAX);

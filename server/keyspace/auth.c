@@ -86,9 +86,9 @@ bool auth_row_to_etcd(struct slice key, struct slice row, struct arena *arena,
 bool keyspace_auth_load(void *owner, struct slice key, struct slice row)
 {
     struct keyspace *ks = owner;
-    if (slice_equal(key, slice_of_text(ENABLED_KEY)) && row.size == 1)
+    if (slice_is_text(key, ENABLED_KEY) && row.size == 1)
         ks->auth.is_enabled = row.data[0] == 1;
-    else if (slice_equal(key, slice_of_text(AUTH_REVISION_KEY)) && row.size == 8)
+    else if (slice_is_text(key, AUTH_REVISION_KEY) && row.size == 8)
         ks->auth.revision = get_be64(row.data);
     else
         return false;
@@ -202,11 +202,6 @@ static enum keyspace_err refuse(struct auth_run *run, enum etcd_error error)
 {
     run->error = error;
     return KEYSPACE_OK;
-}
-
-static ProtobufCBinaryData pb_of_text(char *text)
-{
-    return (ProtobufCBinaryData){ .len = strlen(text), .data = (uint8_t *)text };
 }
 
 /* ---- enabling and disabling authentication ---- */

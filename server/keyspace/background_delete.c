@@ -12,7 +12,7 @@ static bool bytes_copy(struct arena *keep, ProtobufCBinaryData *bytes)
     struct slice copy;
     if (!arena_copy(keep, slice_of_pb(*bytes), &copy))
         return false;
-    *bytes = (ProtobufCBinaryData){ copy.size, (uint8_t *)(uintptr_t)copy.data };
+    *bytes = pb_of_slice(copy);
     return true;
 }
 

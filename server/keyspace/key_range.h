@@ -10,6 +10,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "base/slice.h"
+#include "proto/pb_value.h"
 
 struct key_range {
     struct slice start;
@@ -17,11 +18,6 @@ struct key_range {
     bool is_point; /* only the key `start` */
     bool is_open;  /* no upper bound */
 };
-
-static inline struct slice slice_of_pb(ProtobufCBinaryData bytes)
-{
-    return slice_of(bytes.data, bytes.len);
-}
 
 struct key_range key_range_point(struct slice key);
 struct key_range key_range_of(ProtobufCBinaryData key, ProtobufCBinaryData range_end);

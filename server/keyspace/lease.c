@@ -88,8 +88,7 @@ enum keyspace_err keyspace_lease_keys_open(struct keyspace_rows *walk, struct kv
     uint8_t start[KEYSPACE_ROW_KEY_BYTES_MAX];
     ASSERT(from.size <= sizeof start - LEASE_KEY_BYTES);
     put_be64(start, (uint64_t)lease);
-    if (from.size > 0)
-        memcpy(start + LEASE_KEY_BYTES, from.data, from.size);
+    slice_copy(start + LEASE_KEY_BYTES, from);
     enum keyspace_err err =
         keyspace_rows_open(walk, view, KEYSPACE_TABLE_LEASE_KEYS,
                            slice_of(start, LEASE_KEY_BYTES + from.size), steps_left);

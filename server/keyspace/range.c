@@ -12,11 +12,6 @@ enum { COUNT_STEPS_MAX = 2048, COUNT_STEPS_PER_STEP = 16 };
 /* Loading, decrypting, copying or comparing this much of a value takes about one step. */
 enum { VALUE_BYTES_PER_STEP = 4096 };
 
-static ProtobufCBinaryData pb_of_slice(struct slice bytes)
-{
-    return (ProtobufCBinaryData){ .len = bytes.size, .data = (uint8_t *)bytes.data };
-}
-
 Mvccpb__KeyValue *range_key_value(struct arena *arena, const struct kv_record *record)
 {
     Mvccpb__KeyValue *kv = arena_alloc(arena, sizeof *kv);

@@ -120,7 +120,7 @@ static void read_ahead_attached(struct read_ahead *t, int64_t lease)
                                           &t->keys_left) == KEYSPACE_OK;
     while (found && keyspace_lease_keys_next(&walk, &attached, &found) == KEYSPACE_OK && found) {
         struct slice key = attached.key;
-        read_ahead_key(t, (ProtobufCBinaryData){ key.size, (uint8_t *)(uintptr_t)key.data }, false);
+        read_ahead_key(t, pb_of_slice(key), false);
     }
     keyspace_rows_close(&walk);
 }

@@ -14,8 +14,7 @@ static struct slice row_key_make(struct row_key *to, uint32_t table, struct slic
 {
     ASSERT(key.size <= KEYSPACE_ROW_KEY_BYTES_MAX);
     to->bytes[0] = (uint8_t)table;
-    if (key.size > 0)
-        memcpy(to->bytes + 1, key.data, key.size);
+    slice_copy(to->bytes + 1, key);
     to->size = 1 + key.size;
     return slice_of(to->bytes, to->size);
 }

@@ -193,8 +193,7 @@ static enum kv_err roles_refresh(struct users *u, struct kv_view *view, struct c
 static struct slice name_copy(uint8_t **to, struct slice name)
 {
     struct slice kept = slice_of(*to, name.size);
-    if (name.size > 0)
-        memcpy(*to, name.data, name.size);
+    slice_copy(*to, name);
     *to += name.size;
     return kept;
 }

@@ -25,6 +25,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "command.pb-c.h"
+#include "proto/pb_value.h"
 #include "server/keyspace/lease.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/state.h"
@@ -411,9 +412,7 @@ static void expired_propose(struct node *node)
     revoke.n_ids = b->count;
     revoke.expired_in_term = node->lease_clock->term;
     revoke.seen_index = b->seen_index;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
-    command.lease_revoke = &revoke;
+    Holdfastpb__Command command = PB_COMMAND(LEASE_REVOKE, lease_revoke, &revoke);
     node->counters.leases_expired += b->count;
     batch_submit(node, b, &command);
 }
@@ -430,9 +429,7 @@ static void checkpoints_propose(struct node *node)
     checkpoint.n_remaining_s = b->count;
     checkpoint.term = node->lease_clock->term;
     checkpoint.seen_index = b->seen_index;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT;
-    command.lease_checkpoint = &checkpoint;
+    Holdfastpb__Command command = PB_COMMAND(LEASE_CHECKPOINT, lease_checkpoint, &checkpoint);
     batch_submit(node, b, &command);
 }
 

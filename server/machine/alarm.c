@@ -152,9 +152,7 @@ struct slice machine_alarm_command(const struct machine_alarm *alarm, bool is_on
     change.member_id = alarm->member;
     change.type = alarm->type;
     change.is_on = is_on;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
-    command.alarm = &change;
+    Holdfastpb__Command command = PB_COMMAND(ALARM, alarm, &change);
     ASSERT(holdfastpb__command__get_packed_size(&command) <= MACHINE_ALARM_COMMAND_BYTES_MAX);
     return slice_of(bytes, holdfastpb__command__pack(&command, bytes));
 }

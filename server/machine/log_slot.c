@@ -49,24 +49,17 @@ uint64_t machine_log_slots_next(const struct machine_log_slots *slots, const cha
     return next;
 }
 
-static void text_copy(char *to, struct slice from)
-{
-    if (from.size > 0)
-        memcpy(to, from.data, from.size);
-    to[from.size] = '\0';
-}
-
 /* Keeps the slots sorted by name, which is also the order in which they are loaded at startup. */
 static struct machine_log_slot *slot_insert(struct machine_log_slots *slots, struct slice name)
 {
     char text[LOG_SLOT_NAME_BYTES_MAX + 1];
     uint32_t i = slots->count;
-    text_copy(text, name);
+    slice_copy_text(text, name);
     for (; i > 0 && strcmp(slots->items[i - 1].name, text) > 0; i--)
         slots->items[i] = slots->items[i - 1];
     slots->count++;
     slots->items[i] = (struct machine_log_slot){ 0 };
-    text_copy(slots->items[i].name, name);
+    slice_copy_text(slots->items[i].name, name);
     return &slots->items[i];
 }
 
@@ -90,7 +83,7 @@ bool machine_log_slot_load(void *owner, struct slice key, struct slice row)
     slot->base_ms = get_le64(row.data + AT_BASE_TIME);
     slot->has_ended = row.data[AT_FLAGS] & FLAG_ENDED;
     slot->is_failover = row.data[AT_FLAGS] & FLAG_FAILOVER;
-    text_copy(slot->timeline, slice_of(row.data + AT_TIMELINE, row.size - AT_TIMELINE));
+    slice_copy_text(slot->timeline, slice_of(row.data + AT_TIMELINE, row.size - AT_TIMELINE));
     return true;
 }
 
@@ -136,7 +129,7 @@ enum machine_err machine_apply_log_slot(struct machine_write *w, const Holdfastp
         return MACHINE_OK;
     if (!slot)
         slot = slot_insert(slots, name);
-    text_copy(slot->timeline, timeline);
+    slice_copy_text(slot->timeline, timeline);
     slot->index = r->index;
     slot->wall_ms = r->wall_ms;
     slot->base_index = r->base_index;
@@ -207,9 +200,7 @@ struct slice machine_log_slot_command(const struct machine_log_slot *to, const c
     move.wall_ms = to->wall_ms;
     move.base_index = to->base_index;
     move.base_ms = to->base_ms;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT;
-    command.log_slot = &move;
+    Holdfastpb__Command command = PB_COMMAND(LOG_SLOT, log_slot, &move);
     ASSERT(holdfastpb__command__get_packed_size(&command) <= LOG_SLOT_COMMAND_BYTES_MAX);
     return slice_of(bytes, holdfastpb__command__pack(&command, bytes));
 }

@@ -4,6 +4,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 #include "state.pb-c.h"
 
 enum { TEXTS_BYTES_MAX = 1 << 20 };
@@ -241,21 +242,11 @@ uint64_t membership_member_id(const struct membership_urls *peer, const char *to
 
 /* ---- holdfastpb.Membership ---- */
 
-/* protobuf-c declares its strings writable, but packing does not write to them. */
-static char *pb_text(const char *text)
-{
-    union {
-        const char *read;
-        char *write;
-    } pointer = { .read = text };
-    return pointer.write;
-}
-
 static char **pb_urls(const struct membership_urls *from, struct arena *a)
 {
     char **urls = arena_alloc(a, (from->count + 1) * sizeof *urls);
     for (uint32_t i = 0; urls && i < from->count; i++)
-        urls[i] = pb_text(from->urls[i]);
+        urls[i] = pb_string(from->urls[i]);
     return urls;
 }
 
@@ -267,7 +258,7 @@ static Holdfastpb__MemberRecord *member_to_pb(const struct membership_member *fr
         return NULL;
     holdfastpb__member_record__init(pb);
     pb->id = from->id;
-    pb->name = pb_text(from->name);
+    pb->name = pb_string(from->name);
     pb->n_peer_urls = from->peer.count;
     pb->peer_urls = pb_urls(&from->peer, a);
     pb->n_client_urls = from->client.count;
@@ -275,7 +266,7 @@ static Holdfastpb__MemberRecord *member_to_pb(const struct membership_member *fr
     pb->roles = from->roles;
     pb->aim = from->aim;
     pb->replaces = from->replaces;
-    pb->zone = pb_text(from->zone);
+    pb->zone = pb_string(from->zone);
     pb->leader_priority = from->leader_priority;
     pb->in_maintenance = from->is_in_maintenance;
     if (from->has_incarnation) {

@@ -34,21 +34,14 @@ static enum membership_err text_copy(struct arena *a, struct slice text, const c
     char *copy = arena_alloc(a, text.size + 1);
     if (!copy)
         return MEMBERSHIP_E_NOMEM;
-    if (text.size > 0)
-        memcpy(copy, text.data, text.size);
-    copy[text.size] = '\0';
+    slice_copy_text(copy, text);
     *ret_text = copy;
     return MEMBERSHIP_OK;
 }
 
-static int text_order(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 static void urls_sort(struct membership_urls *urls)
 {
-    qsort(urls->urls, urls->count, sizeof urls->urls[0], text_order);
+    qsort(urls->urls, urls->count, sizeof urls->urls[0], text_pointer_compare);
 }
 
 static enum membership_err url_push(struct membership_urls *urls, struct slice text,

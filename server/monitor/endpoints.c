@@ -23,8 +23,7 @@ static bool path_is(const struct http1 *h, const char *path)
 static bool path_has_prefix(const struct http1 *h, const char *prefix)
 {
     struct slice path = http1_path(h);
-    size_t size = strlen(prefix);
-    return path.size >= size && memcmp(path.data, prefix, size) == 0;
+    return slice_has_prefix(path, slice_of_text(prefix));
 }
 
 /* ---- simple responses ---- */

@@ -219,11 +219,6 @@ static const struct http1_handler handler = { .closed = on_closed };
 
 /* ---- requests ---- */
 
-static bool is_text(struct slice a, const char *text)
-{
-    return slice_equal(a, slice_of_text(text));
-}
-
 /* Handles /health, which accepts ?exclude=CORRUPT, ?exclude=NOSPACE and ?serializable=true. */
 static void handle_health(struct probe *p, struct slice query)
 {
@@ -236,11 +231,11 @@ static void handle_health(struct probe *p, struct slice query)
     struct slice name;
     struct slice value;
     while (http1_parameter(&query, &name, &value)) {
-        if (is_text(name, "exclude") && is_text(value, "CORRUPT"))
+        if (slice_is_text(name, "exclude") && slice_is_text(value, "CORRUPT"))
             is_corrupt = false;
-        if (is_text(name, "exclude") && is_text(value, "NOSPACE"))
+        if (slice_is_text(name, "exclude") && slice_is_text(value, "NOSPACE"))
             lacks_space = false;
-        serializable |= is_text(name, "serializable") && is_text(value, "true");
+        serializable |= slice_is_text(name, "serializable") && slice_is_text(value, "true");
     }
     if (lacks_space)
         respond_health(p, "ALARM NOSPACE", NULL);
@@ -259,7 +254,7 @@ static void handle_health(struct probe *p, struct slice query)
 static void exclude(struct probe *p, struct slice name)
 {
     for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
-        if (is_text(name, check_names[check]))
+        if (slice_is_text(name, check_names[check]))
             p->checks &= ~(1u << check);
     }
 }
@@ -269,8 +264,8 @@ static void handle_checks(struct probe *p, struct slice query)
     struct slice name;
     struct slice value;
     while (http1_parameter(&query, &name, &value)) {
-        p->is_verbose |= is_text(name, "verbose");
-        if (is_text(name, "exclude"))
+        p->is_verbose |= slice_is_text(name, "verbose");
+        if (slice_is_text(name, "exclude"))
             exclude(p, value);
     }
     if (p->checks >> PROBE_LINEARIZABLE_READ & 1)
@@ -292,7 +287,7 @@ static unsigned checks_of(struct slice path, enum probe_endpoint endpoint)
     for (enum probe_check check = 0; check < PROBE_CHECK_COUNT && endpoint != PROBE_HEALTH;
          check++) {
         if ((endpoint_checks[endpoint] >> check & 1) && rest.data[0] == '/' &&
-            is_text(slice_of(rest.data + 1, rest.size - 1), check_names[check]))
+            slice_is_text(slice_of(rest.data + 1, rest.size - 1), check_names[check]))
             return 1u << check;
     }
     return 0;

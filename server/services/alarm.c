@@ -108,8 +108,6 @@ void service_maintenance_alarm(struct api_call *call, const ProtobufCMessage *re
     change.member_id = r->memberid;
     change.type = machine_alarm_is_shown((enum machine_alarm_type)r->alarm) ? r->alarm : 0;
     change.is_on = r->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_ALARM;
-    command.alarm = &change;
+    Holdfastpb__Command command = PB_COMMAND(ALARM, alarm, &change);
     api_propose(call, &command, on_changed);
 }

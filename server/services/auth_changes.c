@@ -42,9 +42,7 @@ void service_auth_change(struct api_call *call, const ProtobufCMessage *request)
     change.change_case = (Holdfastpb__AuthChange__ChangeCase)field_of(request);
     /* The members of the union are pointers to messages. */
     change.enable = (Etcdserverpb__AuthEnableRequest *)(uintptr_t)request;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_AUTH;
-    command.auth = &change;
+    Holdfastpb__Command command = PB_COMMAND(AUTH, auth, &change);
     enum etcd_error error = check_auth(&change);
     if (error != ETCD_OK)
         api_call_finish(call, error);

@@ -31,7 +31,7 @@ static enum keyspace_err user_get(struct lookup_job *job)
 {
     const struct name_query *q = job->query;
     Authpb__User *user = NULL;
-    if (!job->base.keys.has_all && !slice_equal(job->user, slice_of_text(q->name))) {
+    if (!job->base.keys.has_all && !slice_is_text(job->user, q->name)) {
         job->base.error = ETCD_E_PERMISSION_DENIED;
         return KEYSPACE_OK;
     }

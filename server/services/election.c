@@ -22,7 +22,7 @@ static void on_elected(struct queue_waiter *p)
     V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
     V3electionpb__CampaignResponse response = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
     leader.name = (ProtobufCBinaryData){ p->prefix.size - 1, (uint8_t *)(uintptr_t)p->prefix.data };
-    leader.key = (ProtobufCBinaryData){ p->key.size, (uint8_t *)(uintptr_t)p->key.data };
+    leader.key = pb_of_slice(p->key);
     leader.rev = p->revision;
     leader.lease = p->lease;
     response.header = &p->header;
@@ -183,9 +183,7 @@ static bool observe_first(void *owner, const ProtobufCMessage *result)
     const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)result;
     int64_t next = r->header->revision + 1;
     if (r->n_kvs == 0) {
-        watch(p, (ProtobufCBinaryData){ p->prefix.size, (uint8_t *)(uintptr_t)p->prefix.data },
-              (ProtobufCBinaryData){ p->end.size, (uint8_t *)(uintptr_t)p->end.data }, next,
-              on_queue_event);
+        watch(p, pb_of_slice(p->prefix), pb_of_slice(p->end), next, on_queue_event);
         return false;
     }
     if (observe_send(p, r->header, r->kvs[0]))

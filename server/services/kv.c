@@ -48,8 +48,7 @@ static bool wrap_command(struct arena *arena, uint32_t field, struct slice messa
     for (; left >= 0x80; left >>= 7)
         bytes[at++] = (uint8_t)(left | 0x80);
     bytes[at++] = (uint8_t)left;
-    if (message.size > 0)
-        memcpy(bytes + at, message.data, message.size);
+    slice_copy(bytes + at, message);
     *ret_command = slice_of(bytes, at + message.size);
     return true;
 }

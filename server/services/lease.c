@@ -46,9 +46,7 @@ void service_lease_grant(struct api_call *call, const ProtobufCMessage *request)
     Holdfastpb__LeaseGrant grant = HOLDFASTPB__LEASE_GRANT__INIT;
     grant.id = r->id != 0 ? r->id : id_choose(call->api->options.io);
     grant.ttl_s = r->ttl > ttl_s ? r->ttl : ttl_s;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT;
-    command.lease_grant = &grant;
+    Holdfastpb__Command command = PB_COMMAND(LEASE_GRANT, lease_grant, &grant);
     if (grant.ttl_s > KEYSPACE_LEASE_TTL_S_MAX)
         api_call_finish(call, ETCD_E_LEASE_TTL_TOO_LARGE);
     else
@@ -71,9 +69,7 @@ void service_lease_revoke(struct api_call *call, const ProtobufCMessage *request
     Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;
     revoke.ids = &id;
     revoke.n_ids = 1;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
-    command.lease_revoke = &revoke;
+    Holdfastpb__Command command = PB_COMMAND(LEASE_REVOKE, lease_revoke, &revoke);
     api_propose(call, &command, on_revoked);
 }
 
@@ -180,8 +176,7 @@ static enum keyspace_err keys_list(struct lookup_job *job)
             keyspace_rows_close(&walk);
             return KEYSPACE_OK;
         }
-        ((ProtobufCBinaryData *)keys)[count++] =
-            (ProtobufCBinaryData){ attached.key.size, (uint8_t *)(uintptr_t)attached.key.data };
+        ((ProtobufCBinaryData *)keys)[count++] = pb_of_slice(attached.key);
     }
     keyspace_rows_close(&walk);
     Etcdserverpb__LeaseTimeToLiveResponse response;

@@ -9,7 +9,7 @@ static void reply(struct queue_waiter *p, Etcdserverpb__ResponseHeader *header)
 {
     V3lockpb__LockResponse response = V3LOCKPB__LOCK_RESPONSE__INIT;
     response.header = header;
-    response.key = (ProtobufCBinaryData){ p->key.size, (uint8_t *)(uintptr_t)p->key.data };
+    response.key = pb_of_slice(p->key);
     api_call_reply(p->inner.outer, &response.base);
     queue_done(p);
 }
@@ -33,7 +33,7 @@ static void on_reached(struct queue_waiter *p)
         return;
     }
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = (ProtobufCBinaryData){ p->key.size, (uint8_t *)(uintptr_t)p->key.data };
+    request.key = pb_of_slice(p->key);
     inner_begin(&p->inner, "/etcdserverpb.KV/Range", &request.base, on_key_read);
 }
 

@@ -9,6 +9,7 @@
 #include "command.pb-c.h"
 #include "lease.pb-c.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 #include "server/api/audit.h"
 #include "server/api/caller.h"
 #include "server/services/handlers.h"
@@ -19,11 +20,6 @@ enum { LEASE_TTL_S = 60, LEASE_TEXT_BYTES = 18 }; /* etcd: concurrency/session.g
 #define KV    "/etcdserverpb.KV/"
 #define RANGE KV "Range"
 #define TXN   KV "Txn"
-
-static ProtobufCBinaryData pb_of(struct slice bytes)
-{
-    return (ProtobufCBinaryData){ .len = bytes.size, .data = (uint8_t *)(uintptr_t)bytes.data };
-}
 
 /* ---- requests ---- */
 
@@ -79,8 +75,8 @@ static Etcdserverpb__RangeRequest range_of_queue(const struct queue_waiter *p,
                                                  Etcdserverpb__RangeRequest__SortOrder order)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = pb_of(p->prefix);
-    request.range_end = pb_of(p->end);
+    request.key = pb_of_slice(p->prefix);
+    request.range_end = pb_of_slice(p->end);
     request.limit = 1;
     request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
     request.sort_order = order;
@@ -163,8 +159,8 @@ static bool on_value_put(void *owner, const ProtobufCMessage *response)
 static void value_put(struct queue_waiter *p)
 {
     struct queue_txn txn;
-    queue_txn_init(&txn, pb_of(p->key), p->revision);
-    queue_txn_put(&txn, pb_of(p->value), p->lease);
+    queue_txn_init(&txn, pb_of_slice(p->key), p->revision);
+    queue_txn_put(&txn, pb_of_slice(p->value), p->lease);
     inner_begin(&p->inner, TXN, &txn.request.base, on_value_put);
 }
 
@@ -222,8 +218,8 @@ static void join(struct queue_waiter *p)
     buffer_add_format(&text, "%s%" PRIx64, is_negative ? "-" : "", number);
     p->key = slice_of(p->prefix.data, p->prefix.size + text.size);
     struct queue_txn txn;
-    queue_txn_init(&txn, pb_of(p->key), 0);
-    queue_txn_put(&txn, pb_of(p->value), p->lease);
+    queue_txn_init(&txn, pb_of_slice(p->key), 0);
+    queue_txn_put(&txn, pb_of_slice(p->value), p->lease);
     queue_txn_else_read(&txn);
     inner_begin(&p->inner, TXN, &txn.request.base, on_joined);
 }
@@ -302,7 +298,7 @@ void queue_done(struct queue_waiter *p)
  * last write. */
 static void cleanup_txn_init(struct queue_txn *t, struct slice key, int64_t owned_revision)
 {
-    queue_txn_init(t, pb_of(key), 0);
+    queue_txn_init(t, pb_of_slice(key), 0);
     t->compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
     t->compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
     t->compare.mod_revision = owned_revision;
@@ -323,9 +319,7 @@ static bool cleanup_prepare(struct cleanup *d, const struct queue_waiter *p, str
     if (d->request.auth_epoch != 0) /* 0 is the control socket */
         d->request.auth_epoch = AUTH_EPOCH_EXEMPT;
     cleanup_txn_init(&d->txn, p->key, p->owned_revision);
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
-    command.txn = &d->txn.request;
+    Holdfastpb__Command command = PB_COMMAND(TXN, txn, &d->txn.request);
     size_t command_bytes = holdfastpb__command__get_packed_size(&command);
     size_t size = command_bytes + p->key.size + audited_user.size + d->request.user.size;
     d->bytes = buffer_fixed(malloc(size), size);

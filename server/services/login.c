@@ -101,9 +101,7 @@ static void key_propose(struct login *l)
     key.id = api_auth(l->call->api)->token_keys[0].id + 1;
     key.made_ms = io->ops->wall_ms(io);
     key.secret = (ProtobufCBinaryData){ sizeof secret, (uint8_t *)secret };
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY;
-    command.token_key = &key;
+    Holdfastpb__Command command = PB_COMMAND(TOKEN_KEY, token_key, &key);
     if (!pb_arena_pack(l->call->arena, &command.base, &l->key_request.command)) {
         api_call_finish(l->call, ETCD_E_REQUEST_TOO_LARGE);
         return;

@@ -35,8 +35,7 @@ static bool forward(struct change_call *c, const Holdfastpb__LeaderRequest *forw
 {
     struct node_caller identity = caller_identity(c->call);
     Holdfastpb__Caller caller = HOLDFASTPB__CALLER__INIT;
-    caller.user =
-        (ProtobufCBinaryData){ identity.user.size, (uint8_t *)(uintptr_t)identity.user.data };
+    caller.user = pb_of_slice(identity.user);
     caller.password_revision = identity.password_revision;
     Holdfastpb__LeaderRequest sent = *forwarded;
     sent.caller = identity.is_client ? &caller : NULL;
@@ -95,11 +94,6 @@ static void change(struct change_call *c, Holdfastpb__MemberChange *changes, siz
     IGNORE(!forward(c, &forwarded, on_changed), "the call has already been rejected");
 }
 
-static int compare_urls(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 /* An added member's ID is a hash of its URLs and a random number; etcd uses the time instead. */
 static uint64_t choose_id(const struct change_call *c, char **urls, size_t count)
 {
@@ -117,7 +111,7 @@ static bool urls_sort(struct api_call *call, char **urls, size_t count)
         api_call_finish(call, ETCD_E_MEMBER_BAD_URLS);
         return false;
     }
-    qsort(urls, count, sizeof *urls, compare_urls);
+    qsort(urls, count, sizeof *urls, text_pointer_compare);
     return true;
 }
 

@@ -118,8 +118,7 @@ static bool chunk_send(struct snapshot_call *c, const struct snapshot_export_rea
     char version[] = SERVICE_STORAGE_VERSION;
     Etcdserverpb__SnapshotResponse response = ETCDSERVERPB__SNAPSHOT_RESPONSE__INIT;
     response.remaining_bytes = read->remaining_bytes;
-    response.blob = (ProtobufCBinaryData){ .len = read->bytes.size,
-                                           .data = (uint8_t *)(uintptr_t)read->bytes.data };
+    response.blob = pb_of_slice(read->bytes);
     response.version = version;
     response.snapshot_id = c->is_resumable ? c->id : 0;
     response.offset = c->is_resumable ? c->offset : 0;

@@ -193,9 +193,9 @@ static void audit_revoked(const struct watch *w)
     struct slice end = range->is_open ? slice_of("", 1) : range->end;
     Etcdserverpb__WatchCreateRequest request = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     request.watch_id = w->id;
-    request.key = (ProtobufCBinaryData){ range->start.size, (uint8_t *)range->start.data };
+    request.key = pb_of_slice(range->start);
     if (!range->is_point)
-        request.range_end = (ProtobufCBinaryData){ end.size, (uint8_t *)end.data };
+        request.range_end = pb_of_slice(end);
     api_audit_denial(w->stream->call, AUDIT_REVOKED, &request.base, ETCD_E_PERMISSION_DENIED);
 }
 

@@ -45,14 +45,13 @@ static void step_take(struct watch_batch *b, size_t bytes)
 static Mvccpb__KeyValue key_value(const struct kv_record *record)
 {
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
-    kv.key = (ProtobufCBinaryData){ .len = record->key.size, .data = (uint8_t *)record->key.data };
+    kv.key = pb_of_slice(record->key);
     kv.mod_revision = record->mod.main;
     if (record->tombstone)
         return kv;
     kv.create_revision = record->create_revision;
     kv.version = record->version;
-    kv.value =
-        (ProtobufCBinaryData){ .len = record->value.size, .data = (uint8_t *)record->value.data };
+    kv.value = pb_of_slice(record->value);
     kv.lease = record->lease;
     return kv;
 }

@@ -92,8 +92,7 @@ static struct hub_group *group_new(struct hub *hub, const struct key_range *rang
         return NULL;
     group->keys_bytes = keys_bytes;
     hub->keys_bytes += keys_bytes;
-    if (range->start.size > 0)
-        memcpy(group->keys, range->start.data, range->start.size);
+    slice_copy(group->keys, range->start);
     if (end_bytes > 0)
         memcpy(group->keys + range->start.size, range->end.data, end_bytes);
     struct slice start = slice_of(group->keys, range->start.size);

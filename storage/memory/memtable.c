@@ -132,8 +132,7 @@ static uint64_t key_prefix(struct slice key)
     uint8_t padded[8] = { 0 };
     if (key.size >= sizeof padded)
         return get_be64(key.data);
-    if (key.size > 0)
-        memcpy(padded, key.data, key.size);
+    slice_copy(padded, key);
     return get_be64(padded);
 }
 
@@ -190,8 +189,7 @@ static struct memtable_node *node_new(struct memtable *m, const struct kv_record
     node->prefix = prefix;
     node->main = record->mod.main;
     node->change = change_of(record);
-    if (record->key.size > 0)
-        memcpy(node->key, record->key.data, record->key.size);
+    slice_copy(node->key, record->key);
     if (value)
         memcpy(value, record->value.data, record->value.size);
     struct rest *rest = node_rest(node);

@@ -320,7 +320,7 @@ enum bolt_err bolt_walk_open(struct bolt_walk *walk, struct bolt_file *file, con
         err = element_next(&root, &flags, &key, &value, &any);
         if (err != BOLT_OK || !any)
             break;
-        *ret_found = flags == BOLT_ELEMENT_IS_BUCKET && slice_equal(key, slice_of_text(bucket));
+        *ret_found = flags == BOLT_ELEMENT_IS_BUCKET && slice_is_text(key, bucket);
         if (*ret_found)
             err = bucket_open(walk, &root, value);
     }

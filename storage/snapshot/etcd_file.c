@@ -31,15 +31,15 @@ static int64_t revision_of(struct slice value)
 
 static void meta_row_parse(struct etcd_file *file, struct slice key, struct slice value)
 {
-    if (slice_equal(key, slice_of_text("consistent_index")))
+    if (slice_is_text(key, "consistent_index"))
         file->applied_index = number_of(value);
-    else if (slice_equal(key, slice_of_text("term")))
+    else if (slice_is_text(key, "term"))
         file->applied_term = number_of(value);
-    else if (slice_equal(key, slice_of_text("finishedCompactRev")))
+    else if (slice_is_text(key, "finishedCompactRev"))
         file->compacted_revision = revision_of(value);
-    else if (slice_equal(key, slice_of_text("scheduledCompactRev")))
+    else if (slice_is_text(key, "scheduledCompactRev"))
         file->compact_revision = revision_of(value);
-    else if (slice_equal(key, slice_of_text("storageVersion")) && value.size < ETCD_VERSION_BYTES)
+    else if (slice_is_text(key, "storageVersion") && value.size < ETCD_VERSION_BYTES)
         memcpy(file->storage_version, value.data, value.size);
 }
 

@@ -3,24 +3,20 @@
 #include "base/bytes.h"
 #include "kv.pb-c.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 
 enum { AT_MAIN = 0, AT_BREAK = 8, AT_SUB = 9, AT_TOMBSTONE = 17 };
-
-static struct ProtobufCBinaryData pb_bytes(struct slice s)
-{
-    return (struct ProtobufCBinaryData){ .len = s.size, .data = (uint8_t *)(uintptr_t)s.data };
-}
 
 static Mvccpb__KeyValue key_value_of(const struct kv_record *record)
 {
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
-    kv.key = pb_bytes(record->key);
+    kv.key = pb_of_slice(record->key);
     if (record->tombstone)
         return kv;
     kv.create_revision = record->create_revision;
     kv.mod_revision = record->mod.main;
     kv.version = record->version;
-    kv.value = pb_bytes(record->value);
+    kv.value = pb_of_slice(record->value);
     kv.lease = record->lease;
     return kv;
 }

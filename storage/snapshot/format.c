@@ -4,6 +4,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 #include "snapshot.pb-c.h"
 #include "storage/store/write.h"
 #include "storage/tree/rev.h"
@@ -169,8 +170,7 @@ bool snapshot_meta_encode(const struct snapshot_meta *meta, struct arena *arena,
     m.state_hash = state->state_hash;
     m.cluster_hash = state->cluster_hash;
     m.feature_level = state->feature_level;
-    m.membership.data = (uint8_t *)(uintptr_t)state->membership.data; /* packing only reads it */
-    m.membership.len = state->membership.size;
+    m.membership = pb_of_slice(state->membership);
     m.bytes_estimate = meta->bytes_estimate;
     size_t size = holdfastpb__snapshot_meta__get_packed_size(&m);
     uint8_t *bytes = size <= SNAPSHOT_META_BYTES_MAX ? arena_alloc(arena, size) : NULL;

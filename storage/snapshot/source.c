@@ -272,8 +272,7 @@ static enum store_err chunk_fill(struct snapshot_source *source, struct snapshot
 {
     uint8_t *to = read->block->data;
     struct slice meta = read->seq == 0 ? source->meta : slice_of(NULL, 0);
-    if (meta.size > 0)
-        memcpy(to + SNAPSHOT_HEADER_BYTES, meta.data, meta.size);
+    slice_copy(to + SNAPSHOT_HEADER_BYTES, meta);
     MDB_txn *txn;
     int rc = mdb_txn_begin(source->store->env, NULL, MDB_RDONLY, &txn);
     if (rc != MDB_SUCCESS)

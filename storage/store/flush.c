@@ -221,8 +221,7 @@ static bool membership_copy(struct store *s)
     uint8_t *copy = malloc(s->next.membership.size + 1); /* the size may be 0 */
     if (copy == NULL)
         return false;
-    if (s->next.membership.size > 0)
-        memcpy(copy, s->next.membership.data, s->next.membership.size);
+    slice_copy(copy, s->next.membership);
     s->next.membership.data = copy;
     free(s->membership);
     s->membership = copy;

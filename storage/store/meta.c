@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 #include "base/varint.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 #include "state.pb-c.h"
 #include "storage/store/access.h"
 #include "storage/tree/row.h"
@@ -34,8 +35,7 @@ static Holdfastpb__StoreMeta message_of(const struct store_meta *meta)
     m.compacted_revision = state->compacted_revision;
     m.state_hash = state->state_hash;
     m.feature_level = state->feature_level;
-    m.membership.data = (uint8_t *)(uintptr_t)state->membership.data; /* packing only reads it */
-    m.membership.len = state->membership.size;
+    m.membership = pb_of_slice(state->membership);
     m.log_start_index = state->log_start.index;
     m.log_start_term = state->log_start.term;
     m.next_layer_id = meta->next_layer_id;

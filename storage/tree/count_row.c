@@ -36,8 +36,7 @@ void count_row_key_encode(int level, struct slice boundary, struct count_row_key
     ASSERT(level >= 0 && level < COUNT_TREE_LEVELS);
     ASSERT(boundary.size <= COUNT_TREE_BOUNDARY_BYTES_MAX);
     ret_key->bytes[0] = (uint8_t)level;
-    if (boundary.size > 0)
-        memcpy(ret_key->bytes + 1, boundary.data, boundary.size);
+    slice_copy(ret_key->bytes + 1, boundary);
     ret_key->size = 1 + boundary.size;
 }
 

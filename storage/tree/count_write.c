@@ -13,8 +13,7 @@
 static void boundary_set(struct count_boundary *b, struct slice bytes)
 {
     b->size = bytes.size;
-    if (bytes.size > 0)
-        memcpy(b->bytes, bytes.data, bytes.size);
+    slice_copy(b->bytes, bytes);
 }
 
 static struct slice boundary_slice(const struct count_boundary *b)

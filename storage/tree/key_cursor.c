@@ -274,8 +274,7 @@ static struct slice key_of(struct key_tree_cursor *c, struct slice segment)
     if (c->depth == 0)
         return segment;
     size_t above = c->depth * KEY_TREE_SEGMENT_BYTES;
-    if (segment.size > 0)
-        memcpy(c->key + above, segment.data, segment.size);
+    slice_copy(c->key + above, segment);
     return slice_of(c->key, above + segment.size);
 }
 

@@ -36,8 +36,7 @@ void key_tree_row_key_encode(const struct key_tree_place *place, struct key_tree
         put_be64(to, place->layer);
         to += 8;
     }
-    if (segment.size > 0)
-        memcpy(to, segment.data, segment.size);
+    slice_copy(to, segment);
     to += segment.size;
     *to++ = (uint8_t)place->kind;
     /* Inverted, so that the newest record comes first. */

@@ -247,8 +247,7 @@ static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
     uint8_t *bytes = value.mv_data;
     put_le64(bytes + AT_SUM, sum);
     bytes[AT_FLAGS] = row->tombstone ? FLAG_TOMBSTONE : 0;
-    if (stored.size > 0)
-        memcpy(bytes + AT_ROW, stored.data, stored.size);
+    slice_copy(bytes + AT_ROW, stored);
     return STORE_OK;
 }
 

@@ -30,8 +30,7 @@ bool bench_session_control(struct bench_session *s, const struct bench_control *
     if (!space)
         return false;
     bench_frame_head(space, frame->payload.size, frame->type, frame->flags, frame->id);
-    if (frame->payload.size > 0)
-        memcpy(space + BENCH_FRAME_HEAD_BYTES, frame->payload.data, frame->payload.size);
+    slice_copy(space + BENCH_FRAME_HEAD_BYTES, frame->payload);
     return true;
 }
 

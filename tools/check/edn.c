@@ -120,11 +120,6 @@ static struct slice token_take(struct edn_reader *r)
     return slice_of(r->source.data + from, r->at - from);
 }
 
-static bool token_is(struct slice token, const char *text)
-{
-    return slice_equal(token, slice_of_text(text));
-}
-
 /* Parses digits with an optional sign and N suffix. Returns false for any other token. */
 static bool integer_parse(struct slice token, int64_t *ret)
 {
@@ -161,11 +156,11 @@ static struct edn *atom_read(struct edn_reader *r)
     if (!e)
         return NULL;
     e->text = token;
-    if (token_is(token, "nil")) {
+    if (slice_is_text(token, "nil")) {
         e->kind = EDN_NIL;
-    } else if (token_is(token, "true") || token_is(token, "false")) {
+    } else if (slice_is_text(token, "true") || slice_is_text(token, "false")) {
         e->kind = EDN_BOOL;
-        e->integer = token_is(token, "true");
+        e->integer = slice_is_text(token, "true");
     } else if (token.data[0] == ':') {
         e->kind = EDN_KEYWORD;
     } else if (starts_number(token)) {
@@ -319,7 +314,7 @@ const struct edn *edn_next(struct edn_reader *r)
 bool edn_is_keyword(const struct edn *e, const char *text)
 {
     return e && e->kind == EDN_KEYWORD &&
-           token_is(slice_of(e->text.data + 1, e->text.size - 1), text);
+           slice_is_text(slice_of(e->text.data + 1, e->text.size - 1), text);
 }
 
 const struct edn *edn_get(const struct edn *map, const char *keyword)

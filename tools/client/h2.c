@@ -48,11 +48,11 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
         return 0;
     struct slice key = slice_of(name, name_size);
     struct slice text = slice_of(value, value_size);
-    if (slice_equal(key, slice_of_text(":status")))
+    if (slice_is_text(key, ":status"))
         h2->call.http_status = digits_value(text);
-    else if (slice_equal(key, slice_of_text("grpc-status")))
+    else if (slice_is_text(key, "grpc-status"))
         h2->call.grpc_status = digits_value(text);
-    else if (slice_equal(key, slice_of_text("grpc-message")))
+    else if (slice_is_text(key, "grpc-message"))
         client_h2_message_decode(text, h2->call.grpc_message, sizeof h2->call.grpc_message);
     return 0;
 }

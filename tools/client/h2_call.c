@@ -106,8 +106,7 @@ bool client_h2_send(struct client_h2 *h2, struct slice message, bool is_last)
         return false;
     to[0] = 0;
     put_be32(to + 1, (uint32_t)message.size);
-    if (message.size > 0)
-        memcpy(to + CLIENT_FRAME_HEADER_BYTES, message.data, message.size);
+    slice_copy(to + CLIENT_FRAME_HEADER_BYTES, message);
     call->request_ends = is_last;
     if (call->is_deferred &&
         nghttp2_session_resume_data(h2->session, call->stream_id) == NGHTTP2_ERR_NOMEM)

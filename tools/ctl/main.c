@@ -20,7 +20,7 @@ static bool format_choose(struct ctl *ctl, struct ctl_error *ret_error)
     };
     struct slice wanted = ctl_flag_slice(&ctl->args, &ctl_write_out_flag);
     for (ctl->format = 0; ctl->format < CTL_FORMAT_COUNT; ctl->format++) {
-        if (slice_equal(wanted, slice_of_text(names[ctl->format])))
+        if (slice_is_text(wanted, names[ctl->format]))
             return true;
     }
     return ctl_fail(ret_error, CTL_EXIT_BAD_FEATURE, "unsupported output format");

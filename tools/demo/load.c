@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/slice.h"
+#include "proto/pb_value.h"
 #include "rpc.pb-c.h"
 #include "tools/client/client.h"
 
@@ -41,12 +42,6 @@ static void value_format(char *ret_value, uint32_t writer, uint32_t number)
     int size = snprintf(ret_value, VALUE_BYTES_MAX, "write %" PRIu32 " of writer %" PRIu32, number,
                         writer);
     ASSERT(size > 0 && size < VALUE_BYTES_MAX);
-}
-
-static ProtobufCBinaryData pb_of_text(const char *text)
-{
-    /* protobuf-c's type is not const, but packing only reads the bytes. */
-    return (ProtobufCBinaryData){ .len = strlen(text), .data = (uint8_t *)(uintptr_t)text };
 }
 
 /* ---- writing ---- */

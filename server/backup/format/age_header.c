@@ -139,8 +139,7 @@ static bool base64_decode(struct slice text, uint8_t ret_bytes[LINE_BYTES], size
     if (text.size > LINE_LETTERS || text.size % 4 == 1)
         return false;
     size_t padding = (4 - text.size % 4) % 4;
-    if (text.size > 0)
-        memcpy(padded, text.data, text.size);
+    slice_copy(padded, text);
     memset(padded + text.size, '=', padding);
     int size = EVP_DecodeBlock(bytes, (const uint8_t *)padded, (int)(text.size + padding));
     if (size < 0 || (size_t)size < padding)
@@ -259,12 +258,6 @@ static bool line_next(struct reader *r, struct slice *ret_line)
     return true;
 }
 
-static bool has_prefix(struct slice line, const char *prefix)
-{
-    size_t size = strlen(prefix);
-    return line.size >= size && memcmp(line.data, prefix, size) == 0;
-}
-
 /* Consumes the first word of `line`: printable ASCII up to a space or the end. */
 static bool word_take(struct slice *line, struct slice *ret_word)
 {
@@ -319,11 +312,11 @@ static enum age_err stanza_next(struct reader *r, struct stanza *ret_stanza)
     *ret_stanza = (struct stanza){ 0 };
     if (!line_next(r, &line))
         return AGE_E_SYNTAX;
-    if (has_prefix(line, HMAC_BEGINS)) {
+    if (slice_has_prefix(line, slice_of_text(HMAC_BEGINS))) {
         r->at = begins;
         return AGE_OK;
     }
-    if (!has_prefix(line, STANZA_BEGINS) || !arguments_parse(line, ret_stanza))
+    if (!slice_has_prefix(line, slice_of_text(STANZA_BEGINS)) || !arguments_parse(line, ret_stanza))
         return AGE_E_SYNTAX;
     ret_stanza->body_at = r->at;
     return body_read(r, NULL) ? AGE_OK : AGE_E_SYNTAX;
@@ -332,15 +325,16 @@ static enum age_err stanza_next(struct reader *r, struct stanza *ret_stanza)
 static enum age_err version_read(struct reader *r)
 {
     struct slice line;
-    if (!line_next(r, &line) || !has_prefix(line, AGE_MAGIC))
+    if (!line_next(r, &line) || !slice_has_prefix(line, slice_of_text(AGE_MAGIC)))
         return AGE_E_SYNTAX;
-    return r->at == strlen(VERSION_LINE) && has_prefix(r->bytes, VERSION_LINE) ? AGE_OK
-                                                                               : AGE_E_VERSION;
+    return r->at == strlen(VERSION_LINE) && slice_has_prefix(r->bytes, slice_of_text(VERSION_LINE))
+               ? AGE_OK
+               : AGE_E_VERSION;
 }
 
 static bool type_is(const struct stanza *stanza, const char *type)
 {
-    return slice_equal(stanza->type, slice_of_text(type));
+    return slice_is_text(stanza->type, type);
 }
 
 /* Returns AGE_E_NO_KEY if the stanza is for another recipient. */
@@ -395,7 +389,7 @@ static bool hmac_read(struct reader *r, struct slice *ret_text, uint8_t ret_hmac
     struct slice line;
     size_t size, prefix_bytes = strlen(HMAC_BEGINS " ");
     *ret_text = slice_of(r->bytes.data, r->at + strlen(HMAC_BEGINS));
-    if (!line_next(r, &line) || !has_prefix(line, HMAC_BEGINS " "))
+    if (!line_next(r, &line) || !slice_has_prefix(line, slice_of_text(HMAC_BEGINS " ")))
         return false;
     struct slice hmac = slice_of(line.data + prefix_bytes, line.size - prefix_bytes);
     return base64_decode(hmac, ret_hmac, &size) && size == HMAC_BYTES;

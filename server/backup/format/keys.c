@@ -24,11 +24,6 @@ void signing_key_format(const struct signing_key *key, char ret_text[KEYS_TEXT_B
 
 /* ---- lines ---- */
 
-static bool begins_with(const char *text, const char *word)
-{
-    return strncmp(text, word, strlen(word)) == 0;
-}
-
 static bool signer_add(struct backup_keys *keys, const char *text)
 {
     return keys->signer_count < SEALED_RECIPIENTS_MAX &&
@@ -37,16 +32,16 @@ static bool signer_add(struct backup_keys *keys, const char *text)
 
 bool keys_add(struct backup_keys *keys, const char *line)
 {
-    if (begins_with(line, "# " SIGNER_WORD "1"))
+    if (text_has_prefix(line, "# " SIGNER_WORD "1"))
         return signer_add(keys, line + 2);
     if (line[0] == '#' || line[0] == '\0')
         return true;
-    if (begins_with(line, SIGNER_WORD "1"))
+    if (text_has_prefix(line, SIGNER_WORD "1"))
         return signer_add(keys, line);
-    if (begins_with(line, "age1"))
+    if (text_has_prefix(line, "age1"))
         return keys->recipient_count < SEALED_RECIPIENTS_MAX &&
                age_recipient_parse(line, &keys->recipients[keys->recipient_count++]);
-    if (begins_with(line, "AGE-SECRET-KEY-1"))
+    if (text_has_prefix(line, "AGE-SECRET-KEY-1"))
         return keys->identity_count < SEALED_RECIPIENTS_MAX &&
                age_identity_parse(line, &keys->identities[keys->identity_count++]);
     if (keys->can_sign || keys->signer_count == SEALED_RECIPIENTS_MAX ||

@@ -87,8 +87,7 @@ bool sealed_head_encode(uint8_t *to, struct slice header, const struct signing_k
     memcpy(to + AT_MAGIC, head_magic, MAGIC_BYTES);
     put_le32(to + AT_FORMAT, SEALED_FORMAT);
     put_le32(to + AT_HEADER_BYTES, (uint32_t)header.size);
-    if (header.size > 0)
-        memcpy(to + AT_HEADER, header.data, header.size);
+    slice_copy(to + AT_HEADER, header);
     if (key != NULL) {
         if (!signing_key_signer(key, &signer) || !hash_two(header, slice_of(NULL, 0), hash) ||
             !signature_make(key, SIGNATURE_OF_HEADER, hash, to + AT_SIGNATURE))

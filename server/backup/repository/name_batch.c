@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/slice.h"
 
 enum { SORT_BYTES = 2 * sizeof(char *) }; /* per name: its pointer, and the copy that qsort makes */
 
@@ -24,11 +25,6 @@ size_t name_batch_bytes(const struct name_batch *b)
     return b->text.size + b->count * SORT_BYTES;
 }
 
-static int name_compare(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 bool name_batch_sort(struct name_batch *b)
 {
     ASSERT(b->sorted == NULL);
@@ -38,7 +34,7 @@ bool name_batch_sort(struct name_batch *b)
     const char *name = (const char *)b->text.data;
     for (size_t i = 0; i < b->count; i++, name += strlen(name) + 1)
         b->sorted[i] = name;
-    qsort(b->sorted, b->count, sizeof *b->sorted, name_compare);
+    qsort(b->sorted, b->count, sizeof *b->sorted, text_pointer_compare);
     return true;
 }
 

@@ -28,7 +28,7 @@ bool xml_next(struct slice *rest, struct xml_element *ret_element)
 
 bool xml_is(const struct xml_element *element, const char *name)
 {
-    return slice_equal(element->name, slice_of_text(name));
+    return slice_is_text(element->name, name);
 }
 
 /* Returns the length of the entity at the start of `text`, or 0 if there is none. */

@@ -147,7 +147,7 @@ static enum bolt_err bucket_copy(struct tables *p, const struct etcd_table *tabl
                       "bucket %s has an invalid row, or a name that is too long", table->bucket);
             err = BOLT_E_DAMAGED;
         } else if (table->number == KEYSPACE_TABLE_AUTH && value.size == sizeof p->auth_revision &&
-                   slice_equal(key, slice_of_text(AUTH_REVISION_KEY))) {
+                   slice_is_text(key, AUTH_REVISION_KEY)) {
             p->auth_revision = get_be64(value.data);
         } else if (!row_add(p, (enum keyspace_table)table->number, key, value)) {
             err = BOLT_E_NOMEM;

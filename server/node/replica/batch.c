@@ -63,8 +63,7 @@ static struct block *batch_encode(struct node *node, struct batch *b)
         const struct entry_header *header = &b->headers[i];
         struct slice payload = b->payloads[i];
         size_t offset = entry_payload_offset(header);
-        if (payload.size > 0)
-            memcpy(at + offset, payload.data, payload.size);
+        slice_copy(at + offset, payload);
         entry_seal(at, header);
         size_t size = offset + payload.size;
         b->entries[i] = (struct raft_entry){ header->pos, header->type, slice_of(at, size), block };

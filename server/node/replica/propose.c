@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
+#include "proto/pb_value.h"
 #include "server/keyspace/check.h"
 #include "server/node/flow/backlog.h"
 #include "server/node/replica/apply.h"
@@ -110,9 +111,7 @@ bool node_propose_level(struct node *node, uint32_t level)
 {
     Holdfastpb__FeatureLevel feature_level = HOLDFASTPB__FEATURE_LEVEL__INIT;
     feature_level.level = level;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL;
-    command.feature_level = &feature_level;
+    Holdfastpb__Command command = PB_COMMAND(FEATURE_LEVEL, feature_level, &feature_level);
     return propose_small(node, &command);
 }
 
@@ -121,9 +120,7 @@ bool node_propose_raise(struct node *node, uint64_t by)
     Holdfastpb__RaiseRevision raise = HOLDFASTPB__RAISE_REVISION__INIT;
     raise.by = by;
     raise.auth_random = node->io->ops->random(node->io);
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION;
-    command.raise_revision = &raise;
+    Holdfastpb__Command command = PB_COMMAND(RAISE_REVISION, raise_revision, &raise);
     return propose_small(node, &command);
 }
 
@@ -282,10 +279,8 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
         .user_bytes = forward->user.size,
         .command_bytes = forward->command.size,
     };
-    if (forward->user.size > 0)
-        memcpy(f->bytes, forward->user.data, forward->user.size);
-    if (forward->command.size > 0)
-        memcpy(f->bytes + forward->user.size, forward->command.data, forward->command.size);
+    slice_copy(f->bytes, forward->user);
+    slice_copy(f->bytes + forward->user.size, forward->command);
     list_init(&f->link);
     list_push_back(is_alarm ? node->propose->forwarded.next : &node->propose->forwarded, &f->link);
     node->propose->forwarded_bytes += bytes;

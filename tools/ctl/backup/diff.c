@@ -33,8 +33,7 @@ static bool side_next(const struct diff *d, struct side *side)
     if (kv_cursor_next(side->cursor, &side->record, &side->found) != KV_OK)
         return false;
     struct slice key = side->record.key;
-    side->found = side->found && key.size >= d->prefix.size &&
-                  (d->prefix.size == 0 || memcmp(key.data, d->prefix.data, d->prefix.size) == 0);
+    side->found = side->found && slice_has_prefix(key, d->prefix);
     return true;
 }
 

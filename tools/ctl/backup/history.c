@@ -55,8 +55,7 @@ static bool is_wanted(const struct history *h, struct slice key)
 {
     if (!h->is_prefix)
         return slice_equal(key, h->key);
-    return key.size >= h->key.size &&
-           (h->key.size == 0 || memcmp(key.data, h->key.data, h->key.size) == 0);
+    return slice_has_prefix(key, h->key);
 }
 
 static bool change_keep(struct history *h, const struct kv_record *record,

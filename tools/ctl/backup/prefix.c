@@ -62,8 +62,7 @@ struct prefix {
 
 static bool is_within(const struct prefix *p, struct slice key)
 {
-    return key.size >= p->prefix.size &&
-           (p->prefix.size == 0 || memcmp(key.data, p->prefix.data, p->prefix.size) == 0);
+    return slice_has_prefix(key, p->prefix);
 }
 
 /* Adds a copy of the record to the batch, since advancing the cursor invalidates the original. */
@@ -131,7 +130,7 @@ static Etcdserverpb__RequestOp *get_make(struct prefix *p, struct slice key)
     Etcdserverpb__RangeRequest *get = batch_alloc(p, sizeof *get);
     etcdserverpb__request_op__init(op);
     etcdserverpb__range_request__init(get);
-    get->key = ctl_pb_of_slice(key);
+    get->key = pb_of_slice(key);
     op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
     op->request_range = get;
     return op;
@@ -170,7 +169,7 @@ static Etcdserverpb__Compare *compare_make(struct prefix *p, const struct item *
 {
     Etcdserverpb__Compare *compare = batch_alloc(p, sizeof *compare);
     etcdserverpb__compare__init(compare);
-    compare->key = ctl_pb_of_slice(item->record.key);
+    compare->key = pb_of_slice(item->record.key);
     compare->result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL;
     compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
     compare->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
@@ -184,8 +183,8 @@ static Etcdserverpb__RequestOp *put_make(struct prefix *p, const struct item *it
     Etcdserverpb__PutRequest *put = batch_alloc(p, sizeof *put);
     etcdserverpb__request_op__init(op);
     etcdserverpb__put_request__init(put);
-    put->key = ctl_pb_of_slice(item->record.key);
-    put->value = ctl_pb_of_slice(item->record.value);
+    put->key = pb_of_slice(item->record.key);
+    put->value = pb_of_slice(item->record.value);
     op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     op->request_put = put;
     return op;

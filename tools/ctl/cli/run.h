@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 
+#include "proto/pb_value.h"
 #include "tools/client/client.h"
 #include "tools/ctl/cli/args.h"
 #include "tools/ctl/cli/global_flags.h"
@@ -68,23 +69,6 @@ bool ctl_read_all(FILE *in, uint8_t **ret_bytes, size_t *ret_size) MUST_USE;
 static inline const char *ctl_argument(const struct ctl *ctl, size_t i)
 {
     return (const char *)ctl->args.arguments[i].data;
-}
-
-static inline ProtobufCBinaryData ctl_pb_of_slice(struct slice bytes)
-{
-    /* protobuf-c's type is not const, but packing only reads the bytes. */
-    return (ProtobufCBinaryData){ .len = bytes.size, .data = (uint8_t *)(uintptr_t)bytes.data };
-}
-
-static inline struct slice slice_of_pb(ProtobufCBinaryData bytes)
-{
-    return slice_of(bytes.data, bytes.len);
-}
-
-/* Casts away const for a request's string field, which protobuf-c only reads. */
-static inline char *ctl_pb_of_text(const char *text)
-{
-    return (char *)(uintptr_t)text;
 }
 
 #endif

@@ -57,13 +57,13 @@ struct method {
 
 static bool is_kv_method(const char *path)
 {
-    return strncmp(path, "/etcdserverpb.KV/", strlen("/etcdserverpb.KV/")) == 0;
+    return text_has_prefix(path, "/etcdserverpb.KV/");
 }
 
 /* Returns true for the requests that this command sends. */
 static bool is_own(const char *path)
 {
-    return strncmp(path, "/holdfastpb.", strlen("/holdfastpb.")) == 0;
+    return text_has_prefix(path, "/holdfastpb.");
 }
 
 static const Holdfastpb__MethodStats *method_of(const Holdfastpb__MemberStatsResponse *r,

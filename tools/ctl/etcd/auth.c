@@ -47,9 +47,9 @@ static enum ctl_exit enable_run(struct ctl *ctl)
     Etcdserverpb__AuthEnableRequest enable = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
     Etcdserverpb__AuthRoleAddRequest role = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
     Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
-    role.name = ctl_pb_of_text("root");
-    grant.user = ctl_pb_of_text("root");
-    grant.role = ctl_pb_of_text("root");
+    role.name = pb_string("root");
+    grant.user = pb_string("root");
+    grant.role = pb_string("root");
     bool ok =
         ctl->args.argument_count == 0 ||
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "auth enable command does not accept any arguments");

@@ -101,7 +101,7 @@ static void put_one(struct load *load, struct client *client, struct prng *prng)
     memcpy(key, load->prefix.data, load->prefix.size);
     memcpy(key + load->prefix.size, &number, sizeof number);
     request.key = (ProtobufCBinaryData){ .len = load->prefix.size + load->key_bytes, .data = key };
-    request.value = ctl_pb_of_slice(slice_of(value, load->value_bytes));
+    request.value = pb_of_slice(slice_of(value, load->value_bytes));
     uint64_t put_start_ns = now_ns();
     bool ok = client_call(client, &client_kv_put, &request.base, &response, &error);
     load_record(load, (double)(now_ns() - put_start_ns) / 1e9, ok ? NULL : &error);
@@ -179,8 +179,8 @@ static bool prefix_is_free(const struct load *load, struct ctl_error *ret_error)
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     if (load->prefix.size == 0 || load->prefix.size + load->key_bytes > KEY_BYTES_MAX)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--prefix is empty or too long");
-    request.key = ctl_pb_of_slice(load->prefix);
-    request.range_end = ctl_pb_of_slice(ctl_prefix_end(load->prefix, end));
+    request.key = pb_of_slice(load->prefix);
+    request.range_end = pb_of_slice(ctl_prefix_end(load->prefix, end));
     request.limit = 1;
     if (!ctl_call(load->ctl, &client_kv_range, &request.base, &response, ret_error))
         return false;
@@ -202,8 +202,8 @@ static void clean_up(const struct load *load)
     Etcdserverpb__DeleteRangeRequest del = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     Etcdserverpb__CompactionRequest compaction = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     Etcdserverpb__DefragmentRequest defragment = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
-    del.key = ctl_pb_of_slice(load->prefix);
-    del.range_end = ctl_pb_of_slice(ctl_prefix_end(load->prefix, end));
+    del.key = pb_of_slice(load->prefix);
+    del.range_end = pb_of_slice(ctl_prefix_end(load->prefix, end));
     if (!ctl_call(ctl, &client_kv_delete_range, &del.base, &response, &error)) {
         fprintf(ctl->out, "FAIL: Cleanup failed during key deletion: ERROR(%s)\n",
                 error.cause.message);

@@ -181,7 +181,7 @@ static enum ctl_exit health_run(struct ctl *ctl)
 {
     /* Any key will do: a successful linearizable read proves that there is a quorum. */
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = ctl_pb_of_slice(slice_of_text("health"));
+    request.key = pb_of_text("health");
     const struct ctl_error *failed = NULL;
     const struct ctl_probe shape = {
         .method = &client_kv_range,

@@ -96,7 +96,7 @@ static enum ctl_exit lock_run(struct ctl *ctl)
     ok = ok && ctl_form_check(ctl, &ctl_form_get, &error) &&
          ctl_session_open(ctl, ctl_flag_int(&ctl->args, &ttl_flag), &session, &error);
     if (ok) {
-        request.name = ctl_pb_of_slice(ctl->args.arguments[0]);
+        request.name = pb_of_slice(ctl->args.arguments[0]);
         request.lease = ctl_session_lease(session);
         ok = ctl_session_call(session, &client_lock, &request.base, &response, &error);
     }
@@ -133,8 +133,8 @@ static bool campaign(struct ctl *ctl, struct ctl_error *ret_error)
     V3electionpb__CampaignRequest request = V3ELECTIONPB__CAMPAIGN_REQUEST__INIT;
     if (!ctl_session_open(ctl, ELECTION_TTL_S, &session, ret_error))
         return false;
-    request.name = ctl_pb_of_slice(ctl->args.arguments[0]);
-    request.value = ctl_pb_of_slice(ctl->args.arguments[1]);
+    request.name = pb_of_slice(ctl->args.arguments[0]);
+    request.value = pb_of_slice(ctl->args.arguments[1]);
     request.lease = ctl_session_lease(session);
     bool ok =
         ctl_session_call(session, &client_election_campaign, &request.base, &response, ret_error);
@@ -161,7 +161,7 @@ static bool observe(struct ctl *ctl, struct ctl_error *ret_error)
     struct client_error why;
     ProtobufCMessage *response = NULL;
     V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
-    request.name = ctl_pb_of_slice(ctl->args.arguments[0]);
+    request.name = pb_of_slice(ctl->args.arguments[0]);
     signal(SIGINT, exit_on_signal);
     signal(SIGTERM, exit_on_signal);
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))

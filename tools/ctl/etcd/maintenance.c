@@ -161,7 +161,7 @@ static bool target_fill(const struct ctl *ctl, Etcdserverpb__DowngradeRequest *r
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many arguments");
     if (ctl->args.arguments[0].size == 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "target version not provided");
-    request->version = ctl_pb_of_text(ctl_argument(ctl, 0));
+    request->version = pb_string(ctl_argument(ctl, 0));
     return true;
 }
 

@@ -98,8 +98,7 @@ static bool key_translate(struct mirror *m, ProtobufCBinaryData key, ProtobufCBi
     uint8_t *translated = arena_alloc(&m->arena, m->to_prefix.size + rest + 1);
     if (translated == NULL)
         return false;
-    if (m->to_prefix.size > 0)
-        memcpy(translated, m->to_prefix.data, m->to_prefix.size);
+    slice_copy(translated, m->to_prefix);
     memcpy(translated + m->to_prefix.size, key.data + m->prefix.size, rest);
     *ret_key = (ProtobufCBinaryData){ .len = m->to_prefix.size + rest, .data = translated };
     return true;
@@ -123,7 +122,7 @@ static bool op_add(struct mirror *m, ProtobufCBinaryData key, const ProtobufCBin
     if (value != NULL) {
         etcdserverpb__put_request__init(put);
         put->key = dest;
-        put->value = ctl_pb_of_slice(copy);
+        put->value = pb_of_slice(copy);
         op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
         op->request_put = put;
     } else {
@@ -148,7 +147,7 @@ static bool page_copy(struct mirror *m, ProtobufCBinaryData first, uint8_t **ret
     ProtobufCMessage *response = NULL;
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = first;
-    request.range_end = ctl_pb_of_slice(m->range_end);
+    request.range_end = pb_of_slice(m->range_end);
     request.limit = PAGE_KEYS;
     request.revision = m->revision;
     *ret_next = NULL;
@@ -180,7 +179,7 @@ static bool keys_copy(struct mirror *m, struct ctl_error *ret_error)
     uint8_t *next = NULL;
     size_t next_size = 0;
     struct slice first = m->prefix.size > 0 ? m->prefix : slice_of(lowest, 1);
-    bool ok = page_copy(m, ctl_pb_of_slice(first), &next, &next_size, ret_error);
+    bool ok = page_copy(m, pb_of_slice(first), &next, &next_size, ret_error);
     while (ok && next != NULL) {
         uint8_t *at = next;
         ok = page_copy(m, (ProtobufCBinaryData){ .len = next_size, .data = at }, &next, &next_size,
@@ -220,8 +219,8 @@ static bool changes_follow(struct mirror *m, struct ctl_error *ret_error)
     struct ctl_watcher *watcher = NULL;
     Etcdserverpb__WatchResponse *response = NULL;
     Etcdserverpb__WatchCreateRequest request = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
-    request.key = ctl_pb_of_slice(m->prefix.size > 0 ? m->prefix : slice_of(lowest, 1));
-    request.range_end = ctl_pb_of_slice(m->range_end);
+    request.key = pb_of_slice(m->prefix.size > 0 ? m->prefix : slice_of(lowest, 1));
+    request.range_end = pb_of_slice(m->range_end);
     request.start_revision = m->revision + 1;
     if (!ctl_watcher_open(m->ctl, &watcher, ret_error))
         return false;

@@ -36,9 +36,9 @@ bool ctl_put_parse(const struct ctl_args *args, struct ctl_put_request *ret_put,
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "bad lease ID (strconv.ParseInt: parsing \"%s\": %s), expecting ID in Hex",
                         lease, why);
-    request.key = ctl_pb_of_slice(args->arguments[0]);
+    request.key = pb_of_slice(args->arguments[0]);
     if (args->argument_count > 1)
-        request.value = ctl_pb_of_slice(args->arguments[1]);
+        request.value = pb_of_slice(args->arguments[1]);
     ret_put->request = request;
     ret_put->wants_input = args->argument_count == 1 && !request.ignore_value;
     return true;

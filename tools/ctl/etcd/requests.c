@@ -5,8 +5,8 @@
 
 bool ctl_consistency_parse(struct slice text, bool *ret_serializable, struct ctl_error *ret_error)
 {
-    *ret_serializable = slice_equal(text, slice_of_text("s"));
-    if (*ret_serializable || slice_equal(text, slice_of_text("l")))
+    *ret_serializable = slice_is_text(text, "s");
+    if (*ret_serializable || slice_is_text(text, "l"))
         return true;
     return ctl_fail(ret_error, CTL_EXIT_BAD_FEATURE, "unknown consistency flag \"%s\"",
                     (const char *)text.data);
@@ -43,16 +43,16 @@ bool ctl_range_parse(const struct ctl_args *args, bool prefix, bool from_key,
                         "`--from-key` is set");
     struct slice key = args->arguments[0];
     if (args->argument_count > 1) {
-        *ret_range_end = ctl_pb_of_slice(args->arguments[1]);
+        *ret_range_end = pb_of_slice(args->arguments[1]);
     } else if (from_key || (prefix && key.size == 0)) {
         key = key.size == 0 ? no_end : key;
-        *ret_range_end = ctl_pb_of_slice(no_end);
+        *ret_range_end = pb_of_slice(no_end);
     } else if (prefix) {
         *ret_owned = malloc(key.size + 1);
         if (*ret_owned == NULL)
             return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
-        *ret_range_end = ctl_pb_of_slice(ctl_prefix_end(key, *ret_owned));
+        *ret_range_end = pb_of_slice(ctl_prefix_end(key, *ret_owned));
     }
-    *ret_key = ctl_pb_of_slice(key);
+    *ret_key = pb_of_slice(key);
     return true;
 }

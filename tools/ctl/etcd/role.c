@@ -18,7 +18,7 @@ static const struct flag from_key_flag = FLAG(
 static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     (void)ret_error;
-    ((Etcdserverpb__AuthRoleAddRequest *)request)->name = ctl_pb_of_text(ctl_argument(ctl, 0));
+    ((Etcdserverpb__AuthRoleAddRequest *)request)->name = pb_string(ctl_argument(ctl, 0));
     return true;
 }
 
@@ -35,7 +35,7 @@ static const struct ctl_call add = {
 static bool delete_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     (void)ret_error;
-    ((Etcdserverpb__AuthRoleDeleteRequest *)request)->role = ctl_pb_of_text(ctl_argument(ctl, 0));
+    ((Etcdserverpb__AuthRoleDeleteRequest *)request)->role = pb_string(ctl_argument(ctl, 0));
     return true;
 }
 
@@ -161,7 +161,7 @@ static const struct ctl_form get_form = { {
 static bool get_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     (void)ret_error;
-    ((Etcdserverpb__AuthRoleGetRequest *)request)->role = ctl_pb_of_text(ctl_argument(ctl, 0));
+    ((Etcdserverpb__AuthRoleGetRequest *)request)->role = pb_string(ctl_argument(ctl, 0));
     return true;
 }
 
@@ -190,17 +190,17 @@ static bool range_fill(const struct ctl *ctl, size_t first, ProtobufCBinaryData 
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--from-key and --prefix flags are mutually exclusive");
     if (ctl->args.argument_count > first + 1)
-        *ret_end = ctl_pb_of_slice(ctl->args.arguments[first + 1]);
+        *ret_end = pb_of_slice(ctl->args.arguments[first + 1]);
     if (prefix || from_key) {
         if (ctl->args.argument_count > first + 1)
             return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "unexpected endkey argument with %s flag",
                             prefix ? "--prefix" : "--from-key");
         if (key.size >= sizeof end)
             return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "the key is too long");
-        *ret_end = ctl_pb_of_slice(prefix && key.size > 0 ? ctl_prefix_end(key, end)
-                                                          : slice_of(lowest, 1));
+        *ret_end =
+            pb_of_slice(prefix && key.size > 0 ? ctl_prefix_end(key, end) : slice_of(lowest, 1));
     }
-    *ret_key = ctl_pb_of_slice(key.size == 0 ? slice_of(lowest, 1) : key);
+    *ret_key = pb_of_slice(key.size == 0 ? slice_of(lowest, 1) : key);
     return true;
 }
 
@@ -217,7 +217,7 @@ static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *r
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "invalid permission type: %s",
                         ctl_argument(ctl, 1));
     permission.permtype = (Authpb__Permission__Type)type;
-    r->name = ctl_pb_of_text(ctl_argument(ctl, 0));
+    r->name = pb_string(ctl_argument(ctl, 0));
     r->perm = &permission;
     return range_fill(ctl, 2, &permission.key, &permission.range_end, ret_error);
 }
@@ -237,7 +237,7 @@ static const struct ctl_call grant = {
 static bool revoke_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     Etcdserverpb__AuthRoleRevokePermissionRequest *r = request;
-    r->role = ctl_pb_of_text(ctl_argument(ctl, 0));
+    r->role = pb_string(ctl_argument(ctl, 0));
     return range_fill(ctl, 1, &r->key, &r->range_end, ret_error);
 }
 

@@ -60,8 +60,7 @@ static bool word_copy(struct arena *arena, struct slice bytes, struct slice *ret
     uint8_t *copy = arena_alloc(arena, bytes.size + 1);
     if (copy == NULL)
         return false;
-    if (bytes.size > 0)
-        memcpy(copy, bytes.data, bytes.size);
+    slice_copy(copy, bytes);
     copy[bytes.size] = '\0';
     *ret_word = slice_of(copy, bytes.size);
     return true;
@@ -178,8 +177,7 @@ static const struct {
 static const struct compare_target *target_find(struct slice name)
 {
     for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
-        if (slice_equal(name, slice_of_text(targets[i].names[0])) ||
-            slice_equal(name, slice_of_text(targets[i].names[1])))
+        if (slice_is_text(name, targets[i].names[0]) || slice_is_text(name, targets[i].names[1]))
             return &targets[i];
     }
     return NULL;
@@ -234,7 +232,7 @@ static bool compare_set_value(Etcdserverpb__Compare *compare, const struct compa
     compare->target = target->target;
     compare->target_union_case = target->union_case;
     if (target->base == 0) {
-        compare->value = ctl_pb_of_slice(value);
+        compare->value = pb_of_slice(value);
         return true;
     }
     if (strlen((const char *)value.data) != value.size ||
@@ -262,10 +260,10 @@ bool ctl_txn_add_compare(struct ctl_txn *txn, struct slice line, struct ctl_erro
         return fail_too_large(ret_error);
     txn->compares = pointers;
     etcdserverpb__compare__init(compare);
-    compare->key = ctl_pb_of_slice(parts.key);
+    compare->key = pb_of_slice(parts.key);
     bool known = false;
     for (size_t i = 0; i < sizeof relations / sizeof relations[0] && !known; i++) {
-        known = slice_equal(parts.relation, slice_of_text(relations[i].text));
+        known = slice_is_text(parts.relation, relations[i].text);
         compare->result = relations[i].result;
     }
     if (!known)
@@ -289,7 +287,7 @@ static bool range_end_keep(struct arena *arena, uint8_t *owned, ProtobufCBinaryD
         return true;
     bool ok = arena_copy(arena, slice_of(range_end->data, range_end->len), &copy);
     free(owned);
-    *range_end = ctl_pb_of_slice(copy);
+    *range_end = pb_of_slice(copy);
     return ok;
 }
 

@@ -102,7 +102,7 @@ static const struct ctl_call add = {
 static bool passwd_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     Etcdserverpb__AuthUserChangePasswordRequest *r = request;
-    r->name = ctl_pb_of_text(ctl_argument(ctl, 0));
+    r->name = pb_string(ctl_argument(ctl, 0));
     r->password = new_password;
     return password_get(ctl, r->name, ret_error);
 }
@@ -120,7 +120,7 @@ static const struct ctl_call passwd = {
 static bool delete_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     (void)ret_error;
-    ((Etcdserverpb__AuthUserDeleteRequest *)request)->name = ctl_pb_of_text(ctl_argument(ctl, 0));
+    ((Etcdserverpb__AuthUserDeleteRequest *)request)->name = pb_string(ctl_argument(ctl, 0));
     return true;
 }
 
@@ -138,8 +138,8 @@ static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *r
 {
     (void)ret_error;
     Etcdserverpb__AuthUserGrantRoleRequest *r = request;
-    r->user = ctl_pb_of_text(ctl_argument(ctl, 0));
-    r->role = ctl_pb_of_text(ctl_argument(ctl, 1));
+    r->user = pb_string(ctl_argument(ctl, 0));
+    r->role = pb_string(ctl_argument(ctl, 1));
     return true;
 }
 
@@ -157,8 +157,8 @@ static bool revoke_fill(const struct ctl *ctl, void *request, struct ctl_error *
 {
     (void)ret_error;
     Etcdserverpb__AuthUserRevokeRoleRequest *r = request;
-    r->name = ctl_pb_of_text(ctl_argument(ctl, 0));
-    r->role = ctl_pb_of_text(ctl_argument(ctl, 1));
+    r->name = pb_string(ctl_argument(ctl, 0));
+    r->role = pb_string(ctl_argument(ctl, 1));
     return true;
 }
 
@@ -216,7 +216,7 @@ static enum ctl_exit get_run(struct ctl *ctl)
         ctl->args.argument_count == 1 ||
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "user get command requires user name as its argument");
     if (ok)
-        request.name = ctl_pb_of_text(ctl_argument(ctl, 0));
+        request.name = pb_string(ctl_argument(ctl, 0));
     if (!ok || !ctl_form_check(ctl, &get_form, &error) ||
         !ctl_call(ctl, &client_auth_user_get, &request.base, &response, &error))
         return ctl_report(ctl, &error);

@@ -85,7 +85,7 @@ static void watch_protobuf(const struct ctl *ctl, const void *result)
 {
     Etcdserverpb__WatchResponse shown = *(const Etcdserverpb__WatchResponse *)result;
     shown.watch_id = 0; /* watch_id and reason are for this program only */
-    shown.cancel_reason = ctl_pb_of_text("");
+    shown.cancel_reason = pb_string("");
     ctl_show_protobuf(ctl, &shown);
 }
 

@@ -114,7 +114,7 @@ static bool copy(struct arena *arena, ProtobufCBinaryData from, ProtobufCBinaryD
 {
     struct slice copied = { 0 };
     bool ok = arena_copy(arena, slice_of_pb(from), &copied);
-    *ret_to = ctl_pb_of_slice(copied);
+    *ret_to = pb_of_slice(copied);
     return ok;
 }
 

@@ -17,8 +17,8 @@ static bool page_read(struct migration *m, struct client *client, struct slice e
     const struct migrate_compare *c = &m->compare;
     ProtobufCMessage *response = NULL;
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = ctl_pb_of_slice(c->next ? slice_of(c->next, c->next_size) : lowest_key);
-    request.range_end = ctl_pb_of_slice(end);
+    request.key = pb_of_slice(c->next ? slice_of(c->next, c->next_size) : lowest_key);
+    request.range_end = pb_of_slice(end);
     request.limit = PAGE_KEYS;
     request.revision = c->revision;
     if (!migrate_call(m, client, &client_kv_range, &request.base, &response, ret_why))

@@ -265,7 +265,7 @@ static bool migration_run(struct migration *m, struct ctl_error *ret_error)
     struct ctl_watcher *watcher = NULL;
     Etcdserverpb__WatchCreateRequest all = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     struct itimerspec each = { .it_value.tv_sec = TICK_S, .it_interval.tv_sec = TICK_S };
-    all.key = all.range_end = ctl_pb_of_slice(slice_of(all_keys, 1));
+    all.key = all.range_end = pb_of_slice(slice_of(all_keys, 1));
     m->timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
     bool ok = m->timer >= 0 && timerfd_settime(m->timer, 0, &each, NULL) == 0;
     if (!ok)

@@ -48,7 +48,7 @@ bool ctl_revision_get(struct client *client, int64_t *ret_revision, struct clien
 {
     ProtobufCMessage *response = NULL;
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = ctl_pb_of_slice(slice_of(all_keys, 1));
+    request.key = pb_of_slice(slice_of(all_keys, 1));
     request.count_only = true;
     if (!client_call(client, &client_kv_range, &request.base, &response, ret_error))
         return false;

@@ -1,3 +1,4 @@
+#include "proto/pb_value.h"
 #include "tools/bench/request.h"
 
 #include <criterion/criterion.h>
@@ -18,11 +19,6 @@ static const struct slice value = { value_bytes, sizeof value_bytes };
 static const struct bench_keys plain = { { NULL, 0 }, 8 };
 static const struct bench_keys prefixed = { { (const uint8_t *)"a\xff", 2 }, 4 };
 static const struct bench_keys endless = { { (const uint8_t *)"\xff\xff", 2 }, 4 };
-
-static struct slice slice_of_pb(ProtobufCBinaryData bytes)
-{
-    return slice_of(bytes.data, bytes.len);
-}
 
 static void expect_text(ProtobufCBinaryData bytes, const char *text)
 {
