@@ -68,3 +68,14 @@ void number_format_size(char ret_text[NUMBER_SIZE_TEXT_BYTES], uint64_t bytes)
     int length = snprintf(ret_text, NUMBER_SIZE_TEXT_BYTES, format, rounded, units[unit]);
     ASSERT(length > 0 && length < NUMBER_SIZE_TEXT_BYTES);
 }
+
+bool number_parse_hex(const uint8_t *digits, size_t size, uint8_t *to)
+{
+    for (size_t i = 0; i < 2 * size; i++) {
+        int value = number_hex_digit(digits[i]);
+        if (value < 0 || (digits[i] >= 'A' && digits[i] <= 'F'))
+            return false;
+        to[i / 2] = (uint8_t)(i % 2 == 0 ? value << 4 : to[i / 2] | value);
+    }
+    return true;
+}

@@ -1,6 +1,7 @@
 #include "raft/log.h"
 
 #include "base/assert.h"
+#include "base/number.h"
 
 static uint64_t bytes_end(const struct raft_log *log, uint64_t index)
 {
@@ -215,11 +216,6 @@ static void forget_runs(struct raft_log *log, uint64_t after)
     memmove(log->runs, log->runs + before, log->run_count * sizeof log->runs[0]);
     if (log->run_count > 0)
         log->runs[0].first_index = after + 1;
-}
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 void raft_log_begin_after(struct raft_log *log, struct raft_pos pos, bool keeps_rest)

@@ -1,4 +1,5 @@
 /* One step of the core: validate the event, run its handler, then collect the effects. */
+#include "base/number.h"
 #include "raft/raft_internal.h"
 
 DEFINE_STRERROR(raft_strerror, enum raft_err, RAFT_ERRORS)
@@ -214,11 +215,6 @@ static void leader_step(struct raft *r)
     raft_reads_confirm(r);
     raft_replicate(r);
     raft_transfer_advance(r);
-}
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 static uint64_t deadline_ms(const struct raft *r)

@@ -111,9 +111,9 @@ static void step(struct worker *w)
 static void finish(struct worker *w)
 {
     struct lease *leases = leases_of(w);
-    uint64_t until_ms = client_now_ms() + FINISH_MS;
+    uint64_t until_ms = clock_now_ms() + FINISH_MS;
     for (int i = 0; i < LEASES; i++) {
-        while (leases[i].is_granted && client_now_ms() < until_ms) {
+        while (leases[i].is_granted && clock_now_ms() < until_ms) {
             poll_key(w, &leases[i]);
             pause_ms(FINISH_PAUSE_MS);
         }

@@ -174,7 +174,7 @@ static void watch_some(struct worker *w, struct watcher *own)
     }
     if (below(w, PROGRESS_ONE_IN) == 0)
         progress_send(own);
-    switch (client_stream_next(own->stream, client_now_ms() + WAIT_MS, &response, &error)) {
+    switch (client_stream_next(own->stream, clock_now_ms() + WAIT_MS, &response, &error)) {
     case CLIENT_STREAM_MESSAGE:
         message_take(w, own, (const Etcdserverpb__WatchResponse *)response);
         response_free(response);
@@ -227,10 +227,10 @@ static void finish(struct worker *w)
     struct watcher *own = watcher_of(w);
     struct client_error error;
     Etcdserverpb__PutResponse *r = NULL;
-    uint64_t until_ms = client_now_ms() + FINISH_MS;
-    while (!r && client_now_ms() < until_ms)
+    uint64_t until_ms = clock_now_ms() + FINISH_MS;
+    while (!r && clock_now_ms() < until_ms)
         r = kv_put(w, sentinel, "", 0, &error);
-    while (r && own->next <= r->header->revision && client_now_ms() < until_ms)
+    while (r && own->next <= r->header->revision && clock_now_ms() < until_ms)
         watch_some(w, own);
     response_free(r);
     stream_close(own);

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/number.h"
 #include "rpc/http/json_plain.h"
 
 /* Each state names what the next byte may be. */
@@ -47,11 +48,6 @@ static bool is_space(uint8_t byte)
 static bool is_digit(uint8_t byte)
 {
     return byte >= '0' && byte <= '9';
-}
-
-static bool is_hex(uint8_t byte)
-{
-    return is_digit(byte) || (byte >= 'a' && byte <= 'f') || (byte >= 'A' && byte <= 'F');
 }
 
 /* Quotes the byte as Go quotes a character, treating bytes from 0x80 up as Latin-1. */
@@ -191,7 +187,7 @@ static enum json_scan_result on_string(struct json_scan *s, uint8_t byte)
             return bad(s, byte, "in string escape code");
         s->state = byte == 'u' ? HEX_4 : STRING;
     } else if (s->state != STRING) {
-        if (!is_hex(byte))
+        if (number_hex_digit(byte) < 0)
             return bad(s, byte, "in \\u hexadecimal character escape");
         s->state = s->state == HEX_1 ? STRING : s->state + 1;
     } else if (byte == '\\') {

@@ -4,20 +4,14 @@
 #include <stdint.h>
 #include <string.h>
 
-static int hex_digit(uint8_t byte)
-{
-    if (byte >= '0' && byte <= '9')
-        return byte - '0';
-    byte |= 0x20;
-    return byte >= 'a' && byte <= 'f' ? byte - 'a' + 10 : -1;
-}
+#include "base/number.h"
 
 size_t path_decode(uint8_t *path, size_t size)
 {
     size_t written = 0;
     for (size_t i = 0; i < size; i++) {
-        int high = path[i] == '%' && size - i > 2 ? hex_digit(path[i + 1]) : -1;
-        int low = high >= 0 ? hex_digit(path[i + 2]) : -1;
+        int high = path[i] == '%' && size - i > 2 ? number_hex_digit(path[i + 1]) : -1;
+        int low = high >= 0 ? number_hex_digit(path[i + 2]) : -1;
         uint8_t byte = path[i];
         if (low >= 0 && (high | low) != 0) {
             byte = (uint8_t)(high << 4 | low);

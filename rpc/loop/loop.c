@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "rpc/loop/internal.h"
 
 DEFINE_STRERROR(loop_strerror, enum loop_err, LOOP_ERRORS)
@@ -15,10 +16,7 @@ DEFINE_STRERROR(loop_strerror, enum loop_err, LOOP_ERRORS)
 
 static uint64_t clock_us(clockid_t clock)
 {
-    struct timespec now;
-    int rc = clock_gettime(clock, &now);
-    ASSERT(rc == 0);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    return clock_read_ns(clock) / 1000;
 }
 
 static uint64_t loop_now_ms(struct io *io)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 
 static const char number_key[] = "{\"n\":";
 static const char hash_key[] = ",\"hash\":\"";
@@ -18,24 +19,6 @@ struct parts {
     struct slice hashed; /* everything before the hash */
     uint8_t hash[AUDIT_HASH_BYTES];
 };
-
-static bool hash_parse(const uint8_t *text, uint8_t *ret_hash)
-{
-    for (size_t i = 0; i < AUDIT_HASH_BYTES; i++) {
-        uint8_t byte = 0;
-        for (size_t k = 0; k < 2; k++) {
-            uint8_t c = text[2 * i + k];
-            if (c >= '0' && c <= '9')
-                byte = (uint8_t)(byte << 4 | (c - '0'));
-            else if (c >= 'a' && c <= 'f')
-                byte = (uint8_t)(byte << 4 | (c - 'a' + 10));
-            else
-                return false;
-        }
-        ret_hash[i] = byte;
-    }
-    return true;
-}
 
 static void hash_next(const uint8_t *before, struct slice text, uint8_t *ret_hash)
 {
@@ -76,7 +59,8 @@ static bool line_parse(struct slice line, struct parts *ret_parts)
     if (!number_parse(slice_of(line.data + KEY, line.size - KEY), &p.number))
         return false;
     line.size -= strlen(line_end);
-    if (line.size < DIGITS || !hash_parse(line.data + line.size - DIGITS, p.hash))
+    if (line.size < DIGITS ||
+        !number_parse_hex(line.data + line.size - DIGITS, AUDIT_HASH_BYTES, p.hash))
         return false;
     line.size -= DIGITS;
     if (!ends_with(line, hash_key))
@@ -131,7 +115,7 @@ bool audit_chain_is_begin(struct slice line, struct audit_chain *ret_after)
     return after &&
            (size_t)(p.hashed.data + p.hashed.size - after) >
                key_bytes + AUDIT_HASH_TEXT_BYTES - 1 &&
-           hash_parse(after + key_bytes, ret_after->hash);
+           number_parse_hex(after + key_bytes, AUDIT_HASH_BYTES, ret_after->hash);
 }
 
 enum audit_verdict audit_chain_check(struct audit_chain *chain, struct slice line,

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/number.h"
 
 enum { AT_KEY = 0, AT_PASSWORD = 8, AT_KEY_AGE = 16, AT_RANDOM = 20 };
 
@@ -40,31 +41,11 @@ size_t token_sign(const struct token *token, const struct auth_token_key *key,
     return 2 * size;
 }
 
-/* Returns -1 for anything but a lowercase hexadecimal digit. */
-static int digit_value(uint8_t digit)
-{
-    if (digit >= '0' && digit <= '9')
-        return digit - '0';
-    return digit >= 'a' && digit <= 'f' ? digit - 'a' + 10 : -1;
-}
-
-static bool hex_read(struct slice text, uint8_t *to)
-{
-    for (size_t i = 0; i < text.size / 2; i++) {
-        int high = digit_value(text.data[2 * i]);
-        int low = digit_value(text.data[2 * i + 1]);
-        if (high < 0 || low < 0)
-            return false;
-        to[i] = (uint8_t)(high << 4 | low);
-    }
-    return true;
-}
-
 uint64_t token_key_id(struct slice text)
 {
     uint8_t id[sizeof(uint64_t)];
-    bool has_id = text.size > 2 * (size_t)TOKEN_HEAD_BYTES &&
-                  hex_read(slice_of(text.data, 2 * sizeof id), id);
+    bool has_id =
+        text.size > 2 * (size_t)TOKEN_HEAD_BYTES && number_parse_hex(text.data, sizeof id, id);
     return has_id ? get_be64(id) : 0;
 }
 
@@ -74,7 +55,7 @@ bool token_verify(struct slice text, const struct auth_token_key *keys, size_t k
     size_t size = text.size / 2;
     uint8_t mac[EVP_MAX_MD_SIZE];
     if (text.size % 2 != 0 || size <= TOKEN_HEAD_BYTES + TOKEN_MAC_BYTES ||
-        size > TOKEN_BYTES_MAX || !hex_read(text, bytes))
+        size > TOKEN_BYTES_MAX || !number_parse_hex(text.data, text.size / 2, bytes))
         return false;
     struct slice signed_bytes = slice_of(bytes, size - TOKEN_MAC_BYTES);
     *ret_token = (struct token){

@@ -1,4 +1,5 @@
 #include "server/daemon/daemon.h"
+#include "base/number.h"
 #include "server/audit/peer.h"
 #include "server/backup/archiver/archives.h"
 #include "server/backup/standby/log_sender.h"
@@ -294,11 +295,6 @@ static enum exit_code open_node(struct daemon *d, struct error *error)
 
 /* ---- services ---- */
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static struct grpc_options grpc_options_of(struct daemon *d)
 {
     const struct options *o = d->options.flags;
@@ -313,8 +309,8 @@ static struct grpc_options grpc_options_of(struct daemon *d)
         .message_bytes_max = (uint32_t)o->max_request_bytes + GRPC_OVERHEAD_BYTES,
         .call_count_max = sizes->calls_max,
         .header_bytes_max = sizes->headers_bytes_max,
-        .request_bytes_max = larger(sizes->requests_bytes_max,
-                                    CONCURRENT_REQUESTS_MIN * (uint64_t)o->max_request_bytes),
+        .request_bytes_max = max_u64(sizes->requests_bytes_max,
+                                     CONCURRENT_REQUESTS_MIN * (uint64_t)o->max_request_bytes),
         .request_bytes_full = etcd_error_text(ETCD_E_TOO_MANY_REQUESTS),
         .response_bytes_max = sizes->responses_bytes_max,
         .connection_out_bytes_max = CONNECTION_OUT_BYTES_MAX,

@@ -6,6 +6,8 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/number.h"
+
 enum { PATH_BYTES_MAX = 4096 };
 
 /* Returns UINT64_MAX if the file does not exist or contains "max". */
@@ -23,11 +25,6 @@ static uint64_t number_read(const char *root, const char *group, const char *nam
     return end == text ? UINT64_MAX : number;
 }
 
-static uint64_t min_of(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Parses a line of the form NUMBER:CONTROLLERS:GROUP. cgroup v2 has one line, without controllers.
  * In a container, the group may be mounted as the root. */
 static uint64_t group_limit(char *line, const char *root)
@@ -39,15 +36,15 @@ static uint64_t group_limit(char *line, const char *root)
         return UINT64_MAX;
     *group++ = '\0';
     if (controllers[1] == '\0')
-        return min_of(number_read(root, group, "memory.max"), number_read(root, "", "memory.max"));
+        return min_u64(number_read(root, group, "memory.max"), number_read(root, "", "memory.max"));
     if (!strstr(controllers, "memory"))
         return UINT64_MAX;
     char below[PATH_BYTES_MAX];
     int size = snprintf(below, sizeof below, "/memory%s", group);
     if (size < 0 || (size_t)size >= sizeof below)
         return UINT64_MAX;
-    return min_of(number_read(root, below, "memory.limit_in_bytes"),
-                  number_read(root, "/memory", "memory.limit_in_bytes"));
+    return min_u64(number_read(root, below, "memory.limit_in_bytes"),
+                   number_read(root, "/memory", "memory.limit_in_bytes"));
 }
 
 uint64_t memory_limit(const char *groups, const char *root)
@@ -56,10 +53,10 @@ uint64_t memory_limit(const char *groups, const char *root)
     uint64_t limit = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
     struct rlimit data;
     if (getrlimit(RLIMIT_DATA, &data) == 0)
-        limit = min_of(limit, data.rlim_cur);
+        limit = min_u64(limit, data.rlim_cur);
     FILE *file = fopen(groups, "re");
     while (file && fgets(line, sizeof line, file))
-        limit = min_of(limit, group_limit(line, root));
+        limit = min_u64(limit, group_limit(line, root));
     if (file)
         fclose(file);
     return limit;

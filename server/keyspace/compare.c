@@ -1,5 +1,6 @@
 #include "server/keyspace/compare.h"
 
+#include "base/number.h"
 #include "server/keyspace/key_range.h"
 
 static bool compare_result_holds(Etcdserverpb__Compare__CompareResult result, int order)
@@ -17,11 +18,6 @@ static bool compare_result_holds(Etcdserverpb__Compare__CompareResult result, in
         break;
     }
     return true; /* etcd treats an unknown comparison as true */
-}
-
-static int number_order(int64_t a, int64_t b)
-{
-    return a < b ? -1 : a > b;
 }
 
 /* Returns the operand if it matches the compare's target, and otherwise 0, as etcd's getters do. */
@@ -49,13 +45,13 @@ static int compare_record(const Etcdserverpb__Compare *c, const struct kv_record
     struct slice value = { 0 };
     switch (c->target) {
     case ETCDSERVERPB__COMPARE__COMPARE_TARGET__VERSION:
-        return number_order(record->version, compare_operand(c));
+        return NUMBER_ORDER(record->version, compare_operand(c));
     case ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE:
-        return number_order(record->create_revision, compare_operand(c));
+        return NUMBER_ORDER(record->create_revision, compare_operand(c));
     case ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD:
-        return number_order(record->mod.main, compare_operand(c));
+        return NUMBER_ORDER(record->mod.main, compare_operand(c));
     case ETCDSERVERPB__COMPARE__COMPARE_TARGET__LEASE:
-        return number_order(record->lease, compare_operand(c));
+        return NUMBER_ORDER(record->lease, compare_operand(c));
     case ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE:
         if (c->target_union_case == ETCDSERVERPB__COMPARE__TARGET_UNION_VALUE)
             value = slice_of_pb(c->value);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "server/keyspace/key_range.h"
 
 /* A count step takes 0.1 us, and a typical count needs about a hundred. 16 of them are charged as
@@ -147,21 +148,16 @@ static bool result_add(struct scan_result *g, struct arena *arena, Mvccpb__KeyVa
 
 /* ---- sorting ---- */
 
-static int compare_numbers(int64_t a, int64_t b)
-{
-    return a < b ? -1 : a > b;
-}
-
 static int compare_by(Etcdserverpb__RangeRequest__SortTarget target, const Mvccpb__KeyValue *a,
                       const Mvccpb__KeyValue *b)
 {
     switch (target) {
     case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VERSION:
-        return compare_numbers(a->version, b->version);
+        return NUMBER_ORDER(a->version, b->version);
     case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE:
-        return compare_numbers(a->create_revision, b->create_revision);
+        return NUMBER_ORDER(a->create_revision, b->create_revision);
     case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD:
-        return compare_numbers(a->mod_revision, b->mod_revision);
+        return NUMBER_ORDER(a->mod_revision, b->mod_revision);
     case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VALUE:
         return slice_compare(slice_of_pb(a->value), slice_of_pb(b->value));
     case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY:

@@ -22,6 +22,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/log.h"
 #include "command.pb-c.h"
@@ -34,7 +35,6 @@ enum {
     BATCH_MAX = 250,
     EXPIRY_RETRY_MS = 10,
     STEPS_PER_TURN = 2000, /* leases checked per turn: well under a millisecond */
-    CHANGES_MIN = 64,
     COPIER_PAUSE_MS = 60 * 60 * 1000,
     MS_PER_S = 1000,
 };
@@ -181,15 +181,9 @@ static void change_buffer(struct node *node, struct lease_change change)
     struct node_lease_clock *l = node->lease_clock;
     if (!l->is_loading)
         return;
-    if (l->change_count == l->change_capacity) {
-        size_t capacity = l->change_capacity ? 2 * l->change_capacity : CHANGES_MIN;
-        struct lease_change *grown = realloc(l->changes, capacity * sizeof *grown);
-        if (!grown) {
-            clock_stop(node); /* a later turn restarts the load */
-            return;
-        }
-        l->changes = grown;
-        l->change_capacity = capacity;
+    if (!ARRAY_RESERVE(l->changes, l->change_capacity, l->change_count + 1)) {
+        clock_stop(node); /* a later turn restarts the load */
+        return;
     }
     l->changes[l->change_count++] = change;
 }

@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 
 #include "base/log.h"
+#include "base/number.h"
 
 enum { DIGITS = 2 * CIPHER_KEY_BYTES, LINE_BYTES_MAX = 256 };
 
@@ -18,20 +19,11 @@ static bool refuse(struct error *error, const char *source, const char *why)
                      why);
 }
 
-static int digit_of(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    if (c >= 'a' && c <= 'f')
-        return c - 'a' + 10;
-    return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
-}
-
 static bool key_parse(const char *digits, uint8_t *ret_key)
 {
     for (size_t i = 0; i < CIPHER_KEY_BYTES; i++) {
-        int high = digit_of(digits[2 * i]);
-        int low = high < 0 ? -1 : digit_of(digits[2 * i + 1]);
+        int high = number_hex_digit(digits[2 * i]);
+        int low = high < 0 ? -1 : number_hex_digit(digits[2 * i + 1]);
         if (low < 0)
             return false;
         ret_key[i] = (uint8_t)(high << 4 | low);

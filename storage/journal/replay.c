@@ -1,5 +1,6 @@
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "proto/entry.h"
 #include "storage/journal/internal.h"
@@ -49,14 +50,8 @@ static void truncate_after(struct replay *r, uint64_t index)
 
 static bool entry_push(struct replay *r, const struct raft_entry *entry)
 {
-    if (r->count == r->capacity) {
-        size_t capacity = r->capacity ? r->capacity * 2 : 256;
-        void *entries = realloc(r->entries, capacity * sizeof *r->entries);
-        if (!entries)
-            return false;
-        r->entries = entries;
-        r->capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(r->entries, r->capacity, r->count + 1))
+        return false;
     r->entries[r->count] = *entry;
     block_ref(entry->block);
     r->count++;

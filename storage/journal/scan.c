@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "storage/journal/internal.h"
 
@@ -134,14 +135,8 @@ enum journal_err journal_scan_segments(struct journal *j, struct journal_scan *s
 
 static bool batch_push(struct journal_scan *scan, const struct journal_found_batch *batch)
 {
-    if (scan->chain_count == scan->chain_capacity) {
-        size_t capacity = scan->chain_capacity ? scan->chain_capacity * 2 : 64;
-        void *chain = realloc(scan->chain, capacity * sizeof *scan->chain);
-        if (!chain)
-            return false;
-        scan->chain = chain;
-        scan->chain_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(scan->chain, scan->chain_capacity, scan->chain_count + 1))
+        return false;
     scan->chain[scan->chain_count++] = *batch;
     return true;
 }

@@ -18,6 +18,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/prng.h"
@@ -393,25 +394,13 @@ static bool revision_is_after(struct kv_revision a, struct kv_revision b)
     return a.main > b.main || (a.main == b.main && a.sub > b.sub);
 }
 
-static bool marks_grow(struct marks *marks)
-{
-    size_t capacity = marks->capacity > 0 ? marks->capacity * 2 : 16;
-    const struct memtable_node **grown =
-        realloc(marks->nodes, capacity * sizeof(struct memtable_node *));
-    if (!grown)
-        return false;
-    marks->nodes = grown;
-    marks->capacity = capacity;
-    return true;
-}
-
 bool memtable_insert(struct memtable *m, const struct kv_record *record)
 {
     ASSERT(record->key.size <= UINT32_MAX);
     ASSERT(record->value.size <= UINT32_MAX);
     ASSERT(m->count == 0 || revision_is_after(record->mod, m->last_mod));
     bool is_mark = m->count % MARK_NODES == 0;
-    if (is_mark && m->marks.count == m->marks.capacity && !marks_grow(&m->marks))
+    if (is_mark && !ARRAY_RESERVE(m->marks.nodes, m->marks.capacity, m->marks.count + 1))
         return false;
     struct target t = target_of(record->key, record->mod.main);
     int height = height_draw(&m->prng);

@@ -156,7 +156,7 @@ static bool outcome_count(enum outcome outcome, const struct client_error *error
         load.unknown++;
         memcpy(load.error, error->message, sizeof load.error);
     } else {
-        uint64_t now_ms = client_now_ms();
+        uint64_t now_ms = clock_now_ms();
         uint64_t gap_ms = now_ms - load.last_ms;
         load.gap_ms = gap_ms > load.gap_ms ? gap_ms : load.gap_ms;
         load.last_ms = now_ms;
@@ -198,7 +198,7 @@ static void *writer_run(void *argument)
 static void load_run(void)
 {
     load.stops = false;
-    load.last_ms = client_now_ms();
+    load.last_ms = clock_now_ms();
     load.gap_ms = 0;
     for (size_t i = 0; i < load.writer_count; i++) {
         struct writer *w = &load.writers[i];

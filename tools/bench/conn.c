@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "tools/bench/clock.h"
+#include "base/clock.h"
 
 enum {
     PUMP_BYTES_MAX = 256 << 10,
@@ -147,7 +147,7 @@ void bench_conn_dial(struct bench_conn *c, const struct bench_endpoint *endpoint
 {
     ASSERT(c->state == BENCH_CONN_DOWN);
     c->endpoint = endpoint;
-    c->dialled_ns = bench_now_ns();
+    c->dialled_ns = clock_now_ns();
     int fd = socket(endpoint->addr.sa.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     c->socket = (struct client_socket){ .fd = fd };
     if (fd < 0) {
@@ -271,7 +271,7 @@ static bool receive(struct bench_conn *c)
         fail_errno(c, "connection lost", errno);
         return false;
     }
-    env->now_ns = bench_now_ns();
+    env->now_ns = clock_now_ns();
     if (size == 0) {
         bench_conn_fail(c, "connection lost: closed by the server");
         return false;

@@ -14,7 +14,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "tools/bench/clock.h"
+#include "base/clock.h"
 #include "tools/bench/echo.h"
 
 enum { BLOCK_BYTES = 4096, FILE_BYTES = 16 << 20, FOLLOWERS = 2, PATH_BYTES_MAX = 4096 };
@@ -190,9 +190,9 @@ static void measure_write(uint64_t rounds, const char *dir, struct bench_hist *t
 {
     struct disk disk = disk_open(dir, 0);
     for (uint64_t i = 0; i < rounds; i++) {
-        uint64_t start_ns = bench_now_ns();
+        uint64_t start_ns = clock_now_ns();
         disk_write(&disk);
-        bench_hist_add(times, bench_now_ns() - start_ns);
+        bench_hist_add(times, clock_now_ns() - start_ns);
     }
     disk_close(&disk);
 }
@@ -202,10 +202,10 @@ static void measure_round(uint64_t rounds, struct bench_hist *times)
     struct followers followers;
     followers_start(&followers, 1, NULL);
     for (uint64_t i = 0; i < rounds; i++) {
-        uint64_t start_ns = bench_now_ns();
+        uint64_t start_ns = clock_now_ns();
         followers_send(&followers);
         followers_await_one(&followers, i + 1);
-        bench_hist_add(times, bench_now_ns() - start_ns);
+        bench_hist_add(times, clock_now_ns() - start_ns);
     }
     followers_stop(&followers);
 }
@@ -216,11 +216,11 @@ static void measure_total(uint64_t rounds, const char *dir, struct bench_hist *t
     struct followers followers;
     followers_start(&followers, FOLLOWERS, dir);
     for (uint64_t i = 0; i < rounds; i++) {
-        uint64_t start_ns = bench_now_ns();
+        uint64_t start_ns = clock_now_ns();
         followers_send(&followers);
         disk_write(&disk);
         followers_await_one(&followers, i + 1);
-        bench_hist_add(times, bench_now_ns() - start_ns);
+        bench_hist_add(times, clock_now_ns() - start_ns);
     }
     followers_stop(&followers);
     disk_close(&disk);

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/varint.h"
 #include "rpc/http/grpc_codec.h"
 
 enum {
-    VARINT_BYTES_MAX = 10,
     FIELD_HEAD_BYTES_MAX = 1 + VARINT_BYTES_MAX,
     FIELDS_MAX = 12, /* most fields in any request here, nested messages included */
     WIRE_VARINT = 0,
@@ -15,14 +15,6 @@ enum {
 };
 
 #define TAG(number, wire) ((uint8_t)((number) << 3 | (wire)))
-
-static size_t varint_bytes(uint64_t value)
-{
-    size_t size = 1;
-    while (value >>= 7)
-        size++;
-    return size;
-}
 
 static void put_varint(struct bench_request *r, uint64_t value)
 {
@@ -45,7 +37,7 @@ static void put_bytes_head(struct bench_request *r, uint8_t field, size_t size)
 
 static size_t bytes_field_bytes(size_t size)
 {
-    return 1 + varint_bytes(size) + size;
+    return 1 + varint_size(size) + size;
 }
 
 static size_t key_bytes(const struct bench_keys *keys)
@@ -158,7 +150,7 @@ static void put_compare(struct bench_request *r, const struct bench_keys *keys,
                         const struct bench_txn *txn)
 {
     enum { TARGET_MOD = 2 };
-    size_t size = 2 + bytes_field_bytes(key_bytes(keys)) + 1 + varint_bytes(txn->mod_revision);
+    size_t size = 2 + bytes_field_bytes(key_bytes(keys)) + 1 + varint_size(txn->mod_revision);
     put_bytes_head(r, 1, size);
     put_number_field(r, 2, TARGET_MOD);
     put_key_field(r, 3, keys, txn->key);

@@ -12,9 +12,9 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "rpc/http/grpc_codec.h"
 #include "rpc/wire/tls.h"
-#include "tools/bench/clock.h"
 #include "tools/bench/conn.h"
 #include "tools/bench/endpoints.h"
 #include "tools/bench/load.h"
@@ -419,7 +419,7 @@ static void turn(struct run *r)
         close_if_drained(events[i].data.ptr);
         begin_calls(r);
     }
-    r->env.now_ns = bench_now_ns();
+    r->env.now_ns = clock_now_ns();
     phase_advance(r);
     if (r->phase == PHASE_OVER)
         return;
@@ -547,7 +547,7 @@ static bool run_until_over(struct run *r, struct error *error)
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
     IGNORE(prctl(PR_SET_TIMERSLACK, 1UL) != 0, "open-loop requests just start about 50 us late");
-    r->env.now_ns = bench_now_ns();
+    r->env.now_ns = clock_now_ns();
     r->last_up_ns = r->env.now_ns;
     r->phase_end_ns = r->env.now_ns + start_ns_max;
     while (r->phase != PHASE_OVER && !r->out_of_memory)

@@ -4,13 +4,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "tools/check/clock.h"
 #include "tools/check/models.h"
 #include "tools/check/observed.h"
 
-enum { CAPACITY_FIRST = 256, WINDOW_LINES_MAX = 24, VALUE_BYTES_MAX = 60 };
+enum { WINDOW_LINES_MAX = 24, VALUE_BYTES_MAX = 60 };
 
 bool check_calls_open(struct check_calls *c)
 {
@@ -28,14 +29,8 @@ void check_calls_close(struct check_calls *c)
 
 static struct check_call *add(struct check_call **array, size_t *count, size_t *capacity)
 {
-    if (*count == *capacity) {
-        size_t wanted = *capacity > 0 ? *capacity * 2 : CAPACITY_FIRST;
-        struct check_call *grown = realloc(*array, wanted * sizeof *grown);
-        if (!grown)
-            return NULL;
-        *array = grown;
-        *capacity = wanted;
-    }
+    if (!ARRAY_RESERVE(*array, *capacity, *count + 1))
+        return NULL;
     struct check_call *call = &(*array)[(*count)++];
     *call = (struct check_call){ .end_i = UINT64_MAX };
     return call;

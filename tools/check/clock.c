@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 
 enum { LINE_BYTES = 300 };
 
@@ -17,27 +18,22 @@ bool check_clock_advances(const struct check_calls *calls, const struct check_ca
     return makes && c->revision > 0;
 }
 
-static int order(uint64_t x, uint64_t y)
-{
-    return x < y ? -1 : x > y;
-}
-
 static int by_revision(const void *a, const void *b)
 {
     const struct check_call *const *x = a, *const *y = b;
-    return order((uint64_t)(*x)->revision, (uint64_t)(*y)->revision);
+    return NUMBER_ORDER((uint64_t)(*x)->revision, (uint64_t)(*y)->revision);
 }
 
 static int by_invocation(const void *a, const void *b)
 {
     const struct check_call *const *x = a, *const *y = b;
-    return order((*x)->invoke_i, (*y)->invoke_i);
+    return NUMBER_ORDER((*x)->invoke_i, (*y)->invoke_i);
 }
 
 static int by_end(const void *a, const void *b)
 {
     const struct check_call *const *x = a, *const *y = b;
-    return order((*x)->end_i, (*y)->end_i);
+    return NUMBER_ORDER((*x)->end_i, (*y)->end_i);
 }
 
 static enum check_verdict violation(const struct check_calls *calls, const char *rule,

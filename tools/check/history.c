@@ -2,27 +2,11 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/checksum.h"
 
-enum { CAPACITY_FIRST = 256, SLOTS_FIRST = 1024 };
-
-/* Reserves capacity for `more` elements after the first `count`. */
-static bool reserve(void *array_of, size_t *capacity, size_t count, size_t more, size_t size)
-{
-    void **array = array_of;
-    if (count + more <= *capacity)
-        return true;
-    size_t wanted = *capacity > 0 ? *capacity : CAPACITY_FIRST;
-    while (wanted < count + more)
-        wanted *= 2;
-    void *grown = realloc(*array, wanted * size);
-    if (!grown)
-        return false;
-    *array = grown;
-    *capacity = wanted;
-    return true;
-}
+enum { SLOTS_FIRST = 1024 };
 
 bool check_history_open(struct check_history *h, uint32_t key_count, size_t ops_max)
 {
@@ -30,7 +14,7 @@ bool check_history_open(struct check_history *h, uint32_t key_count, size_t ops_
     h->bytes = buffer_growable(BUFFER_UNCAPPED);
     h->value_slots = calloc(SLOTS_FIRST, sizeof *h->value_slots);
     h->value_slot_count = SLOTS_FIRST;
-    if (!h->value_slots || !reserve(&h->values, &h->value_capacity, 0, 1, sizeof *h->values)) {
+    if (!h->value_slots || !ARRAY_RESERVE(h->values, h->value_capacity, 1)) {
         check_history_close(h);
         return false;
     }
@@ -93,7 +77,7 @@ uint32_t check_history_value(struct check_history *h, struct slice bytes)
     if (h->value_slots[i] != 0)
         return h->value_slots[i];
     if (h->value_count >= UINT32_MAX || bytes.size > UINT32_MAX || !value_slots_grow(h) ||
-        !reserve(&h->values, &h->value_capacity, h->value_count, 1, sizeof *h->values) ||
+        !ARRAY_RESERVE(h->values, h->value_capacity, h->value_count + 1) ||
         !buffer_add(&h->bytes, bytes))
         return 0;
     uint32_t value = (uint32_t)h->value_count++;
@@ -109,7 +93,7 @@ uint32_t check_history_value(struct check_history *h, struct slice bytes)
 struct check_op *check_history_invoke(struct check_history *h, uint64_t now_ns)
 {
     if (h->op_count >= h->ops_max || h->op_count >= UINT32_MAX ||
-        !reserve(&h->ops, &h->op_capacity, h->op_count, 1, sizeof *h->ops))
+        !ARRAY_RESERVE(h->ops, h->op_capacity, h->op_count + 1))
         return NULL;
     struct check_op *op = &h->ops[h->op_count++];
     *op = (struct check_op){ .f = "txn",
@@ -130,7 +114,7 @@ static struct check_op *last_op(struct check_history *h)
 bool check_history_compare(struct check_history *h, const struct check_compare *compare)
 {
     ASSERT(compare->key < h->key_count);
-    if (!reserve(&h->compares, &h->compare_capacity, h->compare_count, 1, sizeof *h->compares))
+    if (!ARRAY_RESERVE(h->compares, h->compare_capacity, h->compare_count + 1))
         return false;
     struct check_part *part = &last_op(h)->compares;
     if (part->count == 0)
@@ -150,7 +134,7 @@ bool check_history_step(struct check_history *h, bool branch, const struct check
 {
     ASSERT(step->key < step->key_end);
     ASSERT(step->key_end <= h->key_count);
-    if (!reserve(&h->steps, &h->step_capacity, h->step_count, 1, sizeof *h->steps))
+    if (!ARRAY_RESERVE(h->steps, h->step_capacity, h->step_count + 1))
         return false;
     struct check_part *part = &last_op(h)->branches[branch ? 1 : 0];
     if (part->count == 0)
@@ -175,7 +159,7 @@ void check_history_end(struct check_history *h, size_t i, enum check_end end, ui
 bool check_history_see(struct check_history *h, struct check_step *step,
                        const struct check_seen *seen)
 {
-    if (!reserve(&h->seen, &h->seen_capacity, h->seen_count, 1, sizeof *h->seen))
+    if (!ARRAY_RESERVE(h->seen, h->seen_capacity, h->seen_count + 1))
         return false;
     if (step->seen_count == 0)
         step->seen_first = (uint32_t)h->seen_count;

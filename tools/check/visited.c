@@ -2,10 +2,11 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/checksum.h"
 
-enum { SLOTS_FIRST = 1024, KEPT_FIRST = 4096, HEAD_WORDS = 3 };
+enum { SLOTS_FIRST = 1024, HEAD_WORDS = 3 };
 
 static bool bits_open(struct check_bits *b, size_t count)
 {
@@ -108,21 +109,6 @@ static bool slots_grow(struct check_visited *t)
     return true;
 }
 
-static bool kept_reserve(struct check_visited *t, size_t words)
-{
-    size_t capacity = t->kept_capacity > 0 ? t->kept_capacity : KEPT_FIRST;
-    while (capacity < t->kept_words + words)
-        capacity *= 2;
-    if (capacity == t->kept_capacity)
-        return true;
-    uint64_t *kept = realloc(t->kept, capacity * sizeof *kept);
-    if (!kept)
-        return false;
-    t->kept = kept;
-    t->kept_capacity = capacity;
-    return true;
-}
-
 enum check_visited_result check_visited_add(struct check_visited *t, uint64_t state)
 {
     size_t words = configuration(t, state);
@@ -132,7 +118,7 @@ enum check_visited_result check_visited_add(struct check_visited *t, uint64_t st
         return CHECK_VISITED_ALREADY;
     if ((t->kept_words + words + 1) * sizeof *t->kept + t->slot_count * sizeof *t->slots >
             t->bytes_max ||
-        !kept_reserve(t, words + 1))
+        !ARRAY_RESERVE(t->kept, t->kept_capacity, t->kept_words + words + 1))
         return CHECK_VISITED_FULL;
     t->slots[slot] = t->kept_words + 1;
     t->kept[t->kept_words] = words;

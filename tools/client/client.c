@@ -34,13 +34,6 @@ struct client {
     char *token; /* owned; NULL: no token */
 };
 
-uint64_t client_now_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 static void status_set(struct client_error *error, enum grpc_status code, const char *text,
                        const char *detail)
 {
@@ -216,7 +209,7 @@ static bool client_connect(struct client *c, uint64_t deadline_ms, struct client
         return true;
     client_h2_close(c->h2);
     c->h2 = NULL;
-    uint64_t dial_ms = client_now_ms() + c->options.dial_timeout_ms;
+    uint64_t dial_ms = clock_now_ms() + c->options.dial_timeout_ms;
     bool ok = client_h2_open(&c->h2, &c->endpoints[c->current].target,
                              dial_ms < deadline_ms ? dial_ms : deadline_ms, ret_error);
     client_trace(c, ok ? "connected" : "cannot connect", ok ? "" : ret_error->message);
@@ -231,16 +224,16 @@ static bool client_next_endpoint(struct client *c, uint64_t deadline_ms)
     c->h2 = NULL;
     c->current = (c->current + 1) % c->options.endpoint_count;
     if (++c->failed_in_round < c->options.endpoint_count)
-        return client_now_ms() < deadline_ms;
+        return clock_now_ms() < deadline_ms;
     c->failed_in_round = 0;
-    uint64_t now_ms = client_now_ms();
+    uint64_t now_ms = clock_now_ms();
     if (now_ms >= deadline_ms)
         return false;
     uint64_t left_ms = deadline_ms - now_ms;
     uint64_t wait_ms = c->backoff_ms < left_ms ? c->backoff_ms : left_ms;
     IGNORE(poll(NULL, 0, (int)wait_ms) < 0, "an interrupted sleep is only shorter");
     c->backoff_ms = c->backoff_ms * 2 < BACKOFF_MS_MAX ? c->backoff_ms * 2 : BACKOFF_MS_MAX;
-    return client_now_ms() < deadline_ms;
+    return clock_now_ms() < deadline_ms;
 }
 
 static bool call_may_retry(const struct client_method *method,
@@ -276,7 +269,7 @@ static void client_attempt(struct client *c, const struct client_method *method,
 static bool client_call_packed(struct client *c, const struct client_method *method,
                                struct slice request, struct client_h2_result *ret_result)
 {
-    uint64_t deadline_ms = client_now_ms() + c->options.call_timeout_ms;
+    uint64_t deadline_ms = clock_now_ms() + c->options.call_timeout_ms;
     c->backoff_ms = BACKOFF_MS_MIN;
     c->failed_in_round = 0;
     char name[CLIENT_ENDPOINT_BYTES_MAX] = "";
@@ -290,7 +283,7 @@ static bool client_call_packed(struct client *c, const struct client_method *met
             break;
         if (!call_may_retry(method, ret_result))
             return ret_result->error.code == GRPC_OK;
-        if (failures == 0 || client_now_ms() < deadline_ms) {
+        if (failures == 0 || clock_now_ms() < deadline_ms) {
             memcpy(name, client_endpoint(c), sizeof name);
             cause = ret_result->error;
         }
@@ -391,7 +384,7 @@ bool client_call(struct client *c, const struct client_method *method,
 bool client_detach_connection(struct client *c, struct client_h2 **ret_h2, const char **ret_token,
                               struct client_error *ret_error)
 {
-    uint64_t deadline_ms = client_now_ms() + c->options.call_timeout_ms;
+    uint64_t deadline_ms = clock_now_ms() + c->options.call_timeout_ms;
     c->backoff_ms = BACKOFF_MS_MIN;
     c->failed_in_round = 0;
     while (!client_connect(c, deadline_ms, ret_error)) {

@@ -22,6 +22,7 @@
 #include <stdint.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "rpc/http/grpc.h"
 #include "tools/client/methods.h"
 
@@ -76,8 +77,5 @@ bool client_call(struct client *c, const struct client_method *method,
 
 /* Returns the endpoint that served the last call, as passed to client_open. */
 const char *client_endpoint(const struct client *c);
-
-/* Returns the CLOCK_MONOTONIC time. */
-uint64_t client_now_ms(void);
 
 #endif

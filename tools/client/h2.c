@@ -120,7 +120,7 @@ void client_error_set(struct client_error *error, enum grpc_status code, const c
 
 static int wait_ms(uint64_t deadline_ms)
 {
-    uint64_t now_ms = client_now_ms();
+    uint64_t now_ms = clock_now_ms();
     if (now_ms >= deadline_ms)
         return 0;
     return deadline_ms - now_ms > INT32_MAX ? INT32_MAX : (int)(deadline_ms - now_ms);

@@ -1,4 +1,5 @@
 #include "base/buffer.h"
+#include "base/number.h"
 #include "tools/client/h2_internal.h"
 
 #include <poll.h>
@@ -49,7 +50,7 @@ static nghttp2_nv header(const char *name, const char *value)
 /* Writes the time left in gRPC's format: at most eight digits and a unit. */
 static void timeout_encode(uint64_t deadline_ms, char *ret_text, size_t size)
 {
-    uint64_t now_ms = client_now_ms();
+    uint64_t now_ms = clock_now_ms();
     uint64_t left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 1;
     bool fits = left_ms <= 99999999;
     uint64_t number = fits ? left_ms : left_ms / 1000;
@@ -299,23 +300,14 @@ void client_h2_call(struct client_h2 *h2, const struct client_h2_request *reques
         message_check(h2, response, ret_result);
 }
 
-static int hex_digit(uint8_t c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    if (c >= 'a' && c <= 'f')
-        return c - 'a' + 10;
-    return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
-}
-
 void client_h2_message_decode(struct slice text, char *ret_text, size_t size)
 {
     struct buffer out = buffer_text(ret_text, size);
     for (size_t i = 0; i < text.size && !out.has_overflowed; i++) {
         uint8_t c = text.data[i];
         if (c == '%' && text.size - i > 2) {
-            int high = hex_digit(text.data[i + 1]);
-            int low = hex_digit(text.data[i + 2]);
+            int high = number_hex_digit(text.data[i + 1]);
+            int low = number_hex_digit(text.data[i + 2]);
             if (high >= 0 && low >= 0) {
                 c = (uint8_t)(high * 16 + low);
                 i += 2;

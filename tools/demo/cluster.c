@@ -42,9 +42,9 @@ static bool restart_if_due(struct demo_nodes *nodes, struct demo_node *node, uin
     if (node->pid != 0 && !demo_node_is_alive(node)) {
         demo_print(DEMO_BAD, "%s is down; the others keep serving, and it restarts in %d seconds",
                    node->name, LOST_MS / 1000);
-        *lost_ms = client_now_ms();
+        *lost_ms = clock_now_ms();
     }
-    if (node->pid != 0 || client_now_ms() - *lost_ms < LOST_MS)
+    if (node->pid != 0 || clock_now_ms() - *lost_ms < LOST_MS)
         return true;
     if (!demo_node_start(nodes, node))
         return false;

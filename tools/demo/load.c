@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/slice.h"
 #include "proto/pb_value.h"
 #include "rpc.pb-c.h"
@@ -23,13 +24,6 @@ enum {
 
 static const char key_first[] = "demo/";
 static const char key_end[] = "demo0"; /* '0' comes right after '/' */
-
-static uint64_t now_us(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-}
 
 static void key_format(char *ret_key, uint32_t writer, uint32_t number)
 {
@@ -87,7 +81,7 @@ static bool outcome_count(struct demo_load *load, bool acknowledged)
 {
     pthread_mutex_lock(&load->lock);
     if (acknowledged) {
-        uint64_t at_us = now_us();
+        uint64_t at_us = clock_now_ns() / 1000;
         uint64_t gap_us = at_us - load->last_us;
         load->gap_us = gap_us > load->gap_us ? gap_us : load->gap_us;
         load->last_us = at_us;
@@ -122,7 +116,7 @@ static void *writer_run(void *argument)
 
 bool demo_load_start(struct demo_load *load, const struct demo_nodes *nodes)
 {
-    *load = (struct demo_load){ .nodes = nodes, .last_us = now_us() };
+    *load = (struct demo_load){ .nodes = nodes, .last_us = clock_now_ns() / 1000 };
     pthread_mutex_init(&load->lock, NULL);
     for (uint32_t i = 0; i < DEMO_WRITER_COUNT; i++) {
         struct demo_writer *w = &load->writers[i];

@@ -56,7 +56,7 @@ void demo_print(enum demo_style style, const char *format, ...)
                                            [DEMO_GOOD] = "\033[1;32m",
                                            [DEMO_BAD] = "\033[1;31m" };
     bool coloured = isatty(STDOUT_FILENO) && getenv("NO_COLOR") == NULL;
-    uint64_t ms = client_now_ms() - start_ms;
+    uint64_t ms = clock_now_ms() - start_ms;
     va_list arguments;
     va_start(arguments, format);
     printf("%4u.%03u  %s", (unsigned)(ms / 1000), (unsigned)(ms % 1000),
@@ -69,7 +69,7 @@ void demo_print(enum demo_style style, const char *format, ...)
 
 struct demo_node *demo_wait_ready(struct demo_nodes *nodes, uint64_t *ret_term)
 {
-    uint64_t deadline_ms = client_now_ms() + READY_MS;
+    uint64_t deadline_ms = clock_now_ms() + READY_MS;
     for (size_t i = 0; i < DEMO_NODE_COUNT;) {
         struct demo_node *node = &nodes->items[i];
         struct demo_status status;
@@ -79,7 +79,7 @@ struct demo_node *demo_wait_ready(struct demo_nodes *nodes, uint64_t *ret_term)
             i++;
             continue;
         }
-        if (client_now_ms() >= deadline_ms) {
+        if (clock_now_ms() >= deadline_ms) {
             fprintf(stderr, "demo: %s is not ready after %d s; its log is %s\n", node->name,
                     READY_MS / 1000, node->log_path);
             return NULL;
@@ -87,7 +87,7 @@ struct demo_node *demo_wait_ready(struct demo_nodes *nodes, uint64_t *ret_term)
         demo_poll_pause();
     }
     struct demo_node *leader = NULL;
-    while (leader == NULL && client_now_ms() < deadline_ms && !demo_is_interrupted()) {
+    while (leader == NULL && clock_now_ms() < deadline_ms && !demo_is_interrupted()) {
         leader = demo_nodes_leader(nodes, ret_term);
         if (leader == NULL)
             demo_poll_pause();
@@ -173,7 +173,7 @@ int main(int argc, char **argv)
     char server[PATH_MAX];
     char directory[PATH_MAX];
     struct error error;
-    start_ms = client_now_ms();
+    start_ms = clock_now_ms();
     if (!flags_parse(&flag_set, argc - 1, argv + 1, &options, NULL, &error)) {
         fprintf(stderr, "demo: %s\n%s", error.message, usage);
         return EXIT_USAGE;

@@ -186,7 +186,7 @@ void demo_node_kill(struct demo_node *node)
 
 void demo_nodes_stop(struct demo_nodes *nodes)
 {
-    uint64_t deadline_ms = client_now_ms() + STOP_MS;
+    uint64_t deadline_ms = clock_now_ms() + STOP_MS;
     for (size_t i = 0; i < DEMO_NODE_COUNT; i++) {
         if (nodes->items[i].pid != 0)
             kill(nodes->items[i].pid, SIGTERM);
@@ -194,7 +194,7 @@ void demo_nodes_stop(struct demo_nodes *nodes)
     for (size_t i = 0; i < DEMO_NODE_COUNT; i++) {
         struct demo_node *node = &nodes->items[i];
         int status = 0;
-        while (node->pid != 0 && client_now_ms() < deadline_ms) {
+        while (node->pid != 0 && clock_now_ms() < deadline_ms) {
             if (process_has_ended(node->pid, &status))
                 node->pid = 0;
             else

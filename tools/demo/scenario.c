@@ -21,7 +21,7 @@ static bool step_may_wait(uint64_t deadline_ms, const char *what)
         demo_print(DEMO_BAD, "interrupted");
         return false;
     }
-    if (client_now_ms() < deadline_ms)
+    if (clock_now_ms() < deadline_ms)
         return true;
     demo_print(DEMO_BAD, "%s within %d s", what, STEP_MS / 1000);
     return false;
@@ -31,7 +31,7 @@ static bool step_may_wait(uint64_t deadline_ms, const char *what)
 static bool await_writes(struct demo_load *load)
 {
     uint64_t wanted = demo_load_acknowledged(load) + WRITES_PER_STEP;
-    uint64_t deadline_ms = client_now_ms() + STEP_MS;
+    uint64_t deadline_ms = clock_now_ms() + STEP_MS;
     while (demo_load_acknowledged(load) < wanted) {
         if (!step_may_wait(deadline_ms, "the writers did not make progress"))
             return false;
@@ -42,7 +42,7 @@ static bool await_writes(struct demo_load *load)
 
 static struct demo_node *await_leader(struct demo_nodes *nodes, uint64_t *ret_term)
 {
-    uint64_t deadline_ms = client_now_ms() + STEP_MS;
+    uint64_t deadline_ms = clock_now_ms() + STEP_MS;
     for (;;) {
         struct demo_node *leader = demo_nodes_leader(nodes, ret_term);
         if (leader != NULL)
@@ -56,7 +56,7 @@ static struct demo_node *await_leader(struct demo_nodes *nodes, uint64_t *ret_te
 /* Waits until the node has applied `revision`, the cluster's newest revision at the start. */
 static bool await_caught_up(struct demo_node *node, int64_t revision)
 {
-    uint64_t deadline_ms = client_now_ms() + STEP_MS;
+    uint64_t deadline_ms = clock_now_ms() + STEP_MS;
     for (;;) {
         struct demo_status status;
         if (!demo_node_is_alive(node))
@@ -102,12 +102,12 @@ static bool newest_revision(const struct demo_nodes *nodes, int64_t *ret_revisio
 static bool node_restart(struct demo_nodes *nodes, struct demo_node *node)
 {
     int64_t revision = 0;
-    uint64_t start_ms = client_now_ms();
+    uint64_t start_ms = clock_now_ms();
     if (!newest_revision(nodes, &revision) || !demo_node_start(nodes, node) ||
         !await_caught_up(node, revision))
         return false;
     demo_print(DEMO_PLAIN, "%s restarted and caught up in %" PRIu64 " ms", node->name,
-               client_now_ms() - start_ms);
+               clock_now_ms() - start_ms);
     return true;
 }
 
@@ -116,7 +116,7 @@ static bool node_restart(struct demo_nodes *nodes, struct demo_node *node)
 static bool step_start(struct demo_nodes *nodes)
 {
     uint64_t term = 0;
-    uint64_t start_ms = client_now_ms();
+    uint64_t start_ms = clock_now_ms();
     for (size_t i = 0; i < DEMO_NODE_COUNT; i++) {
         if (!demo_node_start(nodes, &nodes->items[i]))
             return false;
@@ -125,7 +125,7 @@ static bool step_start(struct demo_nodes *nodes)
     if (leader == NULL)
         return false;
     demo_print(DEMO_PLAIN, "three nodes are up after %" PRIu64 " ms: %s, %s, %s",
-               client_now_ms() - start_ms, nodes->items[0].endpoint, nodes->items[1].endpoint,
+               clock_now_ms() - start_ms, nodes->items[0].endpoint, nodes->items[1].endpoint,
                nodes->items[2].endpoint);
     demo_print(DEMO_BOLD, "%s is the leader (term %" PRIu64 ")", leader->name, term);
     return true;

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <zstd.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "server/backup/format/age_stream.h"
@@ -143,14 +144,8 @@ void sealed_writer_close(struct sealed_writer *w)
 
 static struct sealed_frame *frame_add(struct sealed_writer *w)
 {
-    if (w->frame_count == w->frame_capacity) {
-        size_t capacity = w->frame_capacity == 0 ? 16 : 2 * w->frame_capacity;
-        struct sealed_frame *larger = realloc(w->frames, capacity * sizeof *larger);
-        if (larger == NULL)
-            return NULL;
-        w->frames = larger;
-        w->frame_capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(w->frames, w->frame_capacity, w->frame_count + 1))
+        return NULL;
     return &w->frames[w->frame_count++];
 }
 

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "base/number.h"
 #include "proto/entry.h"
 
 enum { TRAILER_AT_HASH_BEFORE = 0, TRAILER_AT_HASH = 8, TRAILER_BYTES = 16 };
@@ -72,24 +73,14 @@ bool segment_continues(const struct segment *segment, const struct segment *befo
     return segment->first_index == before->last.index + 1 && segment->sum_before == before->sum;
 }
 
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 void segment_join(struct segment *before, const struct segment *segment)
 {
     ASSERT(segment_continues(segment, before));
     before->last = segment->last;
     before->is_tail |= segment->is_tail;
     before->revision = segment->revision;
-    before->wall_min_ms = smaller(before->wall_min_ms, segment->wall_min_ms);
-    before->wall_max_ms = larger(before->wall_max_ms, segment->wall_max_ms);
+    before->wall_min_ms = min_u64(before->wall_min_ms, segment->wall_min_ms);
+    before->wall_max_ms = max_u64(before->wall_max_ms, segment->wall_max_ms);
     before->sum = segment->sum;
     before->state_hash = segment->state_hash;
     before->entry_bytes += segment->entry_bytes;
@@ -107,8 +98,8 @@ static void segment_fill(struct segment *segment, const struct raft_entry *entri
     for (size_t i = 0; i < count; i++) {
         struct entry_header header = header_of(&entries[i]);
         segment->sum = sum_extend(segment->sum, &header);
-        segment->wall_min_ms = smaller(segment->wall_min_ms, header.wall_ms);
-        segment->wall_max_ms = larger(segment->wall_max_ms, header.wall_ms);
+        segment->wall_min_ms = min_u64(segment->wall_min_ms, header.wall_ms);
+        segment->wall_max_ms = max_u64(segment->wall_max_ms, header.wall_ms);
         segment->entry_bytes += entries[i].bytes.size;
     }
 }

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "server/backup/repository/curl.h"
 #include "server/backup/repository/s3_credentials.h"
 #include "server/backup/repository/s3_exchange.h"
@@ -390,10 +391,9 @@ static void pause_before(int try, const atomic_bool *is_cancelled)
     uint8_t random = 0;
     IGNORE(getrandom(&random, sizeof random, GRND_NONBLOCK), "the pause then has no jitter");
     int pause_ms = (FIRST_PAUSE_MS << (try - 1)) * (256 + random) / 256;
-    const struct timespec slice = { .tv_nsec = SLICE_MS * 1000000L };
     for (int passed_ms = 0; passed_ms < pause_ms && !atomic_load(is_cancelled);
          passed_ms += SLICE_MS)
-        nanosleep(&slice, NULL);
+        clock_sleep_ms(SLICE_MS);
 }
 
 /* Reloads the credentials, which may have been rotated. Returns whether they have changed. */
@@ -410,13 +410,6 @@ static bool credentials_are_new(struct s3_client *c)
     return are_new;
 }
 
-static uint64_t now_ms(void)
-{
-    struct timespec now = { 0 };
-    IGNORE(clock_gettime(CLOCK_MONOTONIC, &now) != 0, "it cannot fail");
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 enum s3_err s3_call(struct s3_client *c, const struct s3_call *call,
                     struct s3_response *ret_response)
 {
@@ -424,9 +417,9 @@ enum s3_err s3_call(struct s3_client *c, const struct s3_call *call,
     *ret_response = (struct s3_response){ 0 };
     if (signed_request == NULL)
         return FAIL(&c->error, S3_E_NOMEM, "out of memory");
-    uint64_t until_ms = now_ms() + TRIES_MS_MAX;
+    uint64_t until_ms = clock_now_ms() + TRIES_MS_MAX;
     enum s3_err err = try_once(c, call, signed_request, ret_response);
-    for (int try = 1; err == S3_E_UNAVAILABLE && try < TRIES && now_ms() < until_ms; try++) {
+    for (int try = 1; err == S3_E_UNAVAILABLE && try < TRIES && clock_now_ms() < until_ms; try++) {
         pause_before(try, c->is_cancelled);
         err = try_once(c, call, signed_request, ret_response);
     }

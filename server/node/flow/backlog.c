@@ -1,5 +1,6 @@
 #include "server/node/flow/backlog.h"
 
+#include "base/number.h"
 #include "server/keyspace/check.h"
 #include "server/machine/machine.h"
 
@@ -9,23 +10,18 @@ enum {
     SCANS_MIN = 16,             /* scans that fit in the backlog, however large the store */
 };
 
-static uint64_t min_of(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 struct backlog_cost backlog_cost_of(struct keyspace_cost cost, size_t command_bytes,
                                     uint64_t value_bytes_max, uint64_t store_bytes)
 {
-    uint64_t scan_bytes = min_of(store_bytes + GROWTH_BYTES, BACKLOG_READ_BYTES_MAX / SCANS_MIN);
-    uint64_t scans = min_of(cost.ranges, CHECK_TXN_OVERLAP_MAX);
+    uint64_t scan_bytes = min_u64(store_bytes + GROWTH_BYTES, BACKLOG_READ_BYTES_MAX / SCANS_MIN);
+    uint64_t scans = min_u64(cost.ranges, CHECK_TXN_OVERLAP_MAX);
     /* Checking a lease skips its keys (lease_access.h), but not rows removed since the last flush.
      * A key has at most one lease, and each lease is checked once. */
-    uint64_t lease_bytes = min_of((uint64_t)cost.leases * GROWTH_BYTES, scan_bytes);
+    uint64_t lease_bytes = min_u64((uint64_t)cost.leases * GROWTH_BYTES, scan_bytes);
     uint64_t read_bytes = scans * scan_bytes + lease_bytes + cost.values * value_bytes_max;
     return (struct backlog_cost){
         .log_bytes = command_bytes,
-        .copied_bytes = min_of(cost.copies * value_bytes_max, KEYSPACE_TXN_COPIED_BYTES_MAX),
+        .copied_bytes = min_u64(cost.copies * value_bytes_max, KEYSPACE_TXN_COPIED_BYTES_MAX),
         .read_bytes = read_bytes,
         .user_read_bytes = read_bytes + (uint64_t)cost.operations * OPERATION_BYTES,
     };

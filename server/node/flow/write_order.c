@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-enum { ITEMS_MIN = 256 };
+#include "base/array.h"
 
 struct write_item {
     struct waiting_write write;
@@ -49,14 +49,8 @@ size_t write_order_queue_of(struct slice user)
 
 bool write_order_add(struct write_order *o, struct waiting_write write, struct slice user)
 {
-    if (o->count == o->capacity) {
-        uint32_t capacity = o->capacity > 0 ? 2 * o->capacity : ITEMS_MIN;
-        struct write_item *items = realloc(o->items, capacity * sizeof *items);
-        if (!items)
-            return false;
-        o->items = items;
-        o->capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(o->items, o->capacity, o->count + 1))
+        return false;
     size_t row =
         write.priority + (write.priority == WRITE_PRIORITY_USER ? write_order_queue_of(user) : 0);
     struct write_queue *queue = &o->queues[row][write.is_forwarded];

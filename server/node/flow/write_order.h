@@ -41,7 +41,7 @@ struct write_order {
     struct list skipped[WRITE_PRIORITIES];
     struct write_item *items;
     uint32_t count;
-    uint32_t capacity;
+    size_t capacity;
 };
 
 /* Returns the user's queue number, which is less than WRITE_ORDER_USER_QUEUES. */

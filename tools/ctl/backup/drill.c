@@ -59,15 +59,15 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
         .owner = &s->progress,
     };
     struct recovery_result result;
-    uint64_t start_ms = client_now_ms();
+    uint64_t start_ms = clock_now_ms();
     bool ok = recovery_run(&options, &result, &s->error);
-    struct times took = { .restored_ms = client_now_ms() - start_ms };
+    struct times took = { .restored_ms = clock_now_ms() - start_ms };
     ctl_progress_end(&s->progress);
     if (!ok)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     if (!trial_run(s->ctl, data_dir, ret_error))
         return false;
-    took.responded_ms = client_now_ms() - start_ms;
+    took.responded_ms = clock_now_ms() - start_ms;
     result_print(s, &result, took);
     if (error_is_set(&s->catalog.fallback))
         return ctl_fail(

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/arena.h"
+#include "base/array.h"
 #include "server/backup/format/timelines.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/show.h"
@@ -61,14 +62,8 @@ static bool is_wanted(const struct history *h, struct slice key)
 static bool change_keep(struct history *h, const struct kv_record *record,
                         const struct entry_header *entry)
 {
-    if (h->count == h->capacity) {
-        size_t capacity = h->capacity == 0 ? 64 : 2 * h->capacity;
-        struct change *larger = realloc(h->changes, capacity * sizeof *larger);
-        if (larger == NULL)
-            return false;
-        h->changes = larger;
-        h->capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(h->changes, h->capacity, h->count + 1))
+        return false;
     struct change *change = &h->changes[h->count];
     *change = (struct change){ .record = *record,
                                .wall_ms = entry->wall_ms,

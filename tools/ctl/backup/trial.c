@@ -59,12 +59,11 @@ static void signals_handle(void)
 
 static bool wait_until_serving(const struct ctl *ctl, int pid)
 {
-    const struct timespec pause = { 0, POLL_MS * 1000000L };
-    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
+    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     while (!is_serving(ctl)) {
-        if (is_interrupted || ctl_program_has_exited(pid) || client_now_ms() > end_ms)
+        if (is_interrupted || ctl_program_has_exited(pid) || clock_now_ms() > end_ms)
             return false;
-        nanosleep(&pause, NULL);
+        clock_sleep_ms(POLL_MS);
     }
     return true;
 }

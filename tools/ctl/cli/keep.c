@@ -25,7 +25,7 @@ struct keeper {
 /* Waits until deadline_ms. Returns true early when stop_fd becomes readable. */
 static bool stops_before(int stop_fd, uint64_t deadline_ms)
 {
-    uint64_t now_ms = client_now_ms();
+    uint64_t now_ms = clock_now_ms();
     struct pollfd fd = { .fd = stop_fd, .events = POLLIN };
     return poll(&fd, 1, now_ms < deadline_ms ? (int)(deadline_ms - now_ms) : 0) > 0;
 }
@@ -40,7 +40,7 @@ static ProtobufCMessage *keeper_renew(struct keeper *k, struct client_error *err
     if (k->stream == NULL &&
         !client_stream_open(k->client, &client_lease_keep_alive, &k->stream, error))
         return NULL;
-    uint64_t deadline_ms = client_now_ms() + ctl_flag_ms(&k->ctl->args, &ctl_command_timeout_flag);
+    uint64_t deadline_ms = clock_now_ms() + ctl_flag_ms(&k->ctl->args, &ctl_command_timeout_flag);
     IGNORE(client_stream_send(k->stream, &request.base, false), "reported by the next read");
     if (client_stream_next(k->stream, deadline_ms, &response, error) == CLIENT_STREAM_MESSAGE)
         return response;
@@ -59,10 +59,10 @@ enum ctl_keep_end ctl_lease_keep(const struct ctl *ctl, int64_t id, int stop_fd,
     enum ctl_keep_end end = CTL_KEEP_FAILED;
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &k.client, ret_error))
         return CTL_KEEP_FAILED;
-    k.lost_ms = client_now_ms() + (uint64_t)FIRST_TTL_S * 1000;
+    k.lost_ms = clock_now_ms() + (uint64_t)FIRST_TTL_S * 1000;
     for (;;) {
         ProtobufCMessage *message = keeper_renew(&k, &why);
-        uint64_t next_ms = client_now_ms() + RETRY_MS;
+        uint64_t next_ms = clock_now_ms() + RETRY_MS;
         if (message != NULL) {
             const Etcdserverpb__LeaseKeepAliveResponse *r = (const void *)message;
             uint64_t ttl_ms = r->ttl > 0 ? (uint64_t)r->ttl * 1000 : 0;
@@ -71,9 +71,9 @@ enum ctl_keep_end ctl_lease_keep(const struct ctl *ctl, int64_t id, int stop_fd,
             end = ttl_ms > 0 ? CTL_KEEP_STOPPED : CTL_KEEP_LOST;
             if (!continues)
                 break;
-            next_ms = client_now_ms() + ttl_ms / 3;
-            k.lost_ms = client_now_ms() + ttl_ms;
-        } else if (client_now_ms() >= k.lost_ms) {
+            next_ms = clock_now_ms() + ttl_ms / 3;
+            k.lost_ms = clock_now_ms() + ttl_ms;
+        } else if (clock_now_ms() >= k.lost_ms) {
             end = end == CTL_KEEP_FAILED ? CTL_KEEP_FAILED : CTL_KEEP_LOST;
             break;
         }

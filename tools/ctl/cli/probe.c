@@ -7,18 +7,12 @@
 
 #include "base/assert.h"
 
+#include "base/clock.h"
 #include "cluster.pb-c.h"
 #include "maintenance.pb-c.h"
 
 const struct flag ctl_cluster_flag =
     FLAG("cluster", FLAG_BOOL, "false", "use the endpoints of all cluster members");
-
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
-}
 
 /* Completes a health check: a member with an active alarm responds, but is not healthy. */
 static void probe_check_alarms(struct ctl_probe *p, struct client *client)
@@ -50,9 +44,9 @@ static void *probe_run(void *argument)
     struct client_error error;
     if (!ctl_client_open(p->ctl, &p->endpoint, 1, &client, &p->error))
         return NULL;
-    uint64_t start_ns = now_ns();
+    uint64_t start_ns = clock_now_ns();
     bool ok = client_call(client, p->method, p->request, &p->response, &error);
-    p->took_ns = now_ns() - start_ns;
+    p->took_ns = clock_now_ns() - start_ns;
     if (!ok)
         ctl_error_of_call(&error, &p->error);
     else if (p->checks_alarms)

@@ -19,7 +19,7 @@ static void draw(const struct ctl_progress *progress, uint64_t bytes, uint64_t t
     char is[NUMBER_SIZE_TEXT_BYTES];
     char of[NUMBER_SIZE_TEXT_BYTES];
     char rate[NUMBER_SIZE_TEXT_BYTES];
-    uint64_t took_ms = client_now_ms() - progress->start_ms;
+    uint64_t took_ms = clock_now_ms() - progress->start_ms;
     uint64_t since = bytes > progress->start_bytes ? bytes - progress->start_bytes : 0;
     number_format_size(is, bytes);
     number_format_size(of, total);
@@ -35,7 +35,7 @@ void ctl_progress_show(struct ctl_progress *progress, const char *what, uint64_t
 {
     if (!progress->is_shown)
         return;
-    uint64_t now_ms = client_now_ms();
+    uint64_t now_ms = clock_now_ms();
     if (progress->what != what) {
         ctl_progress_end(progress);
         progress->what = what;

@@ -27,12 +27,6 @@ static void on_signal(int number)
     is_interrupted = 1;
 }
 
-static void poll_sleep(void)
-{
-    struct timespec time = { 0, POLL_MS * 1000000L };
-    nanosleep(&time, NULL);
-}
-
 /* Builds the command template from the arguments or from --unit. */
 static bool template_make(const struct ctl *ctl, char to[MEMBER_COMMAND_BYTES_MAX],
                           struct ctl_error *ret_error)
@@ -93,7 +87,7 @@ static bool wait_until_healthy(const struct ctl *ctl, struct ctl_error *ret_erro
         [RESTART_CHECK_BEHIND] = { TIMEOUT_MS, "try again when it has caught up" },
         [RESTART_CHECK_DOWN] = { DOWN_TIMEOUT_MS, "repair it first" },
     };
-    uint64_t start_ms = client_now_ms();
+    uint64_t start_ms = clock_now_ms();
     struct restart_check restart_check;
     for (enum restart_check_type reported = RESTART_CHECK_NOTHING;; reported = restart_check.type) {
         if (!cluster_check(ctl, NULL, &restart_check, ret_error))
@@ -102,13 +96,13 @@ static bool wait_until_healthy(const struct ctl *ctl, struct ctl_error *ret_erro
             return ctl_fail(ret_error, CTL_EXIT_ERROR, "interrupted");
         if (restart_check.type == RESTART_CHECK_NOTHING)
             return true;
-        if (client_now_ms() - start_ms >= rules[restart_check.type].timeout_ms)
+        if (clock_now_ms() - start_ms >= rules[restart_check.type].timeout_ms)
             return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s; %s", restart_check.text,
                             rules[restart_check.type].hint);
         if (restart_check.type != reported)
             printf("%s; waiting for it\n", restart_check.text);
         fflush(stdout);
-        poll_sleep();
+        clock_sleep_ms(POLL_MS);
     }
 }
 
@@ -116,7 +110,7 @@ static bool wait_until_healthy(const struct ctl *ctl, struct ctl_error *ret_erro
 static bool wait_for_restart(const struct ctl *ctl, struct restarted *r,
                              struct ctl_error *ret_error)
 {
-    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
+    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     for (;;) {
         struct restart_check restart_check;
         if (cluster_check(ctl, r, &restart_check, ret_error)) {
@@ -128,9 +122,9 @@ static bool wait_for_restart(const struct ctl *ctl, struct restarted *r,
             else
                 return true;
         }
-        if (is_interrupted || client_now_ms() >= end_ms)
+        if (is_interrupted || clock_now_ms() >= end_ms)
             return false;
-        poll_sleep();
+        clock_sleep_ms(POLL_MS);
     }
 }
 

@@ -175,12 +175,6 @@ static enum ctl_exit standby_status_run(struct ctl *ctl)
 
 /* ---- failover ---- */
 
-static void poll_sleep(void)
-{
-    const struct timespec time = { 0, POLL_MS * 1000000L };
-    nanosleep(&time, NULL);
-}
-
 static bool revision_get(const struct ctl *ctl, int64_t *ret_revision, struct ctl_error *ret_error)
 {
     struct client *client = NULL;
@@ -219,7 +213,7 @@ static bool is_promotion_complete(const struct ctl *ctl, bool *ret_has_auth,
 /* Prints, once, the reason for a wait with deadline end_ms after it has lasted EXPLAIN_MS. */
 static void wait_explain(uint64_t end_ms, const char *what, const char *hint, bool *is_explained)
 {
-    if (*is_explained || what[0] == '\0' || client_now_ms() + TIMEOUT_MS < end_ms + EXPLAIN_MS)
+    if (*is_explained || what[0] == '\0' || clock_now_ms() + TIMEOUT_MS < end_ms + EXPLAIN_MS)
         return;
     printf("Still waiting: %s. %s\n"
            "Interrupting this command does not cancel the promotion.\n",
@@ -232,14 +226,14 @@ static void wait_explain(uint64_t end_ms, const char *what, const char *hint, bo
 static bool wait_for_cluster(const struct ctl *ctl, struct outcome *ret_outcome,
                              struct ctl_error *ret_error)
 {
-    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
+    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     bool is_explained = false;
     while (!is_promotion_complete(ctl, &ret_outcome->has_auth, ret_error) ||
            !revision_get(ctl, &ret_outcome->revision, ret_error)) {
         wait_explain(end_ms, text_of_waiting, "The old cluster must stay stopped.", &is_explained);
-        if (client_now_ms() > end_ms)
+        if (clock_now_ms() > end_ms)
             return false;
-        poll_sleep();
+        clock_sleep_ms(POLL_MS);
     }
     return true;
 }
@@ -251,7 +245,7 @@ static bool wait_for_claim(const struct ctl *ctl, struct received *last,
 {
     struct ctl_error ignored_error;
     Holdfastpb__StandbyResponse *response;
-    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
+    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     bool ok = true;
     bool is_explained = false;
     while (ok && standby_call(ctl, STANDBY_QUERY, &response, &ignored_error)) {
@@ -266,13 +260,13 @@ static bool wait_for_claim(const struct ctl *ctl, struct received *last,
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
                           "the standby restarted before the promotion completed, and is still a "
                           "standby; if no other cluster has been promoted, promote it again");
-        else if (client_now_ms() > end_ms)
+        else if (clock_now_ms() > end_ms)
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
                           "the promotion has not completed, and the standby keeps retrying: %s. If "
                           "the archive is lost, add --without-archive",
                           response->archive_error);
         protobuf_c_message_free_unpacked(&response->base, NULL);
-        poll_sleep();
+        clock_sleep_ms(POLL_MS);
     }
     return ok;
 }
@@ -370,7 +364,7 @@ static bool follows_source(const struct ctl *ctl, struct client *source,
  * behind. */
 static bool wait_for_catch_up(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
+    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     bool ok = true;
     bool is_caught_up = false;
     while (ok && !is_caught_up) {
@@ -382,11 +376,11 @@ static bool wait_for_catch_up(const struct ctl *ctl, struct ctl_error *ret_error
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
                           "switchover not started: the standby cannot replicate: %s",
                           response->archive_error);
-        else if (!is_caught_up && client_now_ms() > end_ms)
+        else if (!is_caught_up && clock_now_ms() > end_ms)
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
                           "switchover not started: the standby is still behind; try again later");
         else if (!is_caught_up)
-            poll_sleep();
+            clock_sleep_ms(POLL_MS);
         protobuf_c_message_free_unpacked(&response->base, NULL);
     }
     return ok;
@@ -418,7 +412,7 @@ static bool auth_check(const struct ctl *ctl, struct client *source, struct ctl_
 
 static bool promotion_check(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
+    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     bool ok = true;
     bool is_checking = true;
     for (enum standby_action action = STANDBY_CHECK; ok && is_checking; action = STANDBY_QUERY) {
@@ -426,13 +420,13 @@ static bool promotion_check(const struct ctl *ctl, struct ctl_error *ret_error)
         if (!standby_call(ctl, action, &response, ret_error))
             return false;
         is_checking = response->is_checking;
-        if (is_checking ? client_now_ms() > end_ms : response->check_error[0] != '\0')
+        if (is_checking ? clock_now_ms() > end_ms : response->check_error[0] != '\0')
             ok =
                 ctl_fail(ret_error, CTL_EXIT_ERROR,
                          "switchover not started: the standby cannot be promoted: %s",
                          is_checking ? "checking the repository timed out" : response->check_error);
         else if (is_checking)
-            poll_sleep();
+            clock_sleep_ms(POLL_MS);
         protobuf_c_message_free_unpacked(&response->base, NULL);
     }
     return ok;
@@ -463,10 +457,10 @@ static bool wait_for_fence(const struct ctl *ctl, struct raft_pos fence,
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     const struct ctl_probe shape = { .method = &standby, .request = &request.base };
-    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
+    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     request.fence_index = fence.index;
     request.fence_term = fence.term;
-    for (; client_now_ms() <= end_ms; poll_sleep()) {
+    for (; clock_now_ms() <= end_ms; clock_sleep_ms(POLL_MS)) {
         struct ctl_probes probes =
             ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &shape);
         size_t standbys = 0;
@@ -508,13 +502,13 @@ static bool promotion_cancel_if_stuck(const struct ctl *ctl, uint64_t id,
 {
     struct ctl_error ignored;
     Holdfastpb__StandbyResponse *r;
-    uint64_t healthy_ms = client_now_ms();
+    uint64_t healthy_ms = clock_now_ms();
     uint64_t end_ms = healthy_ms + TIMEOUT_MS;
     enum standby_action action = STANDBY_QUERY;
     bool is_pending = true;
     bool is_cancelled = false;
     while (is_pending && standby_call(ctl, action, &r, &ignored)) {
-        uint64_t now_ms = client_now_ms();
+        uint64_t now_ms = clock_now_ms();
         is_pending = r->is_promoted && now_ms < end_ms + STUCK_MS;
         is_cancelled = r->is_cancelled && r->header->member_id == id;
         if (is_cancelled)
@@ -524,7 +518,7 @@ static bool promotion_cancel_if_stuck(const struct ctl *ctl, uint64_t id,
             healthy_ms = now_ms;
         action = now_ms > healthy_ms + STUCK_MS || now_ms > end_ms ? STANDBY_CANCEL : STANDBY_QUERY;
         protobuf_c_message_free_unpacked(&r->base, NULL);
-        poll_sleep();
+        clock_sleep_ms(POLL_MS);
     }
     return is_cancelled;
 }
@@ -618,7 +612,7 @@ static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error
         ctl_error_of_call(&why, ret_error);
         return false;
     }
-    uint64_t start_ms = client_now_ms();
+    uint64_t start_ms = clock_now_ms();
     ctl_writes_stop_announce(ctl);
     if (!ctl_writes_stop(source, ETCDSERVERPB__ALARM_TYPE__MOVED, &revision, &why)) {
         ctl_error_of_call(&why, ret_error);
@@ -632,7 +626,7 @@ static bool switch_over(struct ctl *ctl, struct client *source, struct ctl_error
         "Switched at revision %" PRId64 ". Writes were paused for %" PRIu64 " ms.\n"
         "Point clients at the new endpoints. The old cluster rejects writes. Its members become\n"
         "standbys of the new cluster if they have --standby-of; otherwise restart them with it.\n",
-        revision, client_now_ms() - start_ms);
+        revision, clock_now_ms() - start_ms);
     return true;
 }
 

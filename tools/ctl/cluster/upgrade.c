@@ -61,9 +61,8 @@ static void print_next(uint32_t level, uint32_t newest, size_t behind)
  * could still lose its entry. */
 static bool wait_until_raised(const struct ctl *ctl, struct ctl_error *ret_error)
 {
-    const struct timespec time = { 0, POLL_MS * 1000000L };
-    uint64_t end_ms = client_now_ms() + TIMEOUT_MS;
-    while (client_now_ms() < end_ms) {
+    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
+    while (clock_now_ms() < end_ms) {
         Holdfastpb__ClusterStateResponse *state = NULL;
         if (!ctl_state_get(ctl, &state, ret_error))
             return false;
@@ -71,7 +70,7 @@ static bool wait_until_raised(const struct ctl *ctl, struct ctl_error *ret_error
         protobuf_c_message_free_unpacked(&state->base, NULL);
         if (is_raised)
             return true;
-        nanosleep(&time, NULL);
+        clock_sleep_ms(POLL_MS);
     }
     return ctl_fail(
         ret_error, CTL_EXIT_ERROR,

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/prng.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/check_memory.h"
@@ -63,16 +64,9 @@ struct load {
     double seconds_max;
 };
 
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
-}
-
 static void wait_until(uint64_t due_ns)
 {
-    for (uint64_t now = now_ns(); now < due_ns; now = now_ns())
+    for (uint64_t now = clock_now_ns(); now < due_ns; now = clock_now_ns())
         IGNORE(poll(NULL, 0, (int)((due_ns - now) / 1000000 + 1)) < 0, "the loop retries");
 }
 
@@ -102,9 +96,9 @@ static void put_one(struct load *load, struct client *client, struct prng *prng)
     memcpy(key + load->prefix.size, &number, sizeof number);
     request.key = (ProtobufCBinaryData){ .len = load->prefix.size + load->key_bytes, .data = key };
     request.value = pb_of_slice(slice_of(value, load->value_bytes));
-    uint64_t put_start_ns = now_ns();
+    uint64_t put_start_ns = clock_now_ns();
     bool ok = client_call(client, &client_kv_put, &request.base, &response, &error);
-    load_record(load, (double)(now_ns() - put_start_ns) / 1e9, ok ? NULL : &error);
+    load_record(load, (double)(clock_now_ns() - put_start_ns) / 1e9, ok ? NULL : &error);
     if (ok)
         protobuf_c_message_free_unpacked(response, NULL);
 }
@@ -114,7 +108,7 @@ static void *load_run(void *argument)
     struct load *load = argument;
     struct client *client = NULL;
     struct ctl_error error;
-    struct prng prng = prng_seeded(now_ns());
+    struct prng prng = prng_seeded(clock_now_ns());
     if (!ctl_client_open(load->ctl, load->ctl->args.endpoints, load->ctl->args.endpoint_count,
                          &client, &error))
         return NULL;
@@ -141,14 +135,14 @@ static bool load_generate(struct load *load, struct ctl_error *ret_error)
     pthread_mutex_init(&load->lock, NULL);
     pthread_attr_init(&attributes);
     pthread_attr_setstacksize(&attributes, STACK_BYTES);
-    load->start_ns = now_ns();
+    load->start_ns = clock_now_ns();
     while (started < load->model->clients &&
            pthread_create(&threads[started], &attributes, load_run, load) == 0)
         started++;
     while (isatty(fileno(load->ctl->errors)) && atomic_load(&load->next) < load->puts_max) {
         fprintf(load->ctl->errors, "\r%" PRIuFAST64 " of %" PRIu64 " ", atomic_load(&load->next),
                 load->puts_max);
-        wait_until(now_ns() + 1000000000);
+        wait_until(clock_now_ns() + 1000000000);
     }
     for (size_t i = 0; i < started; i++)
         pthread_join(threads[i], NULL);
@@ -288,7 +282,7 @@ static enum ctl_exit check_perf_run(struct ctl *ctl)
     load.puts_max = load.puts_per_second * PERF_SECONDS;
     if (!load_generate(&load, &error))
         return ctl_report(ctl, &error);
-    double seconds = (double)(now_ns() - load.start_ns) / 1e9;
+    double seconds = (double)(clock_now_ns() - load.start_ns) / 1e9;
     clean_up(&load);
     return perf_evaluate(&load, seconds) ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }

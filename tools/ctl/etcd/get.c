@@ -180,7 +180,7 @@ static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest 
     struct client_error why = { 0 };
     ProtobufCMessage *chunk = NULL;
     struct buffer bytes = buffer_growable(BUFFER_UNCAPPED); /* holds the whole result */
-    uint64_t deadline_ms = client_now_ms() + ctl_flag_ms(&ctl->args, &ctl_command_timeout_flag);
+    uint64_t deadline_ms = clock_now_ms() + ctl_flag_ms(&ctl->args, &ctl_command_timeout_flag);
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
         return false;
     bool ok = client_stream_open(client, &client_kv_range_stream, &stream, &why);

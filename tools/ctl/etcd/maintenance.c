@@ -98,14 +98,14 @@ static bool defrag_one(struct ctl *ctl, struct slice endpoint)
     ProtobufCMessage *response = NULL;
     char took[DURATION_TEXT_BYTES];
     Etcdserverpb__DefragmentRequest request = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
-    uint64_t start_ms = client_now_ms();
+    uint64_t start_ms = clock_now_ms();
     bool ok = ctl_client_open(ctl, &endpoint, 1, &client, &error);
     if (ok &&
         !client_call(client, &client_maintenance_defragment, &request.base, &response, &why)) {
         ctl_error_of_call(&why, &error);
         ok = false;
     }
-    duration_format(took, (client_now_ms() - start_ms) * 1000000);
+    duration_format(took, (clock_now_ms() - start_ms) * 1000000);
     if (ok) {
         protobuf_c_message_free_unpacked(response, NULL);
         fprintf(ctl->out, "Finished defragmenting etcd member[%.*s]. took %s\n", (int)endpoint.size,

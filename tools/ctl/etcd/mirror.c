@@ -63,11 +63,11 @@ struct mirror {
 /* Prints the number of copied keys every REPORT_MS. */
 static void mirror_report(struct mirror *m)
 {
-    if (client_now_ms() < m->report_ms)
+    if (clock_now_ms() < m->report_ms)
         return;
     fprintf(m->ctl->out, "%" PRIu64 "\n", m->total);
     fflush(m->ctl->out);
-    m->report_ms = client_now_ms() + REPORT_MS;
+    m->report_ms = clock_now_ms() + REPORT_MS;
 }
 
 static bool transaction_send(struct mirror *m, struct ctl_error *ret_error)
@@ -284,7 +284,7 @@ static enum ctl_exit make_mirror_run(struct ctl *ctl)
     struct ctl_error error;
     static struct mirror m;
     int64_t first = ctl_flag_int(&ctl->args, &rev_flag);
-    m = (struct mirror){ .ctl = ctl, .report_ms = client_now_ms() + REPORT_MS };
+    m = (struct mirror){ .ctl = ctl, .report_ms = clock_now_ms() + REPORT_MS };
     arena_init(&m.arena, TRANSACTION_BYTES_MAX);
     bool ok = mirror_open(&m, &error);
     m.revision = first > 1 ? first - 1 : 0;

@@ -84,7 +84,7 @@ static bool chunk_write(struct save *save, const Etcdserverpb__SnapshotResponse 
     if (chunk->version[0] != '\0')
         IGNORE(snprintf(save->version, sizeof save->version, "%s", chunk->version) < 0,
                "display only");
-    save->progress_ms = client_now_ms();
+    save->progress_ms = clock_now_ms();
     if (!blob_write(save, chunk->blob))
         return false;
     if (chunk->blob.len > 0)
@@ -102,7 +102,7 @@ static enum received stream_receive(struct save *save, struct client_stream *str
 {
     for (;;) {
         ProtobufCMessage *message = NULL;
-        uint64_t until_ms = client_now_ms() + IDLE_TIMEOUT_MS;
+        uint64_t until_ms = clock_now_ms() + IDLE_TIMEOUT_MS;
         until_ms = until_ms < save->deadline_ms ? until_ms : save->deadline_ms;
         enum client_stream_event event = client_stream_next(stream, until_ms, &message, ret_why);
         if (event == CLIENT_STREAM_ENDED)
@@ -146,7 +146,7 @@ static bool fetch(struct save *save, struct client *client)
         enum received received = call_once(save, client, &why);
         if (received != RECEIVED_PART)
             return received == RECEIVED_ALL;
-        uint64_t now_ms = client_now_ms();
+        uint64_t now_ms = clock_now_ms();
         if (now_ms >= save->deadline_ms)
             return ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "context deadline exceeded");
         bool is_lost = why.code == GRPC_UNAVAILABLE || why.code == GRPC_DEADLINE_EXCEEDED;
@@ -221,7 +221,7 @@ static enum ctl_exit save_run(struct ctl *ctl)
     struct save save = {
         .ctl = ctl,
         .error = &error,
-        .deadline_ms = has_timeout ? client_now_ms() + timeout_ms : UINT64_MAX,
+        .deadline_ms = has_timeout ? clock_now_ms() + timeout_ms : UINT64_MAX,
     };
     bool ok = ctl->args.argument_count == 1 ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS, "snapshot save expects one argument <filename>");

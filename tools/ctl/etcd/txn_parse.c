@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/number.h"
 #include "tools/ctl/cli/text.h"
@@ -29,20 +30,6 @@ void ctl_txn_done(struct ctl_txn *txn)
     free(txn->success.items);
     free(txn->failure.items);
     arena_done(&txn->arena);
-}
-
-/* Reserves space for one more pointer. */
-static bool pointers_reserve(void **items, size_t count, size_t *capacity)
-{
-    if (count < *capacity)
-        return true;
-    size_t wanted = *capacity == 0 ? 16 : *capacity * 2;
-    void *grown = realloc(*items, wanted * sizeof(void *));
-    if (grown == NULL)
-        return false;
-    *items = grown;
-    *capacity = wanted;
-    return true;
 }
 
 static struct slice skip_space(struct slice text)
@@ -255,10 +242,9 @@ bool ctl_txn_add_compare(struct ctl_txn *txn, struct slice line, struct ctl_erro
                         "malformed comparison: %.*s (unknown target %.*s)", LINE(line),
                         LINE(parts.target));
     Etcdserverpb__Compare *compare = arena_alloc(&txn->arena, sizeof *compare);
-    void *pointers = txn->compares;
-    if (compare == NULL || !pointers_reserve(&pointers, txn->compare_count, &txn->compare_capacity))
+    if (compare == NULL ||
+        !ARRAY_RESERVE(txn->compares, txn->compare_capacity, txn->compare_count + 1))
         return fail_too_large(ret_error);
-    txn->compares = pointers;
     etcdserverpb__compare__init(compare);
     compare->key = pb_of_slice(parts.key);
     bool known = false;
@@ -359,11 +345,9 @@ bool ctl_txn_add_op(struct ctl_txn *txn, struct ctl_txn_ops *ops, struct slice l
                     struct ctl_error *ret_error)
 {
     Etcdserverpb__RequestOp *op = arena_alloc(&txn->arena, sizeof *op);
-    void *pointers = ops->items;
     struct ctl_error why;
-    if (op == NULL || !pointers_reserve(&pointers, ops->count, &ops->capacity))
+    if (op == NULL || !ARRAY_RESERVE(ops->items, ops->capacity, ops->count + 1))
         return fail_too_large(ret_error);
-    ops->items = pointers;
     etcdserverpb__request_op__init(op);
     if (!op_parse(txn, line, op, &why))
         return ctl_fail(ret_error, CTL_EXIT_INVALID_INPUT, "invalid txn request: %.*s\n\n%s",

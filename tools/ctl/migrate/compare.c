@@ -155,12 +155,12 @@ bool migrate_compare_step(struct migration *m, uint32_t budget_ms, struct ctl_er
 {
     struct migrate_compare *c = &m->compare;
     struct client_error why = { .code = GRPC_RESOURCE_EXHAUSTED, .message = "out of memory" };
-    uint64_t end_ms = client_now_ms() + budget_ms;
+    uint64_t end_ms = clock_now_ms() + budget_ms;
     if (c->revision == 0) {
         c->revision = m->revision;
         c->keys = 0;
     }
-    while (c->revision != 0 && client_now_ms() < end_ms) {
+    while (c->revision != 0 && clock_now_ms() < end_ms) {
         if (page_compare(m, &why))
             continue;
         if (why.code != GRPC_OUT_OF_RANGE) {

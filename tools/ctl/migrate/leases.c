@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "lease.pb-c.h"
 #include "tools/ctl/migrate/migrate.h"
 
@@ -40,14 +41,8 @@ static bool lease_is_known(const struct migrate_leases *l, int64_t id)
 static bool lease_insert(struct migrate_leases *l, int64_t id, struct ctl_error *ret_error)
 {
     size_t position = lease_position(l, id);
-    if (l->count == l->capacity) {
-        size_t capacity = l->capacity * 2 + 64;
-        struct migrate_lease *items = realloc(l->items, capacity * sizeof *items);
-        if (items == NULL)
-            return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
-        l->items = items;
-        l->capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(l->items, l->capacity, l->count + 1))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
     memmove(&l->items[position + 1], &l->items[position], (l->count - position) * sizeof *l->items);
     l->items[position] = (struct migrate_lease){ .id = id }; /* renewed at the next tick */
     l->count++;
@@ -83,7 +78,7 @@ static bool leases_renew(struct migration *m, struct migrate_lease **due, size_t
                          struct client_error *ret_why)
 {
     struct migrate_leases *l = &m->leases;
-    uint64_t now_ms = client_now_ms();
+    uint64_t now_ms = clock_now_ms();
     uint64_t deadline_ms = now_ms + ctl_flag_ms(&m->ctl->args, &ctl_command_timeout_flag);
     if (l->renewals == NULL &&
         !client_stream_open(m->target, &client_lease_keep_alive, &l->renewals, ret_why))
@@ -115,7 +110,7 @@ void migrate_leases_renew(struct migration *m)
     struct migrate_lease *due[RENEWAL_BATCH_MAX];
     struct client_error why;
     size_t count = 0;
-    uint64_t now_ms = client_now_ms();
+    uint64_t now_ms = clock_now_ms();
     bool ok = true;
     for (size_t i = 0; i < m->leases.count && ok; i++) {
         if (m->leases.items[i].renew_ms <= now_ms)
@@ -193,13 +188,13 @@ static bool leases_reconcile(struct migration *m, struct ctl_error *ret_error)
     if (ok && m->revision >= source_list->header->revision)
         leases_revoke_missing(m, source_list);
     protobuf_c_message_free_unpacked(&source_list->base, NULL);
-    m->leases.review_ms = client_now_ms() + REVIEW_MS;
+    m->leases.review_ms = clock_now_ms() + REVIEW_MS;
     return ok;
 }
 
 bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *ret_error)
 {
-    if ((is_last || client_now_ms() >= m->leases.review_ms) && !leases_reconcile(m, ret_error))
+    if ((is_last || clock_now_ms() >= m->leases.review_ms) && !leases_reconcile(m, ret_error))
         return false;
     migrate_leases_renew(m);
     return true;

@@ -122,7 +122,7 @@ static void print_cutover(const struct migration *m, uint64_t start_ms)
             "To roll back, keeping everything written to the new cluster:\n"
             "    holdfastctl --endpoints %s alarm disarm\n"
             "    holdfastctl --endpoints %s migrate --from %.*s --take-over\n",
-            m->revision, client_now_ms() - start_ms,
+            m->revision, clock_now_ms() - start_ms,
             m->stop == ETCDSERVERPB__ALARM_TYPE__MOVED
                 ? "writes"
                 : "puts; deletes there are no longer replicated",
@@ -225,7 +225,7 @@ static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_
             return false;
         if (wants_cutover(m) && stopped_ms == 0 && m->compare.passes > 0 &&
             m->revision >= m->source_revision) {
-            stopped_ms = client_now_ms();
+            stopped_ms = clock_now_ms();
             if (!writes_stop(m, &last_revision, ret_error))
                 return false;
         }
