@@ -234,6 +234,15 @@ static inline void io_offload(struct io *io, struct io_job *job)
     io->ops->offload(io, job);
 }
 
+/* Initializes a job that is not in progress, and offloads it. */
+static inline void io_job_start(struct io *io, struct io_job *job, enum io_lane lane,
+                                void (*run)(struct io_job *job), void (*done)(struct io_job *job))
+{
+    *job = (struct io_job){ .run = run, .done = done, .lane = lane };
+    list_init(&job->link);
+    io_offload(io, job);
+}
+
 static inline void io_cancel(struct io *io, struct io_ref ref)
 {
     io->ops->cancel(io, ref);

@@ -81,4 +81,11 @@ static inline void list_splice_back(struct list *head, struct list *from)
     list_init(from);
 }
 
+/* Moves a node from the list that it is in, if any, to the back of `list`. */
+static inline void list_move_back(struct list *list, struct list *node)
+{
+    list_remove(node);
+    list_push_back(list, node);
+}
+
 #endif

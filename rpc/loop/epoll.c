@@ -153,8 +153,7 @@ static bool epoll_arm(struct loop *l, struct loop_op *op)
 static bool epoll_cancel(struct loop *l, struct loop_op *op)
 {
     if (op->kind != LOOP_OP_WRITE && op->kind != LOOP_OP_SYNC) {
-        list_remove(&op->link);
-        list_push_back(&l->epoll->ready, &op->link);
+        list_move_back(&l->epoll->ready, &op->link);
     }
     return true;
 }

@@ -157,8 +157,7 @@ void peer_member_remove(struct peer_member *m)
         IGNORE(map_remove(&net->by_id, m->id) == NULL,
                "the member is in the map, and is freed when reaped");
     m->is_removed = true;
-    list_remove(&m->link);
-    list_push_back(&net->removed, &m->link);
+    list_move_back(&net->removed, &m->link);
     peer_link_stop(m);
     if (m->accepted)
         peer_conn_close(m->accepted);

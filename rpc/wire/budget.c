@@ -274,8 +274,7 @@ static void account_attach(struct budget_account *a, struct budget_principal *to
         budget_dequeue(a, q);
     }
     a->principal = to;
-    list_remove(&a->link);
-    list_push_back(&to->pool->accounts, &a->link);
+    list_move_back(&to->pool->accounts, &a->link);
     for (enum budget_queue q = 0; q < BUDGET_QUEUE_COUNT; q++) {
         if (was_queued[q])
             budget_enqueue(a, q, BUDGET_BACK);
@@ -490,8 +489,7 @@ void budget_spend(struct budget *b, struct budget_identity identity, enum budget
     w->lead_us += w->is_by_level ? -(int64_t)spent_us : (int64_t)spent_us;
     if (list_is_empty(&p->level_links[q]))
         return;
-    list_remove(&p->level_links[q]);
-    list_push_back(level_of(b, p, q), &p->level_links[q]);
+    list_move_back(level_of(b, p, q), &p->level_links[q]);
 }
 
 void budget_enqueue(struct budget_account *a, enum budget_queue q, enum budget_position position)

@@ -109,8 +109,7 @@ void conn_fail(struct conn *c, enum conn_end end)
     budget_dequeue(conn_account(c), BUDGET_QUEUE_INPUT);
     list_remove(&c->dirty_link);
     list_remove(&c->hold_link);
-    list_remove(&c->link);
-    list_push_back(&c->set->dead, &c->link);
+    list_move_back(&c->set->dead, &c->link);
 }
 
 void conn_set_close(struct conn_set *set)

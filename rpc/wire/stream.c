@@ -419,9 +419,7 @@ static void job_start(struct wire_filtered *f, void (*run)(struct io_job *job),
                       void (*done)(struct io_job *job))
 {
     f->has_job = true;
-    f->job = (struct io_job){ .run = run, .done = done, .lane = IO_LANE_HANDSHAKE };
-    list_init(&f->job.link);
-    io_offload(f->stream->io, &f->job);
+    io_job_start(f->stream->io, &f->job, IO_LANE_HANDSHAKE, run, done);
 }
 
 static void handshake_start(struct handshake_step *step)

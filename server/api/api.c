@@ -263,6 +263,17 @@ void api_read(struct api_call *call, struct read *read)
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }
 
+static void read_on_gone(void *read, struct api_call *call)
+{
+    node_cancel_read(call->api->options.node, read);
+}
+
+void api_read_cancellable(struct api_call *call, struct read *read)
+{
+    api_call_on_gone(call, read_on_gone, read);
+    api_read(call, read);
+}
+
 void api_read_after_delete(struct api_call *call, struct read *read)
 {
     if (api_wait_begin(call, BUDGET_READS))

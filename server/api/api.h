@@ -126,6 +126,9 @@ void api_submit(struct api_call *call, struct request *request);
 /* api_wait_begin, then node_read. The caller is authorised again before read->done runs. */
 void api_read(struct api_call *call, struct read *read);
 
+/* api_read for a call with nothing else to clean up: if the call is lost, the read is cancelled. */
+void api_read_cancellable(struct api_call *call, struct read *read);
+
 /* api_wait_begin, then node_read_after_delete. */
 void api_read_after_delete(struct api_call *call, struct read *read);
 

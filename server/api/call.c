@@ -157,6 +157,14 @@ struct slice api_call_user(const struct api_call *call)
 
 /* ---- to the client ---- */
 
+void *api_call_zalloc(struct api_call *call, size_t size)
+{
+    void *state = arena_zalloc(call->arena, size);
+    if (!state)
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    return state;
+}
+
 void api_call_on_gone(struct api_call *call, void (*fn)(void *owner, struct api_call *call),
                       void *owner)
 {

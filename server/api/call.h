@@ -83,6 +83,10 @@ void api_serve(struct api *api, const struct api_method *methods, size_t count,
 /* Returns the caller's user name, or an empty slice if unknown. Valid for the life of the call. */
 struct slice api_call_user(const struct api_call *call);
 
+/* Allocates a handler's state in the call's arena. If that fails, finishes the call and returns
+ * NULL. */
+void *api_call_zalloc(struct api_call *call, size_t size);
+
 /* Registers fn, which runs when the call is lost. The handler must not use the call after that. */
 void api_call_on_gone(struct api_call *call, void (*fn)(void *owner, struct api_call *call),
                       void *owner);

@@ -122,8 +122,7 @@ static void waits_rotate(struct api *api, const struct budget_account *served)
         const struct budget_account *account = api_call_account(read_of(link)->call);
         if (account->principal != served->principal)
             continue;
-        list_remove(link);
-        list_push_back(account == served ? &of_account : &of_principal, link);
+        list_move_back(account == served ? &of_account : &of_principal, link);
     }
     list_splice_back(&api->read_waits, &of_principal);
     list_splice_back(&api->read_waits, &of_account);

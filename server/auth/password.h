@@ -16,7 +16,6 @@ enum {
     PASSWORD_HASH_BYTES = 60,
     PASSWORD_COST_MIN = 4,
     PASSWORD_COST_MAX = 31,
-    PASSWORD_COST_DEFAULT = 10,
 };
 
 /* Hashes a password with 2^cost rounds. Returns false if the input is invalid. */

@@ -260,10 +260,8 @@ const struct session *sessions_find(struct sessions *s, const struct auth_status
         return NULL;
     }
     session->used_ms = now_ms;
-    list_remove(&session->link);
-    list_push_back(&s->used, &session->link);
-    list_remove(&session->owner_link);
-    list_push_back(&session->owner->used, &session->owner_link);
+    list_move_back(&s->used, &session->link);
+    list_move_back(&session->owner->used, &session->owner_link);
     return session;
 }
 

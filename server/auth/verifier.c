@@ -314,8 +314,7 @@ static bool source_serve(struct verifier *v, struct verifier_source *source,
         }
     }
     if (is_slot_taken) {
-        list_remove(&source->link);
-        list_push_back(&source->group->sources, &source->link);
+        list_move_back(&source->group->sources, &source->link);
     }
     source_free_if_empty(source);
     return is_slot_taken;
@@ -332,8 +331,7 @@ static bool group_serve(struct verifier *v, struct verifier_group *group,
         is_slot_taken = source_serve(v, source, slot);
     }
     if (is_slot_taken) {
-        list_remove(&group->link);
-        list_push_back(&group->queue->groups, &group->link);
+        list_move_back(&group->queue->groups, &group->link);
     }
     group_free_if_empty(group);
     return is_slot_taken;

@@ -87,8 +87,7 @@ static void finish_all(struct node *node, uint64_t leader, enum etcd_error error
         at = at->next;
         if (leader != 0 && transfer->to != leader)
             continue;
-        list_remove(&transfer->link);
-        list_push_back(&ended, &transfer->link);
+        list_move_back(&ended, &transfer->link);
     }
     while (!list_is_empty(&ended))
         finish(LIST_ENTRY(ended.next, struct node_transfer, link), error);

@@ -80,8 +80,7 @@ struct remote_rpc {
 
 static void stage_set(struct lease_rpc *rpc, struct list *stage)
 {
-    list_remove(&rpc->link);
-    list_push_back(stage, &rpc->link);
+    list_move_back(stage, &rpc->link);
 }
 
 /* Keeps a lease from expiring while a renewal that reached the leader in time is pending. */

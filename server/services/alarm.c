@@ -57,29 +57,19 @@ static void on_confirmed(struct read *read, enum etcd_error error)
         respond_with_type(a->call, a->type);
 }
 
-static void on_gone(void *owner, struct api_call *call)
-{
-    struct alarm_call *a = owner;
-    ASSERT(a->call == call);
-    node_cancel_read(call->api->options.node, &a->read);
-}
-
 static void get(struct api_call *call, const Etcdserverpb__AlarmRequest *r)
 {
     if (api_may_respond_locally(call)) {
         respond_with_type(call, (enum machine_alarm_type)r->alarm);
         return;
     }
-    struct alarm_call *a = arena_zalloc(call->arena, sizeof *a);
-    if (!a) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    struct alarm_call *a = api_call_zalloc(call, sizeof *a);
+    if (!a)
         return;
-    }
     a->call = call;
     a->type = (enum machine_alarm_type)r->alarm;
     a->read.done = on_confirmed;
-    api_call_on_gone(call, on_gone, a);
-    api_read(call, &a->read);
+    api_read_cancellable(call, &a->read);
 }
 
 /* ---- raising and clearing ---- */

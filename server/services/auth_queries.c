@@ -183,12 +183,6 @@ static void status_on_confirmed(struct read *read, enum etcd_error error)
     api_call_reply(c->call, &response.base);
 }
 
-static void status_gone(void *owner, struct api_call *call)
-{
-    struct status_call *c = owner;
-    node_cancel_read(call->api->options.node, &c->read);
-}
-
 void service_auth_status(struct api_call *call, const ProtobufCMessage *request)
 {
     struct status_call *c = arena_zalloc(call->arena, sizeof *c);
@@ -201,6 +195,5 @@ void service_auth_status(struct api_call *call, const ProtobufCMessage *request)
     c->call = call;
     c->read.done = status_on_confirmed;
     c->read.may_overtake = read_needs_no_keys;
-    api_call_on_gone(call, status_gone, c);
-    api_read(call, &c->read);
+    api_read_cancellable(call, &c->read);
 }

@@ -81,13 +81,6 @@ static void on_confirmed(struct read *read, enum etcd_error error)
         respond(l->call);
 }
 
-static void on_gone(void *owner, struct api_call *call)
-{
-    struct list_call *l = owner;
-    ASSERT(l->call == call);
-    node_cancel_read(l->call->api->options.node, &l->read);
-}
-
 void service_cluster_member_list(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__MemberListRequest *r = (const Etcdserverpb__MemberListRequest *)request;
@@ -95,14 +88,11 @@ void service_cluster_member_list(struct api_call *call, const ProtobufCMessage *
         respond(call);
         return;
     }
-    struct list_call *l = arena_zalloc(call->arena, sizeof *l);
-    if (!l) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    struct list_call *l = api_call_zalloc(call, sizeof *l);
+    if (!l)
         return;
-    }
     l->call = call;
     l->read.done = on_confirmed;
     l->read.may_overtake = read_needs_no_keys;
-    api_call_on_gone(call, on_gone, l);
-    api_read(call, &l->read);
+    api_read_cancellable(call, &l->read);
 }

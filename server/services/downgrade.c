@@ -83,21 +83,12 @@ static void on_confirmed(struct read *read, enum etcd_error error)
     api_call_reply(d->call, &response.base);
 }
 
-static void on_gone(void *owner, struct api_call *call)
-{
-    struct downgrade_call *d = owner;
-    ASSERT(d->call == call);
-    node_cancel_read(call->api->options.node, &d->read);
-}
-
 void service_maintenance_downgrade(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__DowngradeRequest *r = (const Etcdserverpb__DowngradeRequest *)request;
-    struct downgrade_call *d = arena_zalloc(call->arena, sizeof *d);
-    if (!d) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    struct downgrade_call *d = api_call_zalloc(call, sizeof *d);
+    if (!d)
         return;
-    }
     /* An enum on the wire may have any value. */
     if ((uint32_t)r->action > ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL) {
         api_call_finish(call, ETCD_E_UNKNOWN_ACTION);
@@ -110,6 +101,5 @@ void service_maintenance_downgrade(struct api_call *call, const ProtobufCMessage
         return;
     }
     d->read.done = on_confirmed;
-    api_call_on_gone(call, on_gone, d);
-    api_read(call, &d->read);
+    api_read_cancellable(call, &d->read);
 }

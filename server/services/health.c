@@ -48,8 +48,7 @@ static void status_send(struct health_watch *w, serving_status status)
 static void on_drained(void *owner, struct api_call *call)
 {
     struct health_watch *w = owner;
-    list_remove(&w->link);
-    list_push_back(&services_of(call)->health_watches_due, &w->link);
+    list_move_back(&services_of(call)->health_watches_due, &w->link);
     io_wake_at(call->api->options.io, io_now_ms(call->api->options.io));
 }
 
@@ -91,11 +90,9 @@ void service_health_watch(struct api_call *call, const ProtobufCMessage *request
 {
     const Grpc__Health__V1__HealthCheckRequest *r =
         (const Grpc__Health__V1__HealthCheckRequest *)request;
-    struct health_watch *w = arena_zalloc(call->arena, sizeof *w);
-    if (!w) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    struct health_watch *w = api_call_zalloc(call, sizeof *w);
+    if (!w)
         return;
-    }
     w->call = call;
     bool is_known = r->service[0] == '\0';
     list_init(&w->link);

@@ -36,23 +36,13 @@ static void on_confirmed(struct read *read, enum etcd_error error)
         reply(p->call);
 }
 
-static void on_gone(void *owner, struct api_call *call)
-{
-    struct position_call *p = owner;
-    ASSERT(p->call == call);
-    node_cancel_read(call->api->options.node, &p->read);
-}
-
 void service_operations_log_position(struct api_call *call, const ProtobufCMessage *request)
 {
     (void)request;
-    struct position_call *p = arena_zalloc(call->arena, sizeof *p);
-    if (!p) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    struct position_call *p = api_call_zalloc(call, sizeof *p);
+    if (!p)
         return;
-    }
     p->call = call;
     p->read.done = on_confirmed;
-    api_call_on_gone(call, on_gone, p);
-    api_read(call, &p->read);
+    api_read_cancellable(call, &p->read);
 }

@@ -350,11 +350,9 @@ static void on_gone(void *owner, struct api_call *call)
 void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *request)
 {
     const struct jwt *jwt = call->api->options.jwt;
-    struct login *l = arena_zalloc(call->arena, sizeof *l);
-    if (!l) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    struct login *l = api_call_zalloc(call, sizeof *l);
+    if (!l)
         return;
-    }
     if (jwt && !jwt_can_sign(jwt)) {
         api_call_abort_unknown(call, "auth: token signing attempted with verify-only key");
         return;

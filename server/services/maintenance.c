@@ -110,11 +110,9 @@ static void move_on_confirmed(struct read *read, enum etcd_error error)
 void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessage *request)
 {
     const Etcdserverpb__MoveLeaderRequest *r = (const Etcdserverpb__MoveLeaderRequest *)request;
-    struct move_call *m = arena_zalloc(call->arena, sizeof *m);
-    if (!m) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    struct move_call *m = api_call_zalloc(call, sizeof *m);
+    if (!m)
         return;
-    }
     m->call = call;
     m->transfer.to = r->targetid;
     m->transfer.done = move_done;
@@ -155,11 +153,9 @@ static void defragment_on_gone(void *owner, struct api_call *call)
 void service_maintenance_defragment(struct api_call *call, const ProtobufCMessage *request)
 {
     (void)request;
-    struct defragment_call *d = arena_zalloc(call->arena, sizeof *d);
-    if (!d) {
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
+    struct defragment_call *d = api_call_zalloc(call, sizeof *d);
+    if (!d)
         return;
-    }
     d->call = call;
     d->wait.done = defragment_done;
     list_init(&d->wait.link);

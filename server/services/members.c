@@ -51,11 +51,9 @@ static bool forward(struct change_call *c, const Holdfastpb__LeaderRequest *forw
 
 static struct change_call *change_call_new(struct api_call *call)
 {
-    struct change_call *c = arena_zalloc(call->arena, sizeof *c);
+    struct change_call *c = api_call_zalloc(call, sizeof *c);
     if (c)
         c->call = call;
-    else
-        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
     return c;
 }
 

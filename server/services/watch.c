@@ -584,8 +584,7 @@ static void on_gone(void *owner, struct api_call *call)
     s->call = NULL;
     list_splice_back(&s->all, &s->unvisited);
     list_remove(&s->notify_link);
-    list_remove(&s->link);
-    list_push_back(&s->watches->gone, &s->link);
+    list_move_back(&s->watches->gone, &s->link);
     if (call->api->is_stopping)
         watches_end(s->watches, call->api);
 }

@@ -118,8 +118,7 @@ static void chain_adopt(struct journal *j, const struct journal_scan *scan)
         const struct journal_found_batch *batch = &scan->chain[i - 1];
         struct journal_segment *s = batch->segment;
         if (journal_current(j) != s) {
-            list_remove(&s->link);
-            list_push_back(&j->live, &s->link);
+            list_move_back(&j->live, &s->link);
             j->free_count--;
             j->live_count++;
         }

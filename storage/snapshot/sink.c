@@ -395,9 +395,7 @@ void snapshot_sink_add(struct snapshot_sink *sink, struct snapshot_add *add)
     add->sink = sink;
     add->err = sink->failed;
     add->complete = false;
-    add->job = (struct io_job){ .run = add_run, .done = add_done, .lane = sink_lane };
-    list_init(&add->job.link);
-    io_offload(sink->options.io, &add->job);
+    io_job_start(sink->options.io, &add->job, sink_lane, add_run, add_done);
 }
 
 const struct snapshot_meta *snapshot_sink_meta(const struct snapshot_sink *sink)
@@ -441,7 +439,5 @@ void snapshot_sink_end(struct snapshot_sink *sink, bool keep, void (*fn)(void *o
     sink->keep = keep;
     sink->end_fn = fn;
     sink->end_owner = owner;
-    sink->end_job = (struct io_job){ .run = end_run, .done = end_done, .lane = sink_lane };
-    list_init(&sink->end_job.link);
-    io_offload(sink->options.io, &sink->end_job);
+    io_job_start(sink->options.io, &sink->end_job, sink_lane, end_run, end_done);
 }

@@ -152,8 +152,7 @@ static void on_up(void *owner, struct bench_conn *conn)
             bench_conn_begin(conn, &conn->calls[i]);
             continue;
         }
-        list_remove(&conn->calls[i].link);
-        list_push_back(&r->free, &conn->calls[i].link);
+        list_move_back(&r->free, &conn->calls[i].link);
     }
 }
 
@@ -384,8 +383,7 @@ static void resume_after_backoff(struct run *r)
         struct bench_call *call = LIST_ENTRY(r->backoff.next, struct bench_call, link);
         if (call->backoff_until_ns > r->env.now_ns)
             return;
-        list_remove(&call->link);
-        list_push_back(&r->free, &call->link);
+        list_move_back(&r->free, &call->link);
     }
 }
 

@@ -60,9 +60,7 @@ void repository_job_begin(struct repository_job *job, repository_job_run_fn *run
     job->done = done;
     error_clear(&job->error);
     job->is_running = true;
-    job->io_job = (struct io_job){ .run = job_run, .done = job_done, .lane = IO_LANE_REMOTE };
-    list_init(&job->io_job.link);
-    io_offload(job->options.io, &job->io_job);
+    io_job_start(job->options.io, &job->io_job, IO_LANE_REMOTE, job_run, job_done);
 }
 
 bool repository_job_fail(struct repository_job *job)

@@ -184,9 +184,7 @@ static void reader_begin(struct reader *r, size_t at)
     r->file = r->options->catalog->segments[at].file;
     r->entries = NULL;
     r->wait = (struct wait){ .loop = r->options->loop };
-    r->job = (struct io_job){ .run = reader_run, .done = reader_done, .lane = IO_LANE_REMOTE };
-    list_init(&r->job.link);
-    io_offload(loop_io(r->options->loop), &r->job);
+    io_job_start(loop_io(r->options->loop), &r->job, IO_LANE_REMOTE, reader_run, reader_done);
 }
 
 /* Discards a read-ahead that was not needed. */

@@ -40,9 +40,7 @@ static void invites_begin(struct initial_member *m)
 {
     m->member_id = node_status(m->config->node).member_id;
     m->is_inviting = true;
-    m->job = (struct io_job){ .run = invites_run, .done = invites_done, .lane = IO_LANE_REMOTE };
-    list_init(&m->job.link);
-    io_offload(m->config->io, &m->job);
+    io_job_start(m->config->io, &m->job, IO_LANE_REMOTE, invites_run, invites_done);
 }
 
 /* Without a claim, standbys of one group that are promoted concurrently can start different

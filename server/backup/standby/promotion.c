@@ -128,8 +128,6 @@ bool late_join_confirm_begin(struct late_join *j, uint64_t id, uint64_t now_ms)
     j->member_id = id;
     j->cluster_id = node_status(j->config->node).cluster_id;
     j->is_running = true;
-    j->job = (struct io_job){ .run = confirm_run, .done = confirm_done, .lane = IO_LANE_REMOTE };
-    list_init(&j->job.link);
-    io_offload(j->config->io, &j->job);
+    io_job_start(j->config->io, &j->job, IO_LANE_REMOTE, confirm_run, confirm_done);
     return true;
 }

@@ -85,9 +85,7 @@ void role_change_begin(struct role_change *change, const struct role *role)
         lineage_capture(change->lineage, change->config->node);
     change->role = *role;
     change->is_running = true;
-    change->job = (struct io_job){ .run = save_run, .done = save_done, .lane = IO_LANE_REMOTE };
-    list_init(&change->job.link);
-    io_offload(change->config->io, &change->job);
+    io_job_start(change->config->io, &change->job, IO_LANE_REMOTE, save_run, save_done);
 }
 
 void role_change_stop(struct role_change *change)

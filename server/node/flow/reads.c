@@ -117,8 +117,7 @@ void reads_on_refused(struct reads *set, uint64_t context)
     context_resolved(set, context);
     struct read *read;
     while ((read = submitted_up_to(set, context)) != NULL) {
-        list_remove(&read->link);
-        list_push_back(&set->gathered, &read->link);
+        list_move_back(&set->gathered, &read->link);
     }
 }
 
@@ -180,8 +179,7 @@ bool reads_on_detached(struct reads *set, uint64_t index)
         if (read->may_overtake && read->may_overtake(read)) {
             serve(read);
         } else {
-            list_remove(&read->link);
-            list_push_back(&set->held, &read->link);
+            list_move_back(&set->held, &read->link);
         }
     }
     return true;

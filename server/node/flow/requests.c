@@ -77,8 +77,7 @@ bool requests_alarms_first(struct requests *set)
         if (!is_alarm(LIST_ENTRY(at, struct request, link))) {
             first_other = first_other ? first_other : at;
         } else if (first_other) {
-            list_remove(at);
-            list_push_back(first_other, at); /* inserts before it */
+            list_move_back(first_other, at); /* inserts before it */
         }
     }
     return true;
@@ -94,8 +93,7 @@ struct request *requests_queued(const struct requests *set)
 void requests_sent(struct requests *set, struct request *request, uint64_t term)
 {
     ASSERT(request->state == REQUEST_QUEUED);
-    list_remove(&request->link);
-    list_push_back(&set->sent, &request->link);
+    list_move_back(&set->sent, &request->link);
     request->state = REQUEST_SENT;
     request->term = term;
     request->loss = set->losses;
@@ -139,8 +137,7 @@ struct request *requests_find(const struct requests *set, uint64_t id)
 
 void requests_on_detached(struct requests *set, struct request *request)
 {
-    list_remove(&request->link);
-    list_push_back(&set->detached, &request->link);
+    list_move_back(&set->detached, &request->link);
     request->state = REQUEST_DETACHED;
 }
 
@@ -206,8 +203,7 @@ void requests_on_skipped(struct requests *set, uint64_t term)
         struct request *request = LIST_ENTRY(set->sent.next, struct request, link);
         if (request->term > term)
             break; /* sent in ascending terms */
-        list_remove(&request->link);
-        list_push_back(&skipped, &request->link);
+        list_move_back(&skipped, &request->link);
     }
     while (!list_is_empty(&skipped)) {
         struct request *request = LIST_ENTRY(skipped.next, struct request, link);

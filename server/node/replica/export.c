@@ -108,8 +108,7 @@ static void export_on_turn(struct node *node)
         struct list *next = at->next;
         struct node_export *x = LIST_ENTRY(at, struct node_export, link);
         if (x->index <= store_published(node->store)->applied.index && snapshot_open(node, x)) {
-            list_remove(at);
-            list_push_back(&ready, at);
+            list_move_back(&ready, at);
         }
         at = next;
     }

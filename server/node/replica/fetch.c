@@ -41,9 +41,7 @@ static void read_begin(struct node *node, struct node_log_read *read)
     read->count = 0;
     read->block = NULL;
     /* A lagging reader must outpace the writers, even on a busy machine. */
-    read->job = (struct io_job){ .run = read_run, .done = read_done, .lane = IO_LANE_COLD };
-    list_init(&read->job.link);
-    io_offload(node->io, &read->job);
+    io_job_start(node->io, &read->job, IO_LANE_COLD, read_run, read_done);
 }
 
 bool node_log_read(struct node *node, struct node_log_read *read)

@@ -296,8 +296,7 @@ static void complete_waits(struct list *waits, int64_t compacted_revision)
     for (struct list *at = waits->next; at != waits;) {
         struct list *next = at->next;
         if (LIST_ENTRY(at, struct node_wait, link)->revision <= compacted_revision) {
-            list_remove(at);
-            list_push_back(&ready, at);
+            list_move_back(&ready, at);
         }
         at = next;
     }

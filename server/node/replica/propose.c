@@ -210,8 +210,7 @@ static void refuse_other_levels(struct node *node)
     for (struct list *at = node->requests.queued.next; at != &node->requests.queued;) {
         struct list *next = at->next;
         if (machine_command_level(LIST_ENTRY(at, struct request, link)->command) > level) {
-            list_remove(at);
-            list_push_back(&refused, at);
+            list_move_back(&refused, at);
         }
         at = next;
     }

@@ -33,9 +33,7 @@ void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io
     gate_enter(&node->gate, GATE_JOB);
     /* The node waits for these jobs, and IO_LANE_BACKGROUND makes little progress on a busy
      * machine. */
-    *job = (struct io_job){ .run = run, .done = done, .lane = IO_LANE_COLD };
-    list_init(&job->link);
-    io_offload(node->io, job);
+    io_job_start(node->io, job, IO_LANE_COLD, run, done);
 }
 
 enum exit_code node_error_set(struct error *error, enum exit_code code, const char *what,

@@ -27,12 +27,6 @@ const struct ctl_form ctl_form_success = { {
     [CTL_PROTOBUF] = ctl_show_protobuf,
 } };
 
-const struct ctl_form ctl_form_success_only = { {
-    [CTL_SIMPLE] = show_success_text,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
-
 static bool error_decorate(const struct ctl_call *call, struct ctl_error *error)
 {
     struct ctl_error inner = *error;

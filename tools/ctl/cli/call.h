@@ -27,9 +27,6 @@ struct ctl_call {
 /* -w simple prints `success_text`; -w fields prints the response header. */
 extern const struct ctl_form ctl_form_success;
 
-/* The same without -w fields. */
-extern const struct ctl_form ctl_form_success_only;
-
 /* Runs args.command->call. */
 enum ctl_exit ctl_call_run(struct ctl *ctl);
 
