@@ -328,7 +328,10 @@ static bool client_call_once(struct client *c, const struct client_method *metho
                    method->response->name);
         return false;
     }
-    *ret_response = response;
+    if (ret_response)
+        *ret_response = response;
+    else
+        protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
 

@@ -70,7 +70,8 @@ void client_close(struct client *c); /* accepts NULL */
 bool client_login(struct client *c, const char *user, const char *password,
                   struct client_error *ret_error) MUST_USE;
 
-/* On failure, returns false, fills *ret_error and leaves *ret_response untouched. */
+/* On failure, returns false, fills *ret_error and leaves *ret_response untouched. If ret_response
+ * is NULL, the response is discarded. */
 bool client_call(struct client *c, const struct client_method *method,
                  const ProtobufCMessage *request, ProtobufCMessage **ret_response,
                  struct client_error *ret_error) MUST_USE;

@@ -105,7 +105,6 @@ static void print_script(FILE *out, const struct shell *shell)
 
 static enum ctl_exit completion_run(struct ctl *ctl)
 {
-    struct ctl_error error;
     const char *name = ctl->args.argument_count == 1 ? ctl_argument(ctl, 0) : "";
     for (size_t i = 0; i < sizeof shells / sizeof shells[0]; i++) {
         if (strcmp(name, shells[i].name) == 0) {
@@ -113,8 +112,8 @@ static enum ctl_exit completion_run(struct ctl *ctl)
             return CTL_EXIT_SUCCESS;
         }
     }
-    ctl_fail(&error, CTL_EXIT_ERROR, "specify a shell: holdfastctl completion bash|zsh");
-    return ctl_report(ctl, &error);
+    return ctl_report_format(ctl, CTL_EXIT_ERROR,
+                             "specify a shell: holdfastctl completion bash|zsh");
 }
 
 const struct ctl_command ctl_completion_command = {

@@ -64,15 +64,13 @@ static bool write_one(struct client *client, uint32_t writer, uint32_t number)
     char key[KEY_BYTES_MAX];
     char value[VALUE_BYTES_MAX];
     Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
-    ProtobufCMessage *response = NULL;
     struct client_error error;
     key_format(key, writer, number);
     value_format(value, writer, number);
     request.key = pb_of_text(key);
     request.value = pb_of_text(value);
-    if (!client_call(client, &client_kv_put, &request.base, &response, &error))
+    if (!client_call(client, &client_kv_put, &request.base, NULL, &error))
         return false;
-    protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
 

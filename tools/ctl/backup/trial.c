@@ -31,13 +31,9 @@ static void program_find(char path[PATH_MAX])
 static bool is_serving(const struct ctl *ctl)
 {
     struct ctl_error error;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     request.linearizable = true;
-    bool ok = ctl_call(ctl, &client_cluster_member_list, &request.base, &response, &error);
-    if (ok)
-        protobuf_c_message_free_unpacked(response, NULL);
-    return ok;
+    return ctl_call(ctl, &client_cluster_member_list, &request.base, NULL, &error);
 }
 
 /* The server must not outlive this command. */

@@ -123,12 +123,10 @@ static enum ctl_exit run(struct ctl *ctl, uint32_t days)
 
 static enum ctl_exit backup_verify_run(struct ctl *ctl)
 {
-    struct ctl_error error;
     int64_t days = ctl_flag_int(&ctl->args, &days_flag);
     if (days >= 1 && days <= DAYS_MAX)
         return run(ctl, (uint32_t)days);
-    ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--days must be between 1 and %d", DAYS_MAX);
-    return ctl_report(ctl, &error);
+    return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "--days must be between 1 and %d", DAYS_MAX);
 }
 
 static enum ctl_exit backup_check_run(struct ctl *ctl)

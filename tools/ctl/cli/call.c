@@ -20,12 +20,8 @@ static void show_success_text(const struct ctl *ctl, const void *result)
     fputc('\n', ctl->out);
 }
 
-const struct ctl_form ctl_form_success = { {
-    [CTL_SIMPLE] = show_success_text,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = ctl_show_fields_header,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+const struct ctl_form ctl_form_success =
+    CTL_MESSAGE_FORM(show_success_text, ctl_show_fields_header);
 
 static bool error_decorate(const struct ctl_call *call, struct ctl_error *error)
 {
@@ -42,10 +38,8 @@ enum ctl_exit ctl_call_run(struct ctl *ctl)
     struct ctl_error error;
     ProtobufCMessage *response = NULL;
     size_t count = ctl->args.argument_count;
-    if (count < call->argument_min || count > call->argument_max) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", call->usage_error);
-        return ctl_report(ctl, &error);
-    }
+    if (count < call->argument_min || count > call->argument_max)
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", call->usage_error);
     ProtobufCMessage *request = calloc(1, call->method->request->sizeof_message);
     bool ok = request != NULL || ctl_fail(&error, CTL_EXIT_ERROR, "out of memory");
     if (ok)

@@ -32,6 +32,16 @@ enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error)
     return error->code;
 }
 
+enum ctl_exit ctl_report_format(const struct ctl *ctl, enum ctl_exit code, const char *format, ...)
+{
+    struct ctl_error error = { .code = code };
+    va_list arguments;
+    va_start(arguments, format);
+    error_vset(&error.cause, format, arguments);
+    va_end(arguments);
+    return ctl_report(ctl, &error);
+}
+
 void ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_error)
 {
     static const char ours[] = "etcdserver: ";

@@ -40,6 +40,10 @@ struct ctl {
 /* Prints the error and returns its code. */
 enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error);
 
+/* ctl_fail, then ctl_report. */
+enum ctl_exit ctl_report_format(const struct ctl *ctl, enum ctl_exit code, const char *format, ...)
+    PRINTF_FORMAT(3, 4);
+
 /* Formats the error of a failed call as etcdctl prints it: etcd's own errors as the server's text
  * alone, others with their code. */
 void ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_error);
@@ -49,7 +53,7 @@ void ctl_error_of_call(const struct client_error *error, struct ctl_error *ret_e
 bool ctl_client_open(const struct ctl *ctl, const struct slice *endpoints, size_t count,
                      struct client **ret_client, struct ctl_error *ret_error) MUST_USE;
 
-/* Makes one call to --endpoints. The caller frees the response. */
+/* Makes one call to --endpoints. The caller frees the response, or passes NULL to discard it. */
 bool ctl_call(const struct ctl *ctl, const struct client_method *method,
               const ProtobufCMessage *request, ProtobufCMessage **ret_response,
               struct ctl_error *ret_error) MUST_USE;

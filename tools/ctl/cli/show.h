@@ -36,6 +36,13 @@ void ctl_show_json_ids(const struct ctl *ctl, const void *message);
 
 void ctl_show_protobuf(const struct ctl *ctl, const void *message);
 
+/* The form of a protobuf response, which prints itself for -w json and -w protobuf. */
+#define CTL_MESSAGE_FORM(simple, fields)                                            \
+    {                                                                               \
+        .formats[CTL_SIMPLE] = (simple), .formats[CTL_JSON] = ctl_show_json,        \
+        .formats[CTL_FIELDS] = (fields), .formats[CTL_PROTOBUF] = ctl_show_protobuf \
+    }
+
 /* For the fields format: prints only the response's header. */
 void ctl_show_fields_header(const struct ctl *ctl, const void *message);
 

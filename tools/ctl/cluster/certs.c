@@ -78,7 +78,6 @@ static bool cert_issue(const char *dir, const struct files *ca, const char *spec
 
 static enum ctl_exit certs_run(struct ctl *ctl)
 {
-    struct ctl_error error;
     struct files ca;
     struct error detail = {
         "expected a directory, followed by NAME=HOST,HOST for each member and NAME for each client"
@@ -88,10 +87,8 @@ static enum ctl_exit certs_run(struct ctl *ctl)
     bool is_good = count > 1 && ca_ensure(dir, &ca, &detail);
     for (size_t i = 1; i < count && is_good; i++)
         is_good = cert_issue(dir, &ca, ctl_argument(ctl, i), &detail);
-    if (!is_good) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "certs: %s", detail.message);
-        return ctl_report(ctl, &error);
-    }
+    if (!is_good)
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "certs: %s", detail.message);
     printf(
         "%s is the CA certificate that members and clients must trust. Store %s in a safe place.\n",
         ca.cert, ca.key);

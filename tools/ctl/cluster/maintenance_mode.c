@@ -10,11 +10,9 @@ static enum ctl_exit maintenance_run(struct ctl *ctl)
     Holdfastpb__ClusterStateResponse *state = NULL;
     size_t count = ctl->args.argument_count;
     const char *wanted = count == 2 ? ctl_argument(ctl, 1) : "on";
-    if (count < 1 || count > 2 || (strcmp(wanted, "on") != 0 && strcmp(wanted, "off") != 0)) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS,
-                 "maintenance takes a member, optionally followed by on or off");
-        return ctl_report(ctl, &error);
-    }
+    if (count < 1 || count > 2 || (strcmp(wanted, "on") != 0 && strcmp(wanted, "off") != 0))
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
+                                 "maintenance takes a member, optionally followed by on or off");
     if (!ctl_state_get(ctl, &state, &error))
         return ctl_report(ctl, &error);
     const Holdfastpb__MemberState *member = ctl_state_find(state, ctl_argument(ctl, 0), &error);

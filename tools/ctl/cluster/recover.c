@@ -111,17 +111,14 @@ static enum ctl_exit recover_plan_run(struct ctl *ctl)
     struct ctl_error error;
     struct loop *loop = NULL;
     size_t count = ctl->args.argument_count;
-    if (count == 0) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "recover plan takes the surviving data directories");
-        return ctl_report(ctl, &error);
-    }
+    if (count == 0)
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
+                                 "recover plan takes the surviving data directories");
     const char *key = ctl_flag_text(&ctl->args, &encryption_key_flag);
     struct keyring_owner owner = { 0 };
     struct error detail;
-    if (key[0] != '\0' && !keyring_owner_read(key, &owner, &detail)) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", detail.message);
-        return ctl_report(ctl, &error);
-    }
+    if (key[0] != '\0' && !keyring_owner_read(key, &owner, &detail))
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", detail.message);
     struct survey *all = calloc(count, sizeof *all);
     if (!all || !loop_make(&loop, &error)) {
         free(all);

@@ -71,7 +71,6 @@ static const char *url_to_join(const Holdfastpb__ClusterStateResponse *state, ui
 static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterStateResponse *state,
                              const Holdfastpb__MemberState *old, struct ctl_error *ret_error)
 {
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     const char *name = ctl_state_name(old);
     if (old->is_up)
@@ -79,9 +78,8 @@ static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterSta
             ret_error, CTL_EXIT_ERROR,
             "%s is still running: stop it first, or specify the peer URL of another machine", name);
     request.id = old->id;
-    if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, &response, ret_error))
+    if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, NULL, ret_error))
         return false;
-    protobuf_c_message_free_unpacked(response, NULL);
     const char *url = url_to_join(state, old->id);
     printf("%s was removed and can rejoin at the same address. Delete what remains of its data "
            "directory,\n"
@@ -98,12 +96,11 @@ static enum ctl_exit member_replace_run(struct ctl *ctl)
     struct ctl_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
     size_t count = ctl->args.argument_count;
-    if (count != 1 && count != 2) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS,
-                 "member replace takes the name or ID of the old member and, optionally, the new "
-                 "member's peer URL");
-        return ctl_report(ctl, &error);
-    }
+    if (count != 1 && count != 2)
+        return ctl_report_format(
+            ctl, CTL_EXIT_BAD_ARGS,
+            "member replace takes the name or ID of the old member and, optionally, the new "
+            "member's peer URL");
     if (!ctl_state_get(ctl, &state, &error))
         return ctl_report(ctl, &error);
     const char *url = count == 2 ? ctl_argument(ctl, 1) : NULL;

@@ -128,11 +128,7 @@ bool ctl_maintenance_set(const struct ctl *ctl, uint64_t id, bool is_on,
                          struct ctl_error *ret_error)
 {
     Holdfastpb__MaintenanceRequest request = HOLDFASTPB__MAINTENANCE_REQUEST__INIT;
-    ProtobufCMessage *response = NULL;
     request.id = id;
     request.is_on = is_on;
-    if (!ctl_call(ctl, &maintenance, &request.base, &response, ret_error))
-        return false;
-    protobuf_c_message_free_unpacked(response, NULL);
-    return true;
+    return ctl_call(ctl, &maintenance, &request.base, NULL, ret_error);
 }

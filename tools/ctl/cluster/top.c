@@ -131,10 +131,8 @@ static enum ctl_exit top_run(struct ctl *ctl)
     uint64_t interval_ms = ctl_flag_ms(&ctl->args, &interval_flag);
     bool is_live = isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
     bool ok = true;
-    if (interval_ms < 100 || interval_ms > 3600000) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "--interval must be between 100ms and 1h");
-        return ctl_report(ctl, &error);
-    }
+    if (interval_ms < 100 || interval_ms > 3600000)
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "--interval must be between 100ms and 1h");
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &t.client, &error))
         return ctl_report(ctl, &error);
     if (is_live && !ctl_flag_bool(&ctl->args, &once_flag))

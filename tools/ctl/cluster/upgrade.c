@@ -81,7 +81,6 @@ static bool finish(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     Holdfastpb__FinishUpgradeRequest request = HOLDFASTPB__FINISH_UPGRADE_REQUEST__INIT;
     Holdfastpb__ClusterStateResponse *state = NULL;
-    ProtobufCMessage *response = NULL;
     if (!ctl_state_get(ctl, &state, ret_error))
         return false;
     bool is_done = state->level == newest_level(state);
@@ -90,9 +89,8 @@ static bool finish(const struct ctl *ctl, struct ctl_error *ret_error)
         puts("No upgrade is in progress.");
         return true;
     }
-    if (!ctl_call(ctl, &finish_upgrade, &request.base, &response, ret_error))
+    if (!ctl_call(ctl, &finish_upgrade, &request.base, NULL, ret_error))
         return false;
-    protobuf_c_message_free_unpacked(response, NULL);
     if (!wait_until_raised(ctl, ret_error))
         return false;
     puts("The upgrade is finished. Members running the previous version can no longer join.");
@@ -104,10 +102,9 @@ static enum ctl_exit upgrade_run(struct ctl *ctl)
     struct ctl_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
     size_t count = ctl->args.argument_count;
-    if (count > 1 || (count == 1 && strcmp(ctl_argument(ctl, 0), "finish") != 0)) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "upgrade takes no argument other than \"finish\"");
-        return ctl_report(ctl, &error);
-    }
+    if (count > 1 || (count == 1 && strcmp(ctl_argument(ctl, 0), "finish") != 0))
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
+                                 "upgrade takes no argument other than \"finish\"");
     if (count == 1)
         return finish(ctl, &error) ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
     if (!ctl_state_get(ctl, &state, &error))

@@ -16,11 +16,7 @@ static void status_simple(const struct ctl *ctl, const void *result)
             r->enabled ? "true" : "false", r->authrevision);
 }
 
-static const struct ctl_form status_form = { {
-    [CTL_SIMPLE] = status_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_form status_form = CTL_MESSAGE_FORM(status_simple, NULL);
 
 static const struct ctl_call status = {
     .method = &client_auth_status,
@@ -29,17 +25,6 @@ static const struct ctl_call status = {
 };
 
 /* ---- enable, disable ---- */
-
-/* Makes a call and discards the response. */
-static bool call_discarding(const struct ctl *ctl, const struct client_method *method,
-                            const ProtobufCMessage *request, struct ctl_error *ret_error)
-{
-    ProtobufCMessage *response = NULL;
-    if (!ctl_call(ctl, method, request, &response, ret_error))
-        return false;
-    protobuf_c_message_free_unpacked(response, NULL);
-    return true;
-}
 
 static enum ctl_exit enable_run(struct ctl *ctl)
 {
@@ -53,12 +38,12 @@ static enum ctl_exit enable_run(struct ctl *ctl)
     bool ok =
         ctl->args.argument_count == 0 ||
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "auth enable command does not accept any arguments");
-    if (ok && !call_discarding(ctl, &client_auth_enable, &enable.base, &error)) {
+    if (ok && !ctl_call(ctl, &client_auth_enable, &enable.base, NULL, &error)) {
         /* The root user needs the root role. Create and grant it, as etcdctl does. */
         ok = strcmp(error.cause.message, "etcdserver: root user does not have root role") == 0 &&
-             call_discarding(ctl, &client_auth_role_add, &role.base, &error) &&
-             call_discarding(ctl, &client_auth_user_grant_role, &grant.base, &error) &&
-             call_discarding(ctl, &client_auth_enable, &enable.base, &error);
+             ctl_call(ctl, &client_auth_role_add, &role.base, NULL, &error) &&
+             ctl_call(ctl, &client_auth_user_grant_role, &grant.base, NULL, &error) &&
+             ctl_call(ctl, &client_auth_enable, &enable.base, NULL, &error);
     }
     if (!ok) {
         enum ctl_exit code = ctl_report(ctl, &error);
@@ -77,7 +62,7 @@ static enum ctl_exit disable_run(struct ctl *ctl)
     bool ok =
         ctl->args.argument_count == 0 ||
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "auth disable command does not accept any arguments");
-    if (!ok || !call_discarding(ctl, &client_auth_disable, &request.base, &error))
+    if (!ok || !ctl_call(ctl, &client_auth_disable, &request.base, NULL, &error))
         return ctl_report(ctl, &error);
     fputs("Authentication Disabled\n", ctl->out);
     return CTL_EXIT_SUCCESS;

@@ -89,7 +89,6 @@ static void put_one(struct load *load, struct client *client, struct prng *prng)
     uint8_t key[KEY_BYTES_MAX] = { 0 };
     static const uint8_t value[VALUE_BYTES_MAX];
     struct client_error error;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
     uint64_t number = prng_next(prng);
     memcpy(key, load->prefix.data, load->prefix.size);
@@ -97,10 +96,8 @@ static void put_one(struct load *load, struct client *client, struct prng *prng)
     request.key = (ProtobufCBinaryData){ .len = load->prefix.size + load->key_bytes, .data = key };
     request.value = pb_of_slice(slice_of(value, load->value_bytes));
     uint64_t put_start_ns = clock_now_ns();
-    bool ok = client_call(client, &client_kv_put, &request.base, &response, &error);
+    bool ok = client_call(client, &client_kv_put, &request.base, NULL, &error);
     load_record(load, (double)(clock_now_ns() - put_start_ns) / 1e9, ok ? NULL : &error);
-    if (ok)
-        protobuf_c_message_free_unpacked(response, NULL);
 }
 
 static void *load_run(void *argument)
@@ -209,11 +206,10 @@ static void clean_up(const struct load *load)
     protobuf_c_message_free_unpacked(response, NULL);
     if (ctl_flag_bool(&ctl->args, &auto_compact_flag)) {
         fprintf(ctl->out, "Compacting with revision %" PRId64 "\n", compaction.revision);
-        if (!ctl_call(ctl, &client_kv_compact, &compaction.base, &response, &error)) {
+        if (!ctl_call(ctl, &client_kv_compact, &compaction.base, NULL, &error)) {
             fprintf(ctl->out, "FAIL: %s\n", error.cause.message);
             return;
         }
-        protobuf_c_message_free_unpacked(response, NULL);
         fprintf(ctl->out, "Compacted with revision %" PRId64 "\n", compaction.revision);
     }
     for (size_t i = 0; ctl_flag_bool(&ctl->args, &auto_defrag_flag) && i < ctl->args.endpoint_count;
@@ -224,11 +220,10 @@ static void clean_up(const struct load *load)
         one.args.endpoint_count = 1;
         fprintf(ctl->out, "Defragmenting \"%.*s\"\n", (int)endpoint.size,
                 (const char *)endpoint.data);
-        if (!ctl_call(&one, &client_maintenance_defragment, &defragment.base, &response, &error)) {
+        if (!ctl_call(&one, &client_maintenance_defragment, &defragment.base, NULL, &error)) {
             fprintf(ctl->out, "FAIL: %s\n", error.cause.message);
             return;
         }
-        protobuf_c_message_free_unpacked(response, NULL);
         fprintf(ctl->out, "Defragmented \"%.*s\"\n", (int)endpoint.size,
                 (const char *)endpoint.data);
     }

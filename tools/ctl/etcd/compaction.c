@@ -9,7 +9,6 @@ static const struct flag physical_flag = FLAG(
 static enum ctl_exit compaction_run(struct ctl *ctl)
 {
     struct ctl_error error = { 0 };
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__CompactionRequest request = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     const char *text = (const char *)ctl->args.arguments[0].data;
     const char *why = NULL;
@@ -21,9 +20,8 @@ static enum ctl_exit compaction_run(struct ctl *ctl)
     else
         ok = true;
     request.physical = ctl_flag_bool(&ctl->args, &physical_flag);
-    if (!ok || !ctl_call(ctl, &client_kv_compact, &request.base, &response, &error))
+    if (!ok || !ctl_call(ctl, &client_kv_compact, &request.base, NULL, &error))
         return ctl_report(ctl, &error);
-    protobuf_c_message_free_unpacked(response, NULL);
     fprintf(ctl->out, "compacted revision %" PRId64 "\n", request.revision);
     return CTL_EXIT_SUCCESS;
 }

@@ -191,9 +191,7 @@ static enum ctl_exit health_run(struct ctl *ctl)
     enum ctl_exit code = endpoint_run(ctl, &shape, &health_form, FAILURES_SHOWN, "health", &failed);
     if (failed == NULL)
         return code;
-    struct ctl_error error;
-    ctl_fail(&error, CTL_EXIT_ERROR, "unhealthy cluster");
-    return ctl_report(ctl, &error);
+    return ctl_report_format(ctl, CTL_EXIT_ERROR, "unhealthy cluster");
 }
 
 /* ---- status ---- */

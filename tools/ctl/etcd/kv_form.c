@@ -51,12 +51,7 @@ static void put_fields(const struct ctl *ctl, const void *result)
         ctl_field_kv(ctl, "Prev", r->prev_kv);
 }
 
-const struct ctl_form ctl_form_put = { {
-    [CTL_SIMPLE] = put_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = put_fields,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+const struct ctl_form ctl_form_put = CTL_MESSAGE_FORM(put_simple, put_fields);
 
 /* ---- get ---- */
 
@@ -77,12 +72,7 @@ static void get_fields(const struct ctl *ctl, const void *result)
     ctl_field_i64(ctl, "Count", r->count);
 }
 
-const struct ctl_form ctl_form_get = { {
-    [CTL_SIMPLE] = get_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = get_fields,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+const struct ctl_form ctl_form_get = CTL_MESSAGE_FORM(get_simple, get_fields);
 
 /* ---- del ---- */
 
@@ -103,12 +93,7 @@ static void del_fields(const struct ctl *ctl, const void *result)
         ctl_field_kv(ctl, "Prev", r->prev_kvs[i]);
 }
 
-const struct ctl_form ctl_form_del = { {
-    [CTL_SIMPLE] = del_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = del_fields,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+const struct ctl_form ctl_form_del = CTL_MESSAGE_FORM(del_simple, del_fields);
 
 /* ---- txn ---- */
 
@@ -144,9 +129,4 @@ static void txn_fields(const struct ctl *ctl, const void *result)
         show_response(ctl, r->responses[i]);
 }
 
-const struct ctl_form ctl_form_txn = { {
-    [CTL_SIMPLE] = txn_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = txn_fields,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+const struct ctl_form ctl_form_txn = CTL_MESSAGE_FORM(txn_simple, txn_fields);

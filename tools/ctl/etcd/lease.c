@@ -99,12 +99,7 @@ static void revoke_simple(const struct ctl *ctl, const void *result)
         fprintf(ctl->out, "lease %016" PRIx64 " revoked\n", id);
 }
 
-static const struct ctl_form revoke_form = { {
-    [CTL_SIMPLE] = revoke_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = ctl_show_fields_header,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_form revoke_form = CTL_MESSAGE_FORM(revoke_simple, ctl_show_fields_header);
 
 static const struct ctl_call revoke = {
     .method = &client_lease_revoke,

@@ -41,13 +41,9 @@ static bool key_show(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error 
 
 static bool unlock(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error *ret_error)
 {
-    ProtobufCMessage *response = NULL;
     V3lockpb__UnlockRequest request = V3LOCKPB__UNLOCK_REQUEST__INIT;
     request.key = key;
-    if (!ctl_call(ctl, &client_unlock, &request.base, &response, ret_error))
-        return false;
-    protobuf_c_message_free_unpacked(response, NULL);
-    return true;
+    return ctl_call(ctl, &client_unlock, &request.base, NULL, ret_error);
 }
 
 /* Runs the rest of the command line as a program while the lock is held. */
@@ -113,17 +109,13 @@ static enum ctl_exit lock_run(struct ctl *ctl)
 static bool lead(struct ctl *ctl, struct ctl_session *session, V3electionpb__LeaderKey *leader,
                  struct ctl_error *ret_error)
 {
-    ProtobufCMessage *response = NULL;
     V3electionpb__ResignRequest request = V3ELECTIONPB__RESIGN_REQUEST__INIT;
     request.leader = leader;
     if (!key_show(ctl, leader->key, ret_error))
         return false;
     if (!ctl_session_wait(session))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "elect: session expired");
-    if (!ctl_call(ctl, &client_election_resign, &request.base, &response, ret_error))
-        return false;
-    protobuf_c_message_free_unpacked(response, NULL);
-    return true;
+    return ctl_call(ctl, &client_election_resign, &request.base, NULL, ret_error);
 }
 
 static bool campaign(struct ctl *ctl, struct ctl_error *ret_error)

@@ -44,12 +44,7 @@ static void alarm_fields(const struct ctl *ctl, const void *result)
     }
 }
 
-static const struct ctl_form alarm_form = { {
-    [CTL_SIMPLE] = alarm_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = alarm_fields,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_form alarm_form = CTL_MESSAGE_FORM(alarm_simple, alarm_fields);
 
 static const struct ctl_call alarm_list = {
     .method = &client_maintenance_alarm,
@@ -148,11 +143,7 @@ static void downgrade_simple(const struct ctl *ctl, const void *result)
             ctl->args.command->name + sizeof "downgrade", r->version);
 }
 
-static const struct ctl_form downgrade_form = { {
-    [CTL_SIMPLE] = downgrade_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_form downgrade_form = CTL_MESSAGE_FORM(downgrade_simple, NULL);
 
 static bool target_fill(const struct ctl *ctl, Etcdserverpb__DowngradeRequest *request,
                         struct ctl_error *ret_error)

@@ -84,10 +84,9 @@ static enum ctl_exit move_leader_run(struct ctl *ctl)
     struct client *client = NULL;
     for (size_t i = 0; i < ctl->args.endpoint_count && !client; i++)
         client = leader_client(ctl, i, &leader);
-    if (!client) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "no leader endpoint given among --endpoints");
-        return ctl_report(ctl, &error);
-    }
+    if (!client)
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
+                                 "no leader endpoint given among --endpoints");
     struct client_error why;
     ProtobufCMessage *response = NULL;
     bool ok = client_call(client, &client_maintenance_move_leader, &request.base, &response, &why);

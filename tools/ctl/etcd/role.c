@@ -70,12 +70,7 @@ static void list_fields(const struct ctl *ctl, const void *result)
     fputc('\n', ctl->out);
 }
 
-static const struct ctl_form list_form = { {
-    [CTL_SIMPLE] = list_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = list_fields,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_form list_form = CTL_MESSAGE_FORM(list_simple, list_fields);
 
 static const struct ctl_call list = {
     .method = &client_auth_role_list,
@@ -151,12 +146,7 @@ static void get_fields(const struct ctl *ctl, const void *result)
     }
 }
 
-static const struct ctl_form get_form = { {
-    [CTL_SIMPLE] = get_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = get_fields,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_form get_form = CTL_MESSAGE_FORM(get_simple, get_fields);
 
 static bool get_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
@@ -261,12 +251,7 @@ static void revoke_simple(const struct ctl *ctl, const void *result)
     fprintf(ctl->out, " is revoked from role %s\n", ctl_argument(ctl, 0));
 }
 
-static const struct ctl_form revoke_form = { {
-    [CTL_SIMPLE] = revoke_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = ctl_show_fields_header,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_form revoke_form = CTL_MESSAGE_FORM(revoke_simple, ctl_show_fields_header);
 
 static const struct ctl_call revoke = {
     .method = &client_auth_role_revoke_permission,

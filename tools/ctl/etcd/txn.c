@@ -76,10 +76,8 @@ static enum ctl_exit run_txn(struct ctl *ctl)
     struct ctl_txn txn;
     ProtobufCMessage *response = NULL;
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
-    if (ctl->args.argument_count != 0) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS, "txn command does not accept argument");
-        return ctl_report(ctl, &error);
-    }
+    if (ctl->args.argument_count != 0)
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "txn command does not accept argument");
     ctl_txn_init(&txn);
     bool ok = ctl_form_check(ctl, &ctl_form_txn, &error) && txn_read(ctl, &txn, &error);
     request.compare = txn.compares;

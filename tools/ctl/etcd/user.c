@@ -81,12 +81,7 @@ static void add_simple(const struct ctl *ctl, const void *result)
     fprintf(ctl->out, "User %s created\n", new_user);
 }
 
-static const struct ctl_form add_form = { {
-    [CTL_SIMPLE] = add_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_FIELDS] = ctl_show_fields_header,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_form add_form = CTL_MESSAGE_FORM(add_simple, ctl_show_fields_header);
 
 static const struct ctl_call add = {
     .method = &client_auth_user_add,
@@ -183,11 +178,7 @@ static void get_simple(const struct ctl *ctl, const void *result)
     fputc('\n', ctl->out);
 }
 
-static const struct ctl_form get_form = { {
-    [CTL_SIMPLE] = get_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_form get_form = CTL_MESSAGE_FORM(get_simple, NULL);
 
 /* Prints the permissions of each of the user's roles. */
 static enum ctl_exit show_details(struct ctl *ctl, const Etcdserverpb__AuthUserGetResponse *user)
@@ -236,11 +227,7 @@ static void list_simple(const struct ctl *ctl, const void *result)
         fprintf(ctl->out, "%s\n", r->users[i]);
 }
 
-static const struct ctl_form list_form = { {
-    [CTL_SIMPLE] = list_simple,
-    [CTL_JSON] = ctl_show_json,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_form list_form = CTL_MESSAGE_FORM(list_simple, NULL);
 
 static const struct ctl_call list = {
     .method = &client_auth_user_list,

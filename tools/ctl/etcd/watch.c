@@ -230,8 +230,7 @@ static enum ctl_exit watch_one(struct ctl *ctl, struct plan *plan)
         return CTL_EXIT_ERROR;
     if (!is_canceled)
         fprintf(ctl->errors, "watch was canceled (%s)\n", why.message);
-    ctl_fail(&error, CTL_EXIT_INTERRUPTED, "watch is canceled by the server");
-    return ctl_report(ctl, &error);
+    return ctl_report_format(ctl, CTL_EXIT_INTERRUPTED, "watch is canceled by the server");
 }
 
 /* ---- interactive ---- */

@@ -33,12 +33,10 @@ static bool send_replay(struct migration *m, size_t from, struct client_error *r
 {
     struct migrate_changes *c = &m->changes;
     Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
-    ProtobufCMessage *response = NULL;
     request.changes = c->items + from;
     request.n_changes = c->count - from;
-    if (!client_call(m->target, &replay_method, &request.base, &response, ret_why))
+    if (!client_call(m->target, &replay_method, &request.base, NULL, ret_why))
         return false;
-    protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
 

@@ -298,13 +298,10 @@ static enum ctl_exit migrate_from_source(struct ctl *ctl)
 /* With --from, this is live migration; without it, etcdutl's command of the same name. */
 static enum ctl_exit migrate_run(struct ctl *ctl)
 {
-    struct ctl_error error;
     if (!ctl->alias && !ctl_flag_is_given(&ctl->args, &ctl_from_flag) &&
-        !ctl_flag_is_given(&ctl->args, &ctl_offline_data_dir_flag)) {
-        ctl_fail(&error, CTL_EXIT_BAD_ARGS,
-                 "migrate needs --from: the endpoints of the source cluster");
-        return ctl_report(ctl, &error);
-    }
+        !ctl_flag_is_given(&ctl->args, &ctl_offline_data_dir_flag))
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
+                                 "migrate needs --from: the endpoints of the source cluster");
     return ctl_flag_is_given(&ctl->args, &ctl_from_flag) ? migrate_from_source(ctl)
                                                          : ctl_offline_run(ctl);
 }
