@@ -306,3 +306,10 @@ void api_fill_header(const struct api *api, Etcdserverpb__ResponseHeader *header
     if (header->revision == 0)
         header->revision = keyspace_state(api->options.keyspace)->revision;
 }
+
+Etcdserverpb__ResponseHeader api_header(const struct api *api)
+{
+    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    api_fill_header(api, &header);
+    return header;
+}

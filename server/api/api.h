@@ -147,5 +147,6 @@ void api_add_stream(struct api *api, struct api_call *call);
 
 /* Fills in this member's identity. A revision of 0 is replaced by the current revision. */
 void api_fill_header(const struct api *api, Etcdserverpb__ResponseHeader *header);
+Etcdserverpb__ResponseHeader api_header(const struct api *api); /* at the current revision */
 
 #endif

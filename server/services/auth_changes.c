@@ -16,10 +16,9 @@
 /* All of these responses have the same encoding: just a header. */
 static void on_changed(struct api_call *call, const struct command_reply *reply)
 {
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__ResponseHeader header = api_header(call->api);
     Etcdserverpb__AuthEnableResponse response = ETCDSERVERPB__AUTH_ENABLE_RESPONSE__INIT;
     (void)reply;
-    api_fill_header(call->api, &header);
     response.header = &header;
     api_call_reply(call, &response.base);
 }

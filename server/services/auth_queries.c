@@ -174,9 +174,8 @@ static void status_on_confirmed(struct read *read, enum etcd_error error)
         return;
     }
     const struct auth_status *status = api_auth(api);
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__ResponseHeader header = api_header(api);
     Etcdserverpb__AuthStatusResponse response = ETCDSERVERPB__AUTH_STATUS_RESPONSE__INIT;
-    api_fill_header(api, &header);
     response.header = &header;
     response.enabled = status->is_enabled;
     response.authrevision = status->revision;

@@ -61,8 +61,7 @@ static void respond(struct api_call *call)
         api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
         return;
     }
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    api_fill_header(api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(api);
     header.revision = 0; /* as in etcd's member lists */
     Etcdserverpb__MemberListResponse response = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
     response.header = &header;

@@ -75,8 +75,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
         api_call_finish(d->call, error);
         return;
     }
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    api_fill_header(api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(api);
     Etcdserverpb__DowngradeResponse response = ETCDSERVERPB__DOWNGRADE_RESPONSE__INIT;
     response.header = &header;
     response.version = cluster_version;

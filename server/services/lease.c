@@ -15,9 +15,8 @@
 
 static void on_granted(struct api_call *call, const struct command_reply *reply)
 {
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__ResponseHeader header = api_header(call->api);
     Etcdserverpb__LeaseGrantResponse response = ETCDSERVERPB__LEASE_GRANT_RESPONSE__INIT;
-    api_fill_header(call->api, &header);
     response.header = &header;
     response.id = reply->lease.id;
     response.ttl = reply->lease.ttl_s;
@@ -56,9 +55,8 @@ void service_lease_grant(struct api_call *call, const ProtobufCMessage *request)
 static void on_revoked(struct api_call *call, const struct command_reply *reply)
 {
     (void)reply;
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__ResponseHeader header = api_header(call->api);
     Etcdserverpb__LeaseRevokeResponse response = ETCDSERVERPB__LEASE_REVOKE_RESPONSE__INIT;
-    api_fill_header(call->api, &header);
     response.header = &header;
     api_call_reply(call, &response.base);
 }

@@ -53,9 +53,8 @@ static void login_begin(struct login *l);
 
 static void reply(struct login *l, char *token)
 {
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__ResponseHeader header = api_header(l->call->api);
     Etcdserverpb__AuthenticateResponse response = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
-    api_fill_header(l->call->api, &header);
     response.header = &header;
     response.token = token;
     api_call_reply(l->call, &response.base);

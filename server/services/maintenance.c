@@ -33,8 +33,7 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
     struct api *api = call->api;
     (void)request;
     struct node_status status = node_status(api->options.node);
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    api_fill_header(api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(api);
     char *errors[STATUS_ERRORS_MAX];
     size_t error_count = 0;
     char no_leader[] = "etcdserver: no leader";

@@ -20,8 +20,7 @@ struct stats_query {
 
 static void reply(struct api_call *call, Holdfastpb__MemberStatsResponse *response)
 {
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    api_fill_header(call->api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(call->api);
     response->header = &header;
     api_call_reply(call, &response->base);
 }

@@ -71,8 +71,7 @@ static void on_changed(struct node_rpc *rpc, enum etcd_error error, struct slice
         api_call_finish(c->call, error);
         return;
     }
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    api_fill_header(c->call->api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(c->call->api);
     header.revision = 0; /* as in etcd's responses */
     c->reply(c, &header, members, count);
 }
@@ -298,8 +297,7 @@ static void on_state(struct node_rpc *rpc, enum etcd_error error, struct slice r
         api_call_finish(c->call, error);
         return;
     }
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    api_fill_header(c->call->api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(c->call->api);
     response->header = &header;
     api_call_reply(c->call, &response->base);
 }

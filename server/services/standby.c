@@ -12,8 +12,7 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
     const Holdfastpb__StandbyRequest *r = (const Holdfastpb__StandbyRequest *)request;
     struct api *api = call->api;
     Holdfastpb__StandbyResponse response = HOLDFASTPB__STANDBY_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    api_fill_header(api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(api);
     response.header = &header;
     response.awaits_group = node_status(api->options.node).is_forced;
     response.has_auth = api_auth(api)->is_enabled;

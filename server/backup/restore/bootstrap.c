@@ -96,8 +96,7 @@ static bool directory_make(struct bootstrap *s)
 static void bootstrap_done(struct bootstrap *s)
 {
     catalog_done(&s->catalog);
-    if (s->loop != NULL)
-        loop_close(s->loop);
+    loop_close(s->loop);
     worker_pool_handles_close(s->handles);
 }
 

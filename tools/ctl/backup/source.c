@@ -78,8 +78,7 @@ void source_close(struct source *s)
 {
     fallback_warn(s);
     catalog_done(&s->catalog);
-    if (s->loop != NULL)
-        loop_close(s->loop);
+    loop_close(s->loop);
     worker_pool_handles_close(s->handles);
     if (s->scratch[0] != '\0')
         directory_remove(s->scratch);

@@ -87,8 +87,7 @@ static enum ctl_exit snapshot_restore_run(struct ctl *ctl)
         ok = ctl_fail(&error, CTL_EXIT_ERROR, "cannot create an event loop: %s", detail.message);
     struct restore_result result;
     ok = ok && restore(ctl, loop, &result, data_dir, &error);
-    if (loop != NULL)
-        loop_close(loop);
+    loop_close(loop);
     if (!ok)
         return ctl_report(ctl, &error);
     fprintf(ctl->out,
