@@ -80,7 +80,7 @@ static void check_completeness(struct sim_host *h, const struct node_window *nod
         if (term != 0 && term != timeline->log[index - 1].term)
             sim_fail(h->sim,
                      "leader completeness: %s leads term %" PRIu64 " with term %" PRIu64
-                     " at index %" PRIu64 ", but the applied entry has term %" PRIu64 PRIu64,
+                     " at index %" PRIu64 ", but the applied entry has term %" PRIu64,
                      h->name, node->status.term, term, index, timeline->log[index - 1].term);
     }
 }
@@ -111,7 +111,7 @@ static void check_state(struct sim_host *h, struct raft_pos at, uint64_t hash)
     if (known->hash == 0)
         known->hash = hash;
     else if (known->hash != hash)
-        sim_fail(h->sim, "state machines diverged: %s at index %" PRIu64 PRIu64, h->name, at.index);
+        sim_fail(h->sim, "state machines diverged: %s at index %" PRIu64, h->name, at.index);
 }
 
 /* Records an entry that is applied for the first time, as the reference for all other members. */
@@ -152,13 +152,12 @@ static void check_entry(struct sim_host *h, const struct node_window *node, uint
         if (known->term != entry->pos.term || known->sum != checksum(entry->bytes, 0))
             sim_fail(h->sim,
                      "%s applied a different entry at index %" PRIu64 ": term %" PRIu64
-                     ", expected term %" PRIu64 PRIu64,
+                     ", expected term %" PRIu64,
                      h->name, index, entry->pos.term, known->term);
     } else if (index == timeline->log_count + 1) {
         entry_take(h, node, timeline, entry);
     } else {
-        sim_fail(h->sim,
-                 "%s applied entry %" PRIu64 " before any member applied entry %" PRIu64 PRIu64,
+        sim_fail(h->sim, "%s applied entry %" PRIu64 " before any member applied entry %" PRIu64,
                  h->name, index, timeline->log_count + 1);
         return;
     }
@@ -182,7 +181,7 @@ static void check_progress(struct sim_host *h, const struct node_window *node, s
                state->revision < v->revision || node->status.term < v->term) {
         sim_fail(h->sim,
                  "%s moved backwards: term %" PRIu64 " commit %" PRIu64 " applied %" PRIu64
-                 " revision %" PRId64 PRId64,
+                 " revision %" PRId64,
                  h->name, node->status.term, commit, state->applied.index, state->revision);
     }
     for (uint64_t i = v->applied + 1; i <= state->applied.index && !h->sim->has_failed; i++)

@@ -77,7 +77,7 @@ void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
     if (r->term < promise->term || (r->term == promise->term && r->vote != promise->vote))
         sim_fail(h->sim,
                  "promises: %s voted for %" PRIx64 " in term %" PRIu64
-                 ", but restarted with vote %" PRIx64 " in term %" PRIu64 PRIu64,
+                 ", but restarted with vote %" PRIx64 " in term %" PRIu64,
                  h->name, promise->vote, promise->term, r->vote, r->term);
     uint64_t index = promise->acked.index;
     uint64_t term;
@@ -86,6 +86,6 @@ void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
     else if (index > 0 && (!raft_log_term(&r->log, index, &term) || term != promise->acked.term))
         sim_fail(h->sim,
                  "promises: %s acknowledged %" PRIu64 " of term %" PRIu64
-                 ", but restarted with a log up to %" PRIu64 PRIu64,
+                 ", but restarted with a log up to %" PRIu64,
                  h->name, index, promise->acked.term, r->log.last.index);
 }

@@ -41,8 +41,8 @@ struct check_timeline *check_timeline_fork(struct sim_host *h, struct raft_pos f
     struct check_timeline *parent = check_timeline_newest(check);
     uint64_t fork = first.index - 1;
     uint64_t kept = check->kept_index < parent->log_count ? check->kept_index : parent->log_count;
-    sim_trace_line(h->sim, "a new cluster continues after entry %" PRIu64 " of %" PRIu64 PRIu64,
-                   fork, parent->log_count);
+    sim_trace_line(h->sim, "a new cluster continues after entry %" PRIu64 " of %" PRIu64, fork,
+                   parent->log_count);
     if (fork < kept || fork > parent->log_count)
         sim_fail(h->sim,
                  "failover: the cluster of %s forked after entry %" PRIu64

@@ -51,7 +51,7 @@ void guests_allow(struct guests *all, int64_t revision)
             c->key.size > prefix.size && memcmp(c->key.data, prefix.data, prefix.size) == 0)
             sim_fail(all->fleet.sim,
                      "auth: %.*s was written at revision %" PRId64
-                     ", but the permission was revoked at %" PRId64 PRId64,
+                     ", but the permission was revoked at %" PRId64,
                      (int)c->key.size, (const char *)c->key.data, c->mod.main,
                      all->forbidden_revision);
     }

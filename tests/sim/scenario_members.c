@@ -128,8 +128,7 @@ static void expect_roles(struct scenario_run *s, uint64_t id, unsigned roles)
         const struct membership *m = node_membership(sim_host_node(scenario_host(s, i)));
         for (uint32_t k = 0; k < m->member_count; k++)
             scenario_expect(s, m->members[k].id != id || m->members[k].roles == roles,
-                            "%s has the wrong role for %" PRIx64 PRIx64, scenario_host(s, i)->name,
-                            id);
+                            "%s has the wrong role for %" PRIx64, scenario_host(s, i)->name, id);
     }
 }
 

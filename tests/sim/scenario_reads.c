@@ -150,10 +150,10 @@ static void test_20418(struct scenario_run *s)
         scenario_await(s, first);
         const struct scenario_response *a = scenario_await(s, second);
         const struct scenario_response *b = scenario_await(s, third);
-        scenario_expect(s, !a->is_ok || a->revision >= written,
-                        "stale read at revision %" PRId64 PRId64, a->revision);
-        scenario_expect(s, !b->is_ok || b->revision >= written,
-                        "stale read at revision %" PRId64 PRId64, b->revision);
+        scenario_expect(s, !a->is_ok || a->revision >= written, "stale read at revision %" PRId64,
+                        a->revision);
+        scenario_expect(s, !b->is_ok || b->revision >= written, "stale read at revision %" PRId64,
+                        b->revision);
     }
 }
 

@@ -147,8 +147,7 @@ static void test_17780(struct scenario_run *s)
         scenario_reconnect(s);
         struct scenario_response a = scenario_get(s, 0, "key");
         scenario_expect(s, a.revision == deleted && a.count == 0,
-                        "the revision changed from %" PRId64 " to %" PRId64 PRId64, deleted,
-                        a.revision);
+                        "the revision changed from %" PRId64 " to %" PRId64, deleted, a.revision);
         scenario_expect(s, scenario_put(s, 0, "other", "value") == deleted + 1,
                         "the put did not get the next revision");
     }

@@ -110,7 +110,7 @@ static void check_prev(struct sim_watcher *w, const Mvccpb__Event *event, size_t
         event->kv->mod_revision - 1 < sim_check_changes(w->all->fleet.sim)->compact_revision;
     if (event->prev_kv ? !before || !is_change(event->prev_kv, before)
                        : before && !may_be_compacted)
-        watch_fail(w, "wrong prev_kv at revision %" PRId64 PRId64, event->kv->mod_revision);
+        watch_fail(w, "wrong prev_kv at revision %" PRId64, event->kv->mod_revision);
 }
 
 static void take_event(struct sim_watcher *w, const Mvccpb__Event *event)
@@ -146,7 +146,7 @@ static void take_revision(struct sim_watcher *w, int64_t revision)
 static void take_compaction(struct sim_watcher *w, int64_t compact_revision)
 {
     if (compact_revision <= w->next)
-        watch_fail(w, "wrongly cancelled by a compaction at %" PRId64 PRId64, compact_revision);
+        watch_fail(w, "wrongly cancelled by a compaction at %" PRId64, compact_revision);
     w->next = compact_revision;
 }
 
@@ -347,8 +347,8 @@ bool watchers_are_caught_up(const struct watchers *all)
         const struct sim_change *change = w->next > 0 ? due(w) : NULL;
         if (!change)
             continue;
-        sim_trace_line(all->fleet.sim, "watch %u is waiting for revision %" PRId64 PRId64,
-                       c->number, change->mod.main);
+        sim_trace_line(all->fleet.sim, "watch %u is waiting for revision %" PRId64, c->number,
+                       change->mod.main);
         return false;
     }
     return true;

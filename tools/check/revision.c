@@ -50,9 +50,9 @@ static bool revisions_find(struct order *o)
         if (op->end != CHECK_OK)
             continue;
         if (op->revision < o->base || op->at_revision > op->revision)
-            return check_violation(
-                h, o->report, "revision out of range", i,
-                "its revision is impossible; the store started at %" PRId64 PRId64, o->base);
+            return check_violation(h, o->report, "revision out of range", i,
+                                   "its revision is impossible; the store started at %" PRId64,
+                                   o->base);
         if (op->revision > newest) {
             newest = op->revision;
             newest_op = i;
@@ -170,7 +170,7 @@ static bool evidence_take(struct order *o, uint32_t reader, const struct check_s
     if (i == CHECK_OP_SEVERAL)
         return true;
     if (i == CHECK_OP_NONE)
-        return check_violation(h, report, "value never written", reader, "in key %" PRIu32 PRIu32,
+        return check_violation(h, report, "value never written", reader, "in key %" PRIu32,
                                seen->key);
     const struct check_op *op = &h->ops[i];
     bool puts[2] = { branch_puts(h, op, false, seen), branch_puts(h, op, true, seen) };
@@ -182,20 +182,20 @@ static bool evidence_take(struct order *o, uint32_t reader, const struct check_s
                                "op %" PRIu32 " failed, but wrote key %" PRIu32, i, seen->key);
     if (seen->mod_revision <= o->base || seen->mod_revision > h->ops[reader].revision)
         return check_violation(h, report, "mod revision out of range", reader,
-                               "key %" PRIu32 " has mod revision %" PRId64 PRId64, seen->key,
+                               "key %" PRIu32 " has mod revision %" PRId64, seen->key,
                                seen->mod_revision);
     if (op->end == CHECK_OK) {
         if (op->revision != seen->mod_revision || !puts[op->succeeded])
             return check_violation(h, report, "write at another revision", reader,
                                    "op %" PRIu32 " wrote key %" PRIu32 " at revision %" PRId64
-                                   ", but this read shows %" PRId64 PRId64,
+                                   ", but this read shows %" PRId64,
                                    i, seen->key, op->revision, seen->mod_revision);
         return true;
     }
     if (o->made_by[i] != 0 && o->made_by[i] != seen->mod_revision)
         return check_violation(h, report, "write applied twice", reader,
-                               "op %" PRIu32 " created revisions %" PRId64 " and %" PRId64 PRId64,
-                               i, o->made_by[i], seen->mod_revision);
+                               "op %" PRIu32 " created revisions %" PRId64 " and %" PRId64, i,
+                               o->made_by[i], seen->mod_revision);
     if (puts[0] && puts[1])
         return true; /* the branch is unknown, so the op remains a candidate */
     o->made_by[i] = seen->mod_revision;
@@ -244,10 +244,10 @@ static bool real_time_check(struct order *o)
                 compacted = op->compacts;
         } else if (is_bound_to_real_time(op)) {
             if (op->revision < newest)
-                return check_violation(
-                    h, o->report, "stale", i,
-                    "op %" PRIu32 " completed before its invocation, at revision %" PRId64 PRId64,
-                    newest_op, newest);
+                return check_violation(h, o->report, "stale", i,
+                                       "op %" PRIu32
+                                       " completed before its invocation, at revision %" PRId64,
+                                       newest_op, newest);
             if (op->at_revision > 0 && op->at_revision < compacted)
                 return check_violation(h, o->report, "compacted revision read", i,
                                        "revision %" PRId64 " was compacted", compacted);
@@ -323,7 +323,7 @@ static bool gap_fill(struct order *o, size_t slot, const uint32_t *unknown, size
     }
     if (count == 0)
         return check_violation(h, o->report, "revision without a write", NO_OP,
-                               "no operation can have created revision %" PRId64 PRId64,
+                               "no operation can have created revision %" PRId64,
                                o->base + (int64_t)slot);
     if (count == 1)
         o->made_by[last] = o->base + (int64_t)slot;

@@ -99,9 +99,8 @@ static bool read_take(struct check_walk *w, const struct check_event *e)
     for (struct element *each = set->elements; each; each = each->next) {
         bool is_read = each->read_i == e->i;
         if (each->is_known && each->known_i < e->invoke_i && !is_read)
-            return walk_violation(w, "element lost",
-                                  "%" PRId64 " is missing from set %" PRId64 PRId64, each->number,
-                                  number->integer);
+            return walk_violation(w, "element lost", "%" PRId64 " is missing from set %" PRId64,
+                                  each->number, number->integer);
         if (is_read && !each->is_known) {
             each->is_known = true;
             each->known_i = e->i;

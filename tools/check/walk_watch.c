@@ -114,7 +114,7 @@ static bool write_end(struct check_walk *w, const struct check_event *e)
         return walk_violation(w, "failed write seen", "value %" PRId64, at[1]);
     if (write->is_done && write->seen_by != 0 && write->revision != e->revision)
         return walk_violation(w, "event at another revision",
-                              "event has revision %" PRId64 ", but its write has %" PRId64 PRId64,
+                              "event has revision %" PRId64 ", but its write has %" PRId64,
                               write->revision, e->revision);
     if (write->is_done)
         write->revision = e->revision;
@@ -164,8 +164,8 @@ static bool revision_take(struct check_walk *w, struct state *s, struct watcher 
     }
     uint64_t bit = UINT64_C(1) << (watcher - s->watchers);
     if (!write)
-        return walk_violation(w, "revision torn",
-                              "delete without its put at revision %" PRId64 PRId64, revision);
+        return walk_violation(w, "revision torn", "delete without its put at revision %" PRId64,
+                              revision);
     if (write->has_failed)
         return walk_violation(w, "failed write seen", "revision %" PRId64, revision);
     if (count != write->count)
@@ -175,12 +175,12 @@ static bool revision_take(struct check_walk *w, struct state *s, struct watcher 
     for (uint32_t i = 0; i < count; i++) {
         if (!has_pair(first, count, &write->pairs[i]))
             return walk_violation(w, "event never written",
-                                  "revision %" PRId64 " lacks the write to key %" PRId64 PRId64,
-                                  revision, write->pairs[i].key);
+                                  "revision %" PRId64 " lacks the write to key %" PRId64, revision,
+                                  write->pairs[i].key);
     }
     if (write->revision != 0 && write->revision != revision)
         return walk_violation(w, "event at another revision",
-                              "event has revision %" PRId64 ", but its write has %" PRId64 PRId64,
+                              "event has revision %" PRId64 ", but its write has %" PRId64,
                               revision, write->revision);
     write->revision = revision;
     write->seen_by |= bit;

@@ -232,7 +232,7 @@ static bool step_verify(struct demo_nodes *nodes, const struct demo_load *load)
         passed = missing == 0;
         demo_print(passed ? DEMO_PLAIN : DEMO_BAD,
                    "%s has %" PRIu64 " keys, %" PRIu64
-                   " acknowledged writes missing, hash %08" PRIx32 PRIx32,
+                   " acknowledged writes missing, hash %08" PRIx32,
                    node->name, present, missing, hashes[i]);
     }
     if (passed && (hashes[0] != hashes[1] || hashes[0] != hashes[2])) {

@@ -530,7 +530,7 @@ const struct timeline_record *timelines_current(const struct timelines *timeline
         ranked[i] = timelines->items[i].record.id;
     size_t count = timelines_rank(timelines, ranked, timelines->count);
     if (count == 0)
-        error_set(error, "the archive has no timeline of cluster %016" PRIx64 PRIx64, cluster_id);
+        error_set(error, "the archive has no timeline of cluster %016" PRIx64, cluster_id);
     else if (abandoned_skip(r, timelines, ranked, &count, error) &&
              timelines_check_choice(timelines, r, &ranked[count - 1], error))
         current = timelines_find(timelines, &ranked[count - 1]);

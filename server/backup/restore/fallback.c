@@ -28,7 +28,7 @@ static bool fail_without_older(const struct catalog *c, const struct base *wante
                          damage);
     return error_set(error,
                      "%s; no older base backup is readable, but the next one can be restored: "
-                     "--revision %" PRId64 PRId64,
+                     "--revision %" PRId64,
                      damage, wanted[1].revision);
 }
 
@@ -53,7 +53,7 @@ static bool catch_up(struct replay *replay, const struct base *wanted,
         return replay_save(replay);
     return ok && error_set(error,
                            "the log ends too early; everything up to its end can be restored: "
-                           "--revision %" PRId64 PRId64,
+                           "--revision %" PRId64,
                            state->revision);
 }
 

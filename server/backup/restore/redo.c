@@ -65,7 +65,7 @@ static const char *window_text(const struct catalog *c, char text[WINDOW_TEXT_BY
         snprintf(revision, sizeof revision, " to %" PRId64, end.revision);
     if (begin > c->bases)
         snprintf(older, sizeof older,
-                 ", and only isolated points before that, back to revision %" PRId64 PRId64,
+                 ", and only isolated points before that, back to revision %" PRId64,
                  c->bases[0].revision);
     snprintf(text, WINDOW_TEXT_BYTES, "the recovery window is %s to %s, revisions %" PRId64 "%s%s",
              time_spec_format(begin->wall_ms, from), time_spec_format(end.wall_ms, to),

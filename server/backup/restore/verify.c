@@ -248,8 +248,8 @@ static void order_check(struct verify *v, const struct item *item)
         problem(v, "%s: the file does not continue the previous segment",
                 path_segment(&segment->timeline, segment->first_index).text);
     else
-        problem(v, "the log is missing entries %" PRIu64 " to %" PRIu64 PRIu64,
-                last->last.index + 1, segment->first_index - 1);
+        problem(v, "the log is missing entries %" PRIu64 " to %" PRIu64, last->last.index + 1,
+                segment->first_index - 1);
 }
 
 /* Follows the log after the newest intact base backup up to its first gap. Call after

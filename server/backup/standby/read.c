@@ -245,7 +245,7 @@ static void on_end(struct standby *s, uint64_t now_ms)
         error_set(&error,
                   "its cluster has stopped archiving, and was restored as cluster %016" PRIx64
                   ". To follow that cluster, delete the data directory and start with "
-                  "--archive-cluster %016" PRIx64 PRIx64,
+                  "--archive-cluster %016" PRIx64,
                   s->restored_id, s->restored_id);
         standby_fail(s, error.message);
         return;

@@ -24,7 +24,7 @@ static void result_print(const struct source *s, const struct recovery_result *r
 {
     char time[TIME_SPEC_TEXT_BYTES];
     FILE *out = s->ctl->out;
-    fprintf(out, "Passed    revision %" PRId64 PRId64, result->restored_revision);
+    fprintf(out, "Passed    revision %" PRId64, result->restored_revision);
     if (result->wall_ms > 0)
         fprintf(out, " of %s", time_spec_format(result->wall_ms, time));
     fprintf(out,

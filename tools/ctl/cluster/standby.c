@@ -356,7 +356,7 @@ static bool follows_source(const struct ctl *ctl, struct client *source,
     return id == source_id ||
            ctl_fail(ret_error, CTL_EXIT_ERROR,
                     "switchover not started: the standby follows cluster %016" PRIx64
-                    ", but --from refers to cluster %016" PRIx64 PRIx64,
+                    ", but --from refers to cluster %016" PRIx64,
                     id, source_id);
 }
 
@@ -479,7 +479,7 @@ static bool wait_for_fence(const struct ctl *ctl, struct raft_pos fence,
     }
     return ctl_fail(
         ret_error, CTL_EXIT_ERROR,
-        "a standby did not receive the last changes: writes stopped at log index %" PRIu64 PRIu64,
+        "a standby did not receive the last changes: writes stopped at log index %" PRIu64,
         fence.index);
 }
 
