@@ -44,3 +44,16 @@ Test(number, sizes_have_two_digits)
         cr_assert_str_eq(text, rows[i].text);
     }
 }
+
+Test(number, hex_parses_only_lowercase_digits)
+{
+    uint8_t bytes[2];
+    cr_assert(number_parse_hex((const uint8_t *)"09af", 2, bytes));
+    cr_assert(bytes[0] == 0x09 && bytes[1] == 0xaf);
+    for (int c = 0; c < 256; c++) {
+        const uint8_t digits[] = { '0', (uint8_t)c };
+        bool is_digit = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
+        cr_assert_eq(number_parse_hex(digits, 1, bytes), is_digit);
+        cr_assert_eq(number_hex_digit(c) >= 0, is_digit || (c >= 'A' && c <= 'F'));
+    }
+}
