@@ -3,8 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
-
 enum { CAPACITY_MIN = 64 };
 
 static void set_size(struct buffer *b, size_t size)

@@ -1,6 +1,5 @@
 #include "proto/entry.h"
 
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/varint.h"

@@ -1,6 +1,5 @@
 #include "proto/pb_arena.h"
 
-#include "base/assert.h"
 #include "proto/pb_pack.h"
 
 /* ---- depth ---- */

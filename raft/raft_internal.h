@@ -5,7 +5,6 @@
 #ifndef RAFT_RAFT_INTERNAL_H
 #define RAFT_RAFT_INTERNAL_H
 
-#include "base/assert.h"
 #include "base/prng.h"
 #include "raft/log.h"
 #include "raft/raft.h"

@@ -1,7 +1,5 @@
 #include "rpc/http/grpc_local.h"
 
-#include <stdlib.h>
-
 #include "base/bytes.h"
 #include "rpc/http/grpc_internal.h"
 #include "rpc/http/http2_internal.h"

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "base/assert.h"
 #include "rpc/http/http1_internal.h"
 #include "rpc/http/path.h"
 #include "rpc/http/websocket.h"

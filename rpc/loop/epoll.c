@@ -5,7 +5,6 @@
  * File I/O always blocks, so writes and syncs run on threads. */
 #include <limits.h>
 #include <poll.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/uio.h>

@@ -1,12 +1,10 @@
 #include "rpc/loop/loop.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
 #include <sys/resource.h>
 #include <time.h>
 
-#include "base/assert.h"
 #include "base/clock.h"
 #include "rpc/loop/internal.h"
 

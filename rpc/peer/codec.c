@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "proto/entry.h"
 #include "proto/pb_arena.h"

@@ -2,8 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
-
 enum {
     /* A holder must leave one unit free for every PARTS_* units that it holds. */
     PARTS_HALF = 1,

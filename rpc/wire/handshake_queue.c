@@ -2,8 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
-
 struct handshake_source {
     uint64_t key;
     struct recent_time used;

@@ -4,7 +4,6 @@
 #include <netdb.h>
 #include <resolv.h>
 #include <stdio.h>
-#include <string.h>
 
 enum {
     RESPONSE_BYTES_MAX = 64 << 10,

@@ -1,5 +1,4 @@
 /* Certificate rotation: polls the TLS files and reloads them when they change. */
-#include <stdlib.h>
 #include <sys/stat.h>
 
 #include "base/log.h"

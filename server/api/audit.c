@@ -4,7 +4,6 @@
 
 #include "auth.pb-c.h"
 #include "base/varint.h"
-#include "rpc/wire/addr.h"
 #include "server/api/api.h"
 #include "server/api/caller.h"
 

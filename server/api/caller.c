@@ -1,7 +1,5 @@
 #include "server/api/caller.h"
 
-#include <stdlib.h>
-
 #include "base/assert.h"
 #include "server/api/api.h"
 

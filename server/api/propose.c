@@ -3,7 +3,6 @@
 #include "base/assert.h"
 #include "proto/pb_arena.h"
 #include "server/api/caller.h"
-#include "server/api/slow.h"
 
 /* Allocated in the call's arena. */
 struct proposal {

@@ -4,7 +4,6 @@
 
 #include "command.pb-c.h"
 #include "server/api/api.h"
-#include "server/machine/machine.h"
 
 /* Packs and proposes the command, and responds once it has been applied on this node. If the
  * command fails, the call is finished with its error; otherwise `respond` must finish it. */

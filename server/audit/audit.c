@@ -1,7 +1,6 @@
 #include "server/audit/audit.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"

@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 #include <openssl/evp.h>
-#include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/number.h"

@@ -17,10 +17,8 @@
 #include "server/cluster/force.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/log.h"
 #include "rpc/peer/join.h"
 #include "server/cluster/join.h"

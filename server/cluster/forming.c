@@ -1,6 +1,5 @@
 #include "server/cluster/forming.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"

@@ -5,7 +5,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "command.pb-c.h"
 #include "proto/pb_arena.h"
 #include "proto/pb_value.h"

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "server/cluster/change.h"
 #include "server/cluster/cluster_state.h"

@@ -1,6 +1,5 @@
 #include "server/daemon/auth_token.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/duration.h"

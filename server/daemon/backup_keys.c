@@ -1,7 +1,5 @@
 #include "server/daemon/backup_keys.h"
 
-#include <stdio.h>
-
 bool backup_keys_load(struct backup_keys *keys, const struct options *flags, struct error *error)
 {
     const char *path = flags->backup_keys;

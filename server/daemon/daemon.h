@@ -18,7 +18,6 @@
 #include "server/daemon/options.h"
 #include "server/monitor/endpoints.h"
 #include "server/node/node.h"
-#include "server/services/services.h"
 
 /* The version that Status reports to clients: the etcd release whose API is implemented. */
 #define DAEMON_API_VERSION "3.7.1"

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/assert.h"
 #include "rpc/wire/addr.h"
 #include "server/daemon/options_internal.h"
 

@@ -1,6 +1,5 @@
 #include "server/daemon/survey.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 

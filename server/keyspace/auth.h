@@ -11,7 +11,6 @@
 #define SERVER_KEYSPACE_AUTH_H
 
 #include "server/keyspace/table.h"
-#include "storage/snapshot/etcd_table.h"
 #include "user.pb-c.h"
 
 #define AUTH_ROOT "root" /* name of the superuser and its role */

@@ -4,7 +4,6 @@
 
 #include "server/keyspace/apply.h"
 #include "server/keyspace/background_delete.h"
-#include "server/keyspace/key_range.h"
 #include "server/keyspace/lease_writers.h"
 
 /* Short keys deleted per slice of a revocation; well under a millisecond (I10). */

@@ -5,7 +5,6 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "etcd_lease.pb-c.h"
-#include "proto/pb_arena.h"
 #include "server/keyspace/auth.h"
 
 /* A lease: key id (8, BE); row ttl (8) | remaining (8) | granted index (8) | owner (8). The last

@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/number.h"
 #include "server/keyspace/key_range.h"
 

@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/map.h"
 #include "server/keyspace/auth.h"
 

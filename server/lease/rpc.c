@@ -16,7 +16,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "proto/entry.h"

@@ -2,8 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
-
 /* ---- fair queues ---- */
 
 /* One owner's share of a queue. lease_queue_pop frees it on finding it empty. */

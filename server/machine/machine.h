@@ -16,9 +16,7 @@
 #define SERVER_MACHINE_MACHINE_H
 
 #include "base/error.h"
-#include "command.pb-c.h"
 #include "proto/entry.h"
-#include "proto/etcd_error.h"
 #include "server/keyspace/keyspace.h"
 #include "server/keyspace/reply.h"
 #include "server/machine/alarm.h"

@@ -1,6 +1,5 @@
 #include "server/members/membership.h"
 
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "proto/pb_arena.h"

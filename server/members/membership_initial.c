@@ -1,11 +1,8 @@
 /* Builds the initial membership from etcd's flags. The rules and error messages follow etcd
  * (client/pkg/types/urlsmap.go, server/config/config.go), for compatibility with existing
  * scripts. */
-#include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
-#include "base/buffer.h"
 #include "rpc/wire/addr.h"
 #include "server/members/membership.h"
 

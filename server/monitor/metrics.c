@@ -9,7 +9,6 @@
 #include "server/backup/archiver/archives.h"
 #include "server/backup/standby/log_sender.h"
 #include "server/backup/standby/standby.h"
-#include "server/keyspace/auth.h"
 #include "server/monitor/metrics_internal.h"
 #include "server/monitor/process.h"
 

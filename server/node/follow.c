@@ -2,7 +2,6 @@
 
 #include "proto/config.h"
 #include "proto/entry.h"
-#include "server/keyspace/auth.h"
 #include "server/node/auth_state.h"
 #include "server/node/min_point.h"
 #include "server/node/replica/core.h"

@@ -7,7 +7,6 @@
 #include "base/checksum.h"
 #include "base/log.h"
 #include "server/members/era.h"
-#include "server/node/replica/module.h"
 #include "server/node/replica/state.h"
 #include "storage/disk/whole_file.h"
 

@@ -4,11 +4,8 @@
 
 #include <errno.h>
 #include <openssl/crypto.h>
-#include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
-#include "base/log.h"
 #include "server/members/formation.h"
 #include "server/node/auth_state.h"
 #include "server/node/min_point.h"

@@ -1,7 +1,5 @@
 #include "server/node/peers.h"
 
-#include <stdio.h>
-
 #include "base/log.h"
 #include "rpc/wire/addr.h"
 #include "server/members/era.h"

@@ -3,9 +3,6 @@
  * (raft_start.awaits_repair). Everything here blocks. */
 #include "server/node/recover.h"
 
-#include <stdio.h>
-
-#include "base/assert.h"
 #include "base/log.h"
 #include "server/members/formation.h"
 #include "server/node/replica/apply.h"

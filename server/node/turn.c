@@ -1,5 +1,4 @@
 /* The end of each turn of the event loop, which submits the work accumulated during the turn. */
-#include "base/assert.h"
 #include "server/node/auth_state.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/core.h"

@@ -1,5 +1,4 @@
 /* Maintenance.Alarm: lists, raises and clears alarms. */
-#include "base/assert.h"
 #include "maintenance.pb-c.h"
 #include "server/api/caller.h"
 #include "server/api/propose.h"

@@ -1,7 +1,6 @@
 /* etcdserverpb.Auth: queries about users and roles, which are served from their rows. */
 #include "auth.pb-c.h"
 #include "server/api/lookup.h"
-#include "server/api/slow.h"
 #include "server/services/handlers.h"
 
 /* ---- queries for one user or role ---- */

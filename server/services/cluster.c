@@ -1,7 +1,5 @@
 /* etcdserverpb.Cluster: MemberList. */
-#include "base/assert.h"
 #include "cluster.pb-c.h"
-#include "server/api/slow.h"
 #include "server/services/handlers.h"
 
 /* Allocated in the call's arena. */

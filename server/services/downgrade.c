@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/assert.h"
 #include "base/log.h"
 #include "maintenance.pb-c.h"
 #include "server/cluster/feature_level.h"

@@ -6,7 +6,6 @@
 #include "server/api/audit.h"
 #include "server/api/caller.h"
 #include "server/api/large_response.h"
-#include "server/api/slow.h"
 #include "server/keyspace/check.h"
 #include "server/services/handlers.h"
 

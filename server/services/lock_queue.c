@@ -1,14 +1,12 @@
 #include "server/services/lock_queue.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "command.pb-c.h"
 #include "lease.pb-c.h"
-#include "proto/pb_arena.h"
 #include "proto/pb_value.h"
 #include "server/api/audit.h"
 #include "server/api/caller.h"

@@ -1,6 +1,5 @@
 /* holdfastpb.Operations/LogPosition: the position that `holdfastctl backup mark` stores as a
  * restore point. */
-#include "base/assert.h"
 #include "operations.pb-c.h"
 #include "server/services/handlers.h"
 

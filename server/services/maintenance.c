@@ -1,6 +1,5 @@
 /* etcdserverpb.Maintenance: Status, MoveLeader and Defragment. */
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/assert.h"
 #include "maintenance.pb-c.h"

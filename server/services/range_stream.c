@@ -7,9 +7,7 @@
  * etcd. */
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "proto/field.h"
-#include "proto/pb_arena.h"
 #include "proto/range_response.h"
 #include "server/api/caller.h"
 #include "server/api/job.h"

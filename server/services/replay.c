@@ -4,7 +4,6 @@
  * Each change is a separate log entry, which takes effect only if it is the next revision
  * (keyspace_apply_replay). All are submitted together, so they share journal writes and messages. A
  * leader change may reorder them; some are then rejected, and the client resends the rest. */
-#include "base/assert.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "server/api/caller.h"

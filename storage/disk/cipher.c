@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <threads.h>
 
-#include "base/assert.h"
 #include "base/bytes.h"
 
 enum { BLOCK_BYTES = 16, SALT_BYTES = 12, RANDOM_BYTES = 16, KEYS_CACHED = 64 };

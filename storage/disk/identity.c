@@ -5,7 +5,6 @@
 #include <libgen.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "storage/disk/whole_file.h"

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "storage/disk/whole_file.h"

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "storage/journal/internal.h"
 
 DEFINE_STRERROR(journal_strerror, enum journal_err, JOURNAL_ERRORS)

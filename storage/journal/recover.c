@@ -1,7 +1,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "storage/journal/internal.h"
 
 const char journal_hint[] = "remove this member and re-add it with an empty data directory";

@@ -2,7 +2,6 @@
  * recorded that durably (repair_mark.h) and acknowledges nothing until it has caught up with a
  * leader, so keeping entries only saves transferring them again. The hard state, however, must be
  * exact: a forgotten vote could elect two leaders in one term. */
-#include <errno.h>
 #include <stdlib.h>
 
 #include "base/assert.h"

@@ -1,9 +1,7 @@
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "base/assert.h"
 #include "storage/journal/internal.h"
 
 /* ---- opening ---- */

@@ -1,5 +1,4 @@
 /* HashKV: a hash of everything that a reader can see between two revisions. */
-#include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/buffer.h"

@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "storage/kv/internal.h"
 
 DEFINE_STRERROR(kv_strerror, enum kv_err, KV_ERRORS)

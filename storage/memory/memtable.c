@@ -19,7 +19,6 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "base/prng.h"
 #include "storage/memory/chunks.h"

@@ -31,7 +31,6 @@
  * segments. A reader that still gets a directory started earlier. */
 #include "storage/memory/memtable_index.h"
 
-#include "base/assert.h"
 #include "storage/memory/chunks.h"
 
 enum {

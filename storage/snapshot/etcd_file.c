@@ -1,8 +1,5 @@
 #include "storage/snapshot/etcd_file.h"
 
-#include <stdio.h>
-
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "storage/snapshot/seal.h"
 #include "storage/tree/rev.h"

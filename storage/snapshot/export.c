@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "storage/snapshot/bolt_write.h"

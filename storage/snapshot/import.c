@@ -1,6 +1,5 @@
 #include "storage/snapshot/import.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"

@@ -1,7 +1,6 @@
 #include "storage/snapshot/seal.h"
 
 #include <openssl/evp.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"

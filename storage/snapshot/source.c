@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "storage/store/write.h"
 #include "storage/tree/rev.h"
 #include "storage/tree/table.h"

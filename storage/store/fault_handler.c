@@ -13,7 +13,6 @@
 #include <ucontext.h>
 #include <unistd.h>
 
-#include "base/assert.h"
 #include "base/shortage.h"
 #include "storage/disk/repair_mark.h"
 

@@ -3,8 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "base/assert.h"
-
 enum { STEP_BYTES = 256 << 10 };
 
 /* LMDB writes pages in ascending order. */

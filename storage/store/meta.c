@@ -1,13 +1,11 @@
 #include "storage/store/meta.h"
 
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/varint.h"
 #include "proto/pb_arena.h"
 #include "proto/pb_value.h"
 #include "state.pb-c.h"
-#include "storage/store/access.h"
 #include "storage/tree/row.h"
 
 enum { AT_SUM = 0, AT_REVISION = 8, AT_MESSAGE = 16 };

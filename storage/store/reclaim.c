@@ -4,8 +4,6 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
-
 enum {
     META_PAGES = 2,
     /* Shorter runs of free pages are kept, to limit fragmentation. */

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <sys/statvfs.h>
 
-#include "base/assert.h"
 #include "storage/disk/cipher.h"
 #include "storage/store/lmdb_write.h"
 

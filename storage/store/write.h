@@ -9,7 +9,6 @@
 #ifndef STORAGE_STORE_WRITE_H
 #define STORAGE_STORE_WRITE_H
 
-#include "storage/store/access.h"
 #include "storage/store/meta.h"
 #include "storage/store/pace.h"
 #include "storage/tree/key.h"

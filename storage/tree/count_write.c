@@ -7,7 +7,6 @@
  * of the key tree. That takes one scan, however often the block is split. */
 #include "base/assert.h"
 #include "storage/tree/count_internal.h"
-#include "storage/tree/key_internal.h"
 #include "storage/tree/row.h"
 
 static void boundary_set(struct count_boundary *b, struct slice bytes)

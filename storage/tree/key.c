@@ -3,7 +3,6 @@
 
 #include <errno.h>
 
-#include "base/assert.h"
 #include "storage/tree/key_internal.h"
 #include "storage/tree/row.h"
 

@@ -1,6 +1,5 @@
 #include "storage/tree/table.h"
 
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "storage/tree/row.h"
 

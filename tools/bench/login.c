@@ -1,11 +1,9 @@
 #include "tools/bench/login.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "auth.pb-c.h"
-#include "base/assert.h"
 #include "tools/client/client.h"
 
 enum { DIAL_MS = 2000, RESPONSE_BYTES_MAX = 64 << 10 };

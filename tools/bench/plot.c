@@ -1,9 +1,6 @@
 #include "tools/bench/plot.h"
 
 #include <math.h>
-#include <string.h>
-
-#include "base/assert.h"
 
 static const double ns_per_us = 1e3;
 

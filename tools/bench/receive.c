@@ -3,7 +3,6 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "rpc/http/grpc.h"
 #include "rpc/http/grpc_codec.h"
 #include "tools/bench/session_internal.h"
 #include "tools/client/h2.h"

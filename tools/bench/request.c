@@ -1,7 +1,6 @@
 #include "tools/bench/request.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/varint.h"

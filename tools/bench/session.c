@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "tools/bench/conn.h"
 #include "tools/bench/hpack.h"

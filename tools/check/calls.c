@@ -1,7 +1,6 @@
 #include "tools/check/calls.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/array.h"

@@ -1,7 +1,5 @@
 #include "tools/check/edn.h"
 
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"

@@ -1,10 +1,5 @@
 #include "tools/check/load.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include "base/assert.h"
 #include "base/buffer.h"
 #include "base/map.h"
 #include "tools/check/edn.h"

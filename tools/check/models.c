@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/buffer.h"
 #include "base/checksum.h"
 #include "tools/check/clock.h"

@@ -1,9 +1,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/buffer.h"
 #include "tools/check/describe.h"
 #include "tools/check/revision_internal.h"

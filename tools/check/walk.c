@@ -1,9 +1,7 @@
 #include "tools/check/walk.h"
 
 #include <stdarg.h>
-#include <stdio.h>
 
-#include "base/assert.h"
 #include "base/buffer.h"
 
 #define MEMORY_BYTES_MAX ((size_t)4 << 30)

@@ -14,7 +14,6 @@
 #include "base/map.h"
 #include "tools/check/edn.h"
 #include "tools/check/history.h"
-#include "tools/check/load.h"
 #include "tools/check/report.h"
 
 /* An invocation (end CHECK_OPEN) or a completion. */

@@ -1,14 +1,11 @@
 #include "tools/client/client.h"
 
-#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "auth.pb-c.h"
-#include "base/assert.h"
 #include "rpc/wire/tls.h"
 #include "tools/client/client_internal.h"
 #include "tools/client/h2.h"

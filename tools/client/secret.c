@@ -1,6 +1,5 @@
 #include "tools/client/secret.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 struct slice secret_take(struct slice text, char mark)

@@ -1,6 +1,5 @@
 #include "tools/client/stream.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "tools/client/client_internal.h"

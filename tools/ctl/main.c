@@ -3,7 +3,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/assert.h"
 #include "tools/ctl/cli/call.h"
 #include "tools/ctl/cli/control.h"
 #include "tools/ctl/cli/discovery.h"

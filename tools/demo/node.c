@@ -14,7 +14,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/assert.h"
 #include "base/buffer.h"
 #include "maintenance.pb-c.h"
 #include "tools/client/client.h"

@@ -4,8 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
-#include "base/buffer.h"
 #include "server/backup/format/note.h"
 #include "storage/snapshot/format.h"
 #include "storage/tree/rev.h"

@@ -16,7 +16,6 @@
 #include "base/error.h"
 #include "server/backup/format/profile.h"
 #include "server/backup/format/restore_point.h"
-#include "server/backup/format/stored.h"
 
 struct anomaly {
     struct profile *profile; /* NULL: out of memory, so nothing is compared */

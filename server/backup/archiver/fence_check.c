@@ -1,7 +1,5 @@
 #include "server/backup/archiver/fence_check.h"
 
-#include <stdio.h>
-
 #include "base/log.h"
 
 void fence_check_expect(struct fence_check *f, uint64_t now_ms)

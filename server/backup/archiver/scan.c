@@ -1,5 +1,4 @@
 /* Scans the repository for the objects of a timeline, to detect any that it has lost. */
-#include <stdio.h>
 
 #include "server/backup/archiver/internal.h"
 #include "server/backup/format/timelines.h"

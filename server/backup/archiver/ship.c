@@ -8,7 +8,6 @@
  *                    continue after it. Otherwise start a new timeline (SHIP_BEGIN). */
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/log.h"
 #include "server/backup/archiver/internal.h"
 #include "server/backup/format/timelines.h"

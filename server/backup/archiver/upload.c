@@ -1,6 +1,5 @@
 /* Uploads a base backup, in the format of a Raft snapshot. Rows are read one chunk at a time and
  * uploaded in files of BASE_FILE_BYTES, so only one file is in memory. The manifest comes last. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"

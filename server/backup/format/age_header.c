@@ -14,7 +14,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/buffer.h"
 
 #define VERSION_LINE  AGE_MAGIC "v1\n"

@@ -2,8 +2,6 @@
 
 #include <ctype.h>
 
-#include "base/assert.h"
-
 static const char letters[] = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
 
 enum { SUM_LETTERS = 6, KEY_LETTERS = (BECH32_KEY_BYTES * 8 + 4) / 5 };

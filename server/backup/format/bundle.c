@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/buffer.h"
 #include "server/backup/format/tar.h"
 
 /* ---- writing ---- */

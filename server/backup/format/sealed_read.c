@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <zstd.h>
 
-#include "base/assert.h"
 #include "server/backup/format/age_stream.h"
 #include "server/backup/format/sealed_format.h"
 

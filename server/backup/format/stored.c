@@ -1,6 +1,5 @@
 #include "server/backup/format/stored.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "server/backup/format/bundle.h"

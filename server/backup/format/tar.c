@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/buffer.h"
 
 /* Offsets in a header. Numbers are stored as octal text. */
 enum {

@@ -5,8 +5,6 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
-#include "base/assert.h"
-
 static enum repository_err failed(const struct repository *r, enum repository_err err,
                                   struct error *error)
 {

@@ -4,8 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
-#include "base/buffer.h"
 #include "server/backup/repository/kind.h"
 
 static const struct repository_kind *const kinds[] = {

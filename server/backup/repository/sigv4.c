@@ -4,7 +4,6 @@
 #include <openssl/hmac.h>
 #include <stdio.h>
 
-#include "base/assert.h"
 #include "base/buffer.h"
 
 #define ALGORITHM "AWS4-HMAC-SHA256"

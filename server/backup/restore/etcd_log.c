@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/assert.h"
 #include "base/buffer.h"
 #include "base/bytes.h"
 #include "etcd_log.pb-c.h"

@@ -1,7 +1,5 @@
 #include "server/backup/restore/etcd_tables.h"
 
-#include <stdio.h>
-
 #include "base/bytes.h"
 #include "proto/pb_arena.h"
 #include "server/keyspace/auth.h"

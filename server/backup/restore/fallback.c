@@ -1,7 +1,6 @@
 #include "server/backup/restore/fallback.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 /* An older base backup does not help if the disk is full or the repository is unreachable. */

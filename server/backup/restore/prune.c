@@ -1,6 +1,5 @@
 #include "server/backup/restore/prune.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "server/backup/archiver/anomaly.h"

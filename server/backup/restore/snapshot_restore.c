@@ -9,7 +9,6 @@
 
 #include "rpc/loop/loop.h"
 #include "server/backup/restore/build.h"
-#include "server/backup/restore/directory.h"
 #include "server/backup/restore/etcd_log.h"
 #include "server/backup/restore/etcd_tables.h"
 #include "server/machine/machine.h"

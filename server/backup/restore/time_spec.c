@@ -1,7 +1,6 @@
 #include "server/backup/restore/time_spec.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 

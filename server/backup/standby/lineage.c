@@ -1,7 +1,6 @@
 #include "server/backup/standby/lineage.h"
 
 #include <fcntl.h>
-#include <stdio.h>
 
 #include "base/assert.h"
 #include "server/backup/archiver/archive.h"

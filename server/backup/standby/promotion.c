@@ -1,6 +1,5 @@
 #include "server/backup/standby/promotion.h"
 
-#include "base/assert.h"
 #include "base/checksum.h"
 #include "base/log.h"
 #include "server/members/era.h"

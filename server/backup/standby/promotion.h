@@ -24,7 +24,6 @@
 #ifndef SERVER_BACKUP_STANDBY_PROMOTION_H
 #define SERVER_BACKUP_STANDBY_PROMOTION_H
 
-#include "base/error.h"
 #include "server/backup/standby/role.h"
 
 /* Sends `query` to a peer URL, after adding this standby's name and URLs. Blocks. */

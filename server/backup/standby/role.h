@@ -8,7 +8,6 @@
 #ifndef SERVER_BACKUP_STANDBY_ROLE_H
 #define SERVER_BACKUP_STANDBY_ROLE_H
 
-#include "rpc/peer/join.h"
 #include "server/backup/archiver/repository_job.h"
 #include "server/backup/standby/lineage.h"
 #include "storage/disk/role.h"

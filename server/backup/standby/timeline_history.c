@@ -1,8 +1,6 @@
 #include "server/backup/standby/timeline_history.h"
 
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 
 #include "server/backup/format/catalog.h"
 #include "server/backup/format/timelines.h"

@@ -10,7 +10,6 @@
 
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "server/node/replica/state.h"
 
 enum { COMMIT_DELAY_MS = 1 };

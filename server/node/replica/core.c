@@ -1,7 +1,6 @@
 /* The interface to the Raft core: events in, effects out. */
 #include "server/node/replica/core.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"

@@ -14,7 +14,6 @@
 #include "server/node/replica/apply.h"
 #include "server/node/replica/batch.h"
 #include "server/node/replica/commit_notice.h"
-#include "server/node/replica/core.h"
 #include "server/node/replica/flush.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/write_policy.h"

@@ -1,6 +1,5 @@
 #include "server/node/replica/repair.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"

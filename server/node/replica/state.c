@@ -1,7 +1,5 @@
 #include "server/node/replica/state.h"
 
-#include <stdio.h>
-
 void node_fail(struct node *node, enum exit_code code, const char *what, const char *why)
 {
     if (node->has_failed)

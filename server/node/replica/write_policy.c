@@ -1,7 +1,6 @@
 #include "server/node/replica/write_policy.h"
 
 #include "server/keyspace/users.h"
-#include "server/node/replica/core.h"
 #include "server/node/replica/flush.h"
 #include "server/node/replica/state.h"
 

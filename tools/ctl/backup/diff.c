@@ -1,6 +1,5 @@
 /* diff: lists the keys that differ between two points in time in the archive. */
 #include <inttypes.h>
-#include <string.h>
 
 #include "base/arena.h"
 #include "tools/ctl/backup/source.h"

@@ -9,7 +9,6 @@
 #include "base/array.h"
 #include "server/backup/format/timelines.h"
 #include "tools/ctl/backup/source.h"
-#include "tools/ctl/cli/show.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 

@@ -6,7 +6,6 @@
  * needed, so the operator has to type the key back in. */
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 #include "server/backup/format/keys.h"

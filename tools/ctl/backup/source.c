@@ -9,7 +9,6 @@
 
 #include "rpc/loop/loop.h"
 #include "server/backup/format/verification.h"
-#include "server/backup/restore/directory.h"
 #include "server/backup/restore/fallback.h"
 #include "server/backup/restore/snapshot_restore.h"
 #include "server/backup/restore/trust.h"

@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/number.h"
 #include "tools/ctl/backup/before_delete.h"

@@ -1,11 +1,7 @@
 #include "tools/ctl/cli/probe.h"
 
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
-
-#include "base/assert.h"
 
 #include "base/clock.h"
 #include "cluster.pb-c.h"

@@ -3,7 +3,6 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/utf8.h"
 
 static _Noreturn void out_of_memory(void)

@@ -1,6 +1,5 @@
 #include "tools/ctl/cli/run.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"

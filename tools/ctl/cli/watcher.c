@@ -1,4 +1,3 @@
-#include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>

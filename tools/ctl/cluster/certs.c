@@ -1,6 +1,5 @@
 /* certs: creates a simple CA and issues certificates, for getting started with mTLS. */
 #include <errno.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

@@ -3,9 +3,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
-#include <time.h>
 
 #include "base/buffer.h"
 #include "tools/ctl/cluster/member_command.h"

@@ -1,7 +1,6 @@
 /* standby status, standby promote, standby switch: replication status, failover and switchover. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <time.h>
 
 #include "cluster.pb-c.h"

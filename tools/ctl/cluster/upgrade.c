@@ -1,7 +1,6 @@
 /* upgrade: shows the progress of a rolling upgrade, or finishes it. */
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/commands.h"

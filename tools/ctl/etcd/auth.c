@@ -1,7 +1,6 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/assert.h"
 #include "tools/ctl/cli/call.h"
 #include "tools/ctl/commands.h"
 

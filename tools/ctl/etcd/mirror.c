@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/arena.h"
-#include "base/assert.h"
 #include "tools/ctl/cli/password.h"
 #include "tools/ctl/cli/watcher.h"
 #include "tools/ctl/commands.h"

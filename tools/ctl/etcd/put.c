@@ -1,6 +1,5 @@
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/number.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/kv_form.h"

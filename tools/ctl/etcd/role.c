@@ -6,8 +6,6 @@
 #include "tools/ctl/etcd/requests.h"
 #include "tools/ctl/etcd/role.h"
 
-#include "auth.pb-c.h"
-
 enum { PREFIX_BYTES_MAX = 2048 };
 
 static const struct flag prefix_flag =

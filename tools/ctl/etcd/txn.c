@@ -2,10 +2,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/kv_form.h"
-#include "tools/ctl/etcd/requests.h"
 #include "tools/ctl/etcd/txn_parse.h"
 
 static const struct flag interactive_flag =

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "base/assert.h"
 #include "base/number.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"

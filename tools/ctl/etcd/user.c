@@ -1,9 +1,7 @@
 #include <string.h>
 
-#include "base/assert.h"
 #include "tools/ctl/cli/call.h"
 #include "tools/ctl/cli/password.h"
-#include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/role.h"
 

@@ -4,7 +4,6 @@
 
 #include "operations.pb-c.h"
 #include "tools/ctl/migrate/migrate.h"
-#include "tools/ctl/migrate/source.h"
 
 enum {
     BATCH_BYTES_MAX = 1 << 20,

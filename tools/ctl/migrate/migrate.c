@@ -3,13 +3,11 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "server/machine/machine.h"
 #include "tools/ctl/cli/watcher.h"
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/commands.h"

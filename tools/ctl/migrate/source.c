@@ -1,7 +1,5 @@
 #include "tools/ctl/migrate/source.h"
 
-#include <string.h>
-
 #include "tools/ctl/cli/password.h"
 
 const struct flag ctl_from_flag =
