@@ -31,7 +31,8 @@ nav:
   - Operating:
       - Installing: docs/install.md
       - Configuration: docs/configuration.md
-      - Security: docs/security.md
+      - Securing a cluster: docs/security.md
+      - Threat model: docs/threat-model.md
       - Reporting a vulnerability: SECURITY.md
       - Migrating from etcd: docs/moving-from-etcd.md
       - Compatibility with etcd: docs/compatibility.md
@@ -40,7 +41,7 @@ nav:
       - Backups: docs/backup.md
       - Monitoring: docs/monitoring.md
       - Runbook: docs/runbook.md
-      - Limits: docs/limits.md
+      - Resource limits: docs/limits.md
       - Performance: docs/performance.md
   - Reference:
       - holdfastd: reference/holdfastd.md
