@@ -70,9 +70,9 @@ def partition_one_way(lab, rng):
     """Drops either all outgoing or all incoming packets of one member."""
     one = some(rng, lab.nodes, 1)
     pairs = [(one[0].number, n.number) for n in lab.nodes]
-    is_deaf = rng.random() < 0.5
-    lab.network.links([p[::-1] if is_deaf else p for p in pairs], loss=1.0)
-    yield f"{names(one)} cannot {'receive' if is_deaf else 'send'}"
+    is_unresponsive = rng.random() < 0.5
+    lab.network.links([p[::-1] if is_unresponsive else p for p in pairs], loss=1.0)
+    yield f"{names(one)} cannot {'receive' if is_unresponsive else 'send'}"
     lab.network.heal()
 
 

@@ -422,7 +422,7 @@ void peer_conn_send_hello(struct peer_conn *c, uint64_t to)
 
 void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum peer_rejection why)
 {
-    peer_complain(c->net, to, text);
+    peer_report_error(c->net, to, text);
     c->net->counters.hellos_refused++;
     /* Only a final refusal needs to identify us, and only an authenticated sender gets one. */
     static const struct peer_hello anonymous = { .lane = PEER_LANE_COMMON };
@@ -573,8 +573,8 @@ static void conn_on_protocol_error(struct peer_conn *c)
     net->counters.frames_bad++;
     /* a log request gets the error instead */
     if (c->state != PEER_CONN_CLOSED && !net->closing && !is_to_source(c))
-        peer_complain(net, c->member ? c->member->id : 0,
-                      c->bad_why ? c->bad_why : "malformed or unexpected message");
+        peer_report_error(net, c->member ? c->member->id : 0,
+                          c->bad_why ? c->bad_why : "malformed or unexpected message");
     /* Everything from this process is now suspect, so close both of its connections. */
     bool is_accepted_urgent = c->is_urgent && c->member && !c->is_dialled;
     peer_conn_lose(is_accepted_urgent ? c->member->accepted : c);

@@ -146,8 +146,8 @@ struct peer_link {
     enum peer_link_state state;
     struct timer timer; /* the backoff, or the connect timeout */
     uint32_t backoff_ms;
-    uint64_t hurried_ms; /* when a lost link was last redialled immediately */
-    bool hurried_ever;
+    uint64_t early_redial_ms; /* when a lost link was last redialled immediately */
+    bool has_redialled_early;
     uint32_t url_i;
     struct io_job job;
     struct addr_url job_url; /* the job's own copy */
@@ -183,7 +183,7 @@ struct peer_member {
     struct peer_conn *accepted_urgent;
     bool urgent_connecting;
     struct io_ref urgent_ref;
-    struct log_limit complaints;
+    struct log_limit warning_limit;
 };
 
 struct peer_listener {
@@ -241,8 +241,8 @@ struct peer_net {
     struct peer_log log;
     struct peer_observer observer;
     struct peer_counters counters;
-    struct log_limit complaints; /* about unidentified connections */
-    uint32_t depth;              /* callback nesting depth */
+    struct log_limit warning_limit; /* about unidentified connections */
+    uint32_t depth;                 /* callback nesting depth */
     bool closing;
     void (*on_closed)(void *owner);
     void *on_closed_owner;
@@ -269,7 +269,7 @@ void peer_member_on_hello(struct peer_member *m, struct peer_conn *c);
 void peer_member_died(struct peer_member *m);
 
 /* Reports a peer error that closes a connection. `member` is the peer's ID, if known. */
-void peer_complain(struct peer_net *net, uint64_t member, const char *why);
+void peer_report_error(struct peer_net *net, uint64_t member, const char *why);
 
 /* Handles a frame on an established accepted connection. Returns false if it is invalid. */
 bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, struct block *block,
@@ -310,7 +310,7 @@ void peer_conn_free(struct peer_conn *c);
 
 void peer_link_init(struct peer_member *m);
 void peer_link_dial(struct peer_member *m);
-void peer_link_hurry(struct peer_member *m);
+void peer_link_redial_now(struct peer_member *m);
 void peer_link_rearm(struct peer_member *m);
 void peer_link_stop(struct peer_member *m);
 bool peer_link_is_idle(const struct peer_member *m);

@@ -77,7 +77,7 @@ static void link_on_timer(void *owner)
     peer_net_leave(net);
 }
 
-void peer_link_hurry(struct peer_member *m)
+void peer_link_redial_now(struct peer_member *m)
 {
     if (m->dial.state != PEER_LINK_WAITING)
         return;
@@ -298,13 +298,13 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
 /* When an established link is lost, the same address is redialled immediately: a refused connection
  * distinguishes a dead leader from a lost packet, which speeds up failover. This is rate-limited,
  * so that a member that drops us after each handshake is not dialled in a tight loop. */
-static bool link_may_hurry(struct peer_member *m, uint64_t now_ms)
+static bool link_may_redial_now(struct peer_member *m, uint64_t now_ms)
 {
     struct peer_link *l = &m->dial;
-    if (l->hurried_ever && now_ms - l->hurried_ms < m->net->options.backoff_max_ms)
+    if (l->has_redialled_early && now_ms - l->early_redial_ms < m->net->options.backoff_max_ms)
         return false;
-    l->hurried_ever = true;
-    l->hurried_ms = now_ms;
+    l->has_redialled_early = true;
+    l->early_redial_ms = now_ms;
     return true;
 }
 
@@ -313,7 +313,7 @@ void peer_link_on_lost(struct peer_member *m, bool was_up)
     const struct peer_handlers *h = &m->net->options.handlers;
     if (!was_up)
         link_failed(m, "no handshake");
-    else if (link_may_hurry(m, io_now_ms(m->net->options.io)))
+    else if (link_may_redial_now(m, io_now_ms(m->net->options.io)))
         link_connect(m, &m->dial.up_addr);
     else
         link_wait(m);

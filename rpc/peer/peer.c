@@ -263,11 +263,11 @@ bool peer_net_is_up(const struct peer_net *net, uint64_t member)
     return m && peer_link_is_up(m);
 }
 
-void peer_net_hurry(struct peer_net *net, uint64_t member)
+void peer_net_redial_now(struct peer_net *net, uint64_t member)
 {
     struct peer_member *m = peer_net_find(net, member);
     if (m)
-        peer_link_hurry(m);
+        peer_link_redial_now(m);
 }
 
 void peer_member_died(struct peer_member *m)
@@ -300,16 +300,16 @@ void peer_member_on_hello(struct peer_member *m, struct peer_conn *c)
 
 /* ---- receiving ---- */
 
-void peer_complain(struct peer_net *net, uint64_t member, const char *why)
+void peer_report_error(struct peer_net *net, uint64_t member, const char *why)
 {
     const struct peer_handlers *h = &net->options.handlers;
     struct peer_member *m = peer_net_find(net, member);
     /* Any host can connect and cause an endless series of different errors, so all errors from
      * unknown senders share one rate limit. */
     struct slice text = m ? slice_of_text(why) : (struct slice){ 0 };
-    struct log_limit *limit = m ? &m->complaints : &net->complaints;
+    struct log_limit *limit = m ? &m->warning_limit : &net->warning_limit;
     if (log_limit_passes(limit, text, io_now_ms(net->options.io)))
-        h->on_complaint(h->owner, m ? member : 0, why);
+        h->on_link_error(h->owner, m ? member : 0, why);
 }
 
 static bool dispatch_raft(struct peer_conn *c, const Holdfastpb__RaftMessage *pb,

@@ -32,7 +32,7 @@
  *           previous one. A dialled connection carries nothing but the Hello until it gets a
  *           response.
  * Errors:   a frame that is malformed, invalid, or from another cluster or version is dropped,
- *           counted and reported once (on_complaint), and the connection is closed. The dialling
+ *           counted and reported once (on_link_error), and the connection is closed. The dialling
  *           side redials after a backoff. */
 #ifndef RPC_PEER_PEER_H
 #define RPC_PEER_PEER_H
@@ -229,7 +229,7 @@ struct peer_handlers {
     /* For logging: a connection is closing because a member (0 if unknown) sent invalid data or its
      * Hello was refused. Rate-limited by base/log_limit.h, with one limit for all unknown
      * senders. */
-    void (*on_complaint)(void *owner, uint64_t member, const char *why);
+    void (*on_link_error)(void *owner, uint64_t member, const char *why);
     void (*on_forward_query)(void *owner, uint64_t member, const struct peer_forward_query *query);
     void (*on_forward_query_result)(void *owner, uint64_t member,
                                     const struct peer_forward_query_result *result);
@@ -324,7 +324,7 @@ void peer_net_remove(struct peer_net *net, uint64_t member);
 bool peer_net_is_up(const struct peer_net *net, uint64_t member);
 
 /* Dials the member now, skipping the backoff. */
-void peer_net_hurry(struct peer_net *net, uint64_t member);
+void peer_net_redial_now(struct peer_net *net, uint64_t member);
 
 /* Queues a copy of the message for msg->to. It is silently dropped if the link is down. */
 void peer_net_send_raft(struct peer_net *net, const struct raft_msg *msg);

@@ -18,7 +18,7 @@ enum {
     REASON_BYTES = 200,
     OUT_BYTES_MAX = 512 << 10, /* several times the size of a handshake or chunk (stream.h) */
     REPLY_BYTES_MAX = 1024,    /* unsent replies to records, such as key updates */
-    /* Two ClientHellos, or a server's list of CAs, and a chain. */
+    /* Enough for a certificate chain, plus either two ClientHellos or a server's list of CAs. */
     HANDSHAKE_BYTES_MAX = 128 << 10,
     HANDSHAKE_RECORDS_MAX = 512, /* enough for the minimum fragment length of 512 bytes */
 };
@@ -281,7 +281,7 @@ static void state_handshake_done(void *state, bool is_ok)
     t->counters.handshakes += is_ok;
     t->counters.handshakes_resumed += is_ok && SSL_session_reused(s->ssl);
     t->counters.handshakes_failed += !is_ok;
-    if (!is_ok && log_limit_passes(&t->complaints, slice_of_text(s->reason), io_now_ms(t->io)))
+    if (!is_ok && log_limit_passes(&t->warning_limit, slice_of_text(s->reason), io_now_ms(t->io)))
         LOG_WARNF("TLS handshake failed", log_text("with", t->settings.name),
                   log_text("reason", s->reason));
 }
@@ -308,8 +308,8 @@ static int64_t state_read(void *state, uint8_t *to, size_t size)
     if (got > 0)
         return got;
     int error = SSL_get_error(s->ssl, got);
-    /* A client may send only key updates, of 5 bytes each. A partial one would pin a 21 KiB
-     * buffer. */
+    /* After the handshake, a client's only valid handshake message is a 5-byte KeyUpdate. A
+     * partial one would pin a 21 KiB buffer. */
     if (error == SSL_ERROR_WANT_READ && SSL_is_server(s->ssl) && SSL_in_init(s->ssl))
         s->refusal = "a key update is fragmented";
     if (error == SSL_ERROR_WANT_READ && !s->refusal)
@@ -385,7 +385,7 @@ static bool is_revoked(const struct tls_state *s)
 {
     if (!tls_contexts_revoke(&s->tls->contexts, s->ssl))
         return false;
-    if (log_limit_passes(&s->tls->complaints, slice_of_text("revoked"), io_now_ms(s->tls->io)))
+    if (log_limit_passes(&s->tls->warning_limit, slice_of_text("revoked"), io_now_ms(s->tls->io)))
         LOG_WARNF("closing a connection whose certificate was revoked",
                   log_text("with", s->tls->settings.name), log_text("common-name", s->user));
     return true;

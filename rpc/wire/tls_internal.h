@@ -68,7 +68,7 @@ struct tls {
     pthread_mutex_t contexts_lock;
     struct tls_counters counters;
     struct tls_refresh refresh;
-    struct log_limit complaints;
+    struct log_limit warning_limit;
     struct list watched; /* established connections with a verified certificate */
     int64_t warned_days; /* the lowest threshold reported so far */
     bool is_closed;      /* closed, but waiting for a reload to finish */

@@ -12,7 +12,8 @@
  * Owner:    the handler, from api_job_new until api_job_start or api_job_free. A started job frees
  *           itself after `done`. A handler's job struct embeds struct api_job as its first field.
  * Thread:   the event loop, except for `run` and the functions marked "any thread". `run` must not
- * use `call` or `owner`. Bounds:   the caller limits the number of jobs. */
+ *           use `call` or `owner`.
+ * Bounds:   the caller limits the number of jobs. */
 #ifndef SERVER_API_JOB_H
 #define SERVER_API_JOB_H
 

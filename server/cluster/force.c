@@ -49,7 +49,7 @@ struct node_force {
 
 /* Marks the data for recovery to discard. The request is cleared from the role file before this
  * node can acknowledge anything. */
-static enum exit_code unproven_data_mark(struct node *node, struct error *error)
+static enum exit_code unverified_data_mark(struct node *node, struct error *error)
 {
     const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNVERIFIED };
     struct role role = role_load_at(node->io, node->dir_fd);
@@ -87,7 +87,7 @@ static enum exit_code force_begin(struct node *node, struct error *error)
     if (!node->is_forced && node->options.start.kind != START_PROMOTED)
         LOG_WARNF("ignoring --force-new-cluster: it was already applied to this data directory. "
                   "Remove the flag, or delete the file \"forced\" to apply it again");
-    return node_promoted_group(node) ? unproven_data_mark(node, error) : EXIT_CODE_OK;
+    return node_promoted_group(node) ? unverified_data_mark(node, error) : EXIT_CODE_OK;
 }
 
 /* Probes a peer URL. We cannot prove that we own the URL in the request, so a member that uses TLS

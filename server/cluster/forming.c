@@ -76,7 +76,7 @@ static void record_incarnations(struct node *node)
 
 /* A new cluster has no leader to wait for. Once a quorum is connected, its members campaign at
  * short, staggered intervals instead of waiting for an election timeout. */
-static void hurry_first_election(struct node *node)
+static void start_first_election(struct node *node)
 {
     const struct membership *m = node_config_in_force(node);
     uint32_t voters = 0;
@@ -105,7 +105,7 @@ static void formed(struct node *node)
               log_id("member", node->identity.member_id));
     struct raft_event tick = { .type = RAFT_EV_TICK };
     node_step(node, &tick);
-    hurry_first_election(node);
+    start_first_election(node);
 }
 
 static void run_effects(struct node *node, const struct formation_effects *effects)
@@ -202,7 +202,7 @@ static void forming_on_link(struct node *node, uint64_t member, bool is_up)
 {
     if (!is_up)
         return;
-    hurry_first_election(node);
+    start_first_election(node);
     struct formation_effects effects;
     formation_on_link_up(&node->forming->formation, member, &effects);
     run_effects(node, &effects);

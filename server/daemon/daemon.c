@@ -14,7 +14,7 @@
 #include "server/daemon/listeners.h"
 #include "server/daemon/modules.h"
 #include "server/daemon/role_options.h"
-#include "server/daemon/secure.h"
+#include "server/daemon/tls_setup.h"
 #include "server/daemon/unsafe.h"
 #include "server/node/peers.h"
 
@@ -29,13 +29,13 @@ enum {
     READ_WAITS_MAX = 4096,
     WATCHES_MAX = 2 << 20,           /* under a KiB each, except with long keys */
     GRPC_OVERHEAD_BYTES = 512 << 10, /* etcd: grpcOverheadBytes */
-    CONCURRENT_REQUESTS_MIN = 12,    /* of the largest size: one connection can fill an arena */
+    CONCURRENT_REQUESTS_MIN = 12,    /* of the largest size that request memory must hold */
     PATH_BYTES_MAX = 4096,
 };
 #define CONNECTION_OUT_BYTES_MAX ((uint64_t)4 << 20)
 
-/* Components end their turns, stop and close in this order, except that the server closes first:
- * its calls use all the others. */
+/* The turn_end, stop and free hooks run in this order, except that the server is freed first,
+ * because its calls use all the other components. */
 enum component_id {
     COMPONENT_NODE,
     COMPONENT_ARCHIVES,
@@ -57,7 +57,7 @@ struct daemon {
     struct start_mode start;
     struct membership initial; /* of a standby: its group */
     struct listeners listeners;
-    struct secure secure;
+    struct tls_setup tls_setup;
     struct jwt *jwt; /* NULL: tokens are simple */
     char store_path[PATH_BYTES_MAX];
     struct node *node;
@@ -117,7 +117,7 @@ static enum exit_code read_cluster(struct daemon *d, struct error *error)
     }
     if (o->discovery_srv[0] != '\0') {
         if (!discovery_initial_cluster(o, found, error)) {
-            /* An existing data directory has the membership; if not, the node reports it. */
+            /* Use the membership in the data directory; opening the node fails without one. */
             if (!join_has_data(d->options.io, o->data_dir))
                 return EXIT_CODE_USAGE;
             LOG_WARNF("no initial cluster in DNS: using the members in the data directory",
@@ -142,7 +142,7 @@ static enum exit_code read_cluster(struct daemon *d, struct error *error)
 
 static uint64_t journal_segment_bytes(const struct daemon *d)
 {
-    /* A batch is never split within an entry, and a segment should hold several batches. */
+    /* An entry never spans two batches, and a segment should hold several batches. */
     uint64_t wanted = 4 * d->options.flags->max_request_bytes;
     uint64_t segment = d->options.sizes.journal_segment_bytes;
     while (segment < wanted)
@@ -184,7 +184,7 @@ static struct node_options node_options_of(const struct daemon *d)
         .client_urls = o->advertise_client_urls.texts,
         .client_url_count = o->advertise_client_urls.count,
         .peer_addrs = d->listeners.peer,
-        .peer_filter = tls_filter(d->secure.members),
+        .peer_filter = tls_filter(d->tls_setup.members),
         .peer_addr_count = o->listen_peer_urls.count,
         .must_match_initial =
             strcmp(o->initial_cluster_state, "new") == 0 && o->discovery_srv[0] == '\0',
@@ -332,7 +332,7 @@ static uint64_t watch_notify_ms(const struct options *flags)
     return given_ms == 0 ? DEFAULT_MS : given_ms < MIN_MS ? MIN_MS : given_ms;
 }
 
-/* The node closes before the audit log. */
+/* The node closes before the audit log, so the log is still open here. */
 static bool on_peer_event(void *owner, const struct peer_event *event)
 {
     struct daemon *d = owner;
@@ -396,8 +396,8 @@ static bool open_role_driver(struct daemon *d)
         .data_dir = flags->data_dir,
         .name = flags->name,
         .group = &d->initial,
-        .filter = tls_filter(d->secure.members),
-        .ask = d->options.ask,
+        .filter = tls_filter(d->tls_setup.members),
+        .send_request = d->options.send_request,
         .election_timeout_ms = flags->election_timeout_ms,
         .keys = flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
         .open = d->options.open_repository,
@@ -505,8 +505,8 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
     add(d, COMPONENT_SERVER, &server_component, d);
     d->monitor.origins = d->options.flags->cors;
     d->monitor.hosts = d->options.flags->host_whitelist;
-    d->monitor.tls_clients = d->secure.clients;
-    d->monitor.tls_members = d->secure.members;
+    d->monitor.tls_clients = d->tls_setup.clients;
+    d->monitor.tls_members = d->tls_setup.members;
     d->monitor.console = console_mode_of(d->options.flags->console);
     struct grpc_options options = grpc_options_of(d);
     if (is_open && grpc_server_open(&d->grpc, &options) == GRPC_SERVER_OK) {
@@ -521,7 +521,7 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
         if (open_archive(d) && open_role_driver(d) && open_auto_compaction(d))
-            return listeners_open(&d->listeners, flags, d->grpc, d->secure.clients,
+            return listeners_open(&d->listeners, flags, d->grpc, d->tls_setup.clients,
                                   d->options.control_socket, error);
     }
     error_set(error, "cannot start the gRPC server: out of memory");
@@ -545,7 +545,7 @@ enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_optio
     if (code == EXIT_CODE_OK)
         code = read_cluster(d, error);
     if (code == EXIT_CODE_OK)
-        code = secure_open(&d->secure, d->options.io, d->options.flags, error);
+        code = tls_setup_open(&d->tls_setup, d->options.io, d->options.flags, error);
     if (code == EXIT_CODE_OK && !auth_token_open(&d->jwt, options->flags->auth_token, error))
         code = EXIT_CODE_USAGE;
     if (code == EXIT_CODE_OK)
@@ -570,7 +570,7 @@ static void close_components(struct daemon *d)
             return;
     void (*fn)(void *owner) = d->closed;
     void *owner = d->closed_owner;
-    secure_close(&d->secure);
+    tls_setup_close(&d->tls_setup);
     jwt_close(d->jwt);
     membership_done(&d->initial);
     free(d);

@@ -75,7 +75,7 @@ struct daemon_options {
         const char *path); /* see disk_space.h; NULL: free space is not measured */
     uint64_t (*old_data)(const char *data_dir); /* old_data_bytes; NULL: not measured */
     archive_open_fn *open_repository;           /* for --backup-repository */
-    promotion_request_fn *ask;                  /* contacts the other standbys of a group */
+    promotion_request_fn *send_request;         /* contacts the other standbys of a group */
     standby_copy_fn *copy;                      /* rebuilds a standby's data; may be NULL */
     void (*on_fatal)(void *owner, enum exit_code code, const char *text);
     void (*on_serving)(void *owner);

@@ -9,7 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
-#include "server/daemon/secure.h"
+#include "server/daemon/tls_setup.h"
 #include "storage/disk/identity.h"
 
 enum { TIMEOUT_MS = 5000, RETRY_MS = 200, SPARE_MS = 1000, LOG_EVERY = 50 };
@@ -170,13 +170,13 @@ enum exit_code join_cluster(struct join *join, struct io *io, const struct optio
         endpoints_of(flags)->count > 0 || strcmp(flags->initial_cluster_state, "existing") == 0;
     if (!must_join)
         return EXIT_CODE_OK;
-    struct secure secure = { 0 };
+    struct tls_setup tls_setup = { 0 };
     enum exit_code code = read_flags(join, flags, error);
     if (code == EXIT_CODE_OK)
-        code = secure_open_dialling(&secure, flags, error);
+        code = tls_setup_open_dialling(&tls_setup, flags, error);
     if (code == EXIT_CODE_OK)
-        code = join_retry(join, flags, secure.members, backoff, owner, ret_gave_up, error);
-    secure_close(&secure);
+        code = join_retry(join, flags, tls_setup.members, backoff, owner, ret_gave_up, error);
+    tls_setup_close(&tls_setup);
     return code;
 }
 

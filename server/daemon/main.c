@@ -550,7 +550,7 @@ static enum exit_code open_daemon(struct main *m)
         .disk_space = disk_space,
         .old_data = old_data_bytes,
         .open_repository = repository_open,
-        .ask = peer_join_request,
+        .send_request = peer_join_request,
         .copy = on_copy_wanted,
         .on_fatal = on_fatal,
         .on_serving = on_serving,

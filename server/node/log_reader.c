@@ -103,8 +103,8 @@ static size_t recent_take(struct log_reader *reader, uint32_t bytes_max)
     return count;
 }
 
-enum log_reader_outcome log_reader_lend(struct log_reader *reader, uint32_t bytes_max,
-                                        struct log_reader_batch *ret_batch)
+enum log_reader_outcome log_reader_borrow(struct log_reader *reader, uint32_t bytes_max,
+                                          struct log_reader_batch *ret_batch)
 {
     ASSERT(reader->lent_count == 0);
     if (reader->is_reading || reader->next_index > node_machine_state(reader->node)->applied.index)

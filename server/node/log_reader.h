@@ -48,8 +48,8 @@ enum log_reader_outcome {
     LOG_READER_GONE,  /* the log was trimmed past the next entry */
 };
 
-enum log_reader_outcome log_reader_lend(struct log_reader *reader, uint32_t bytes_max,
-                                        struct log_reader_batch *ret_batch);
+enum log_reader_outcome log_reader_borrow(struct log_reader *reader, uint32_t bytes_max,
+                                          struct log_reader_batch *ret_batch);
 
 /* Returns the lent batch. The next one starts at next_index, which must not be past the end of this
  * one. */

@@ -90,7 +90,7 @@ static bool on_raft(void *owner, const struct raft_msg *msg)
     return false;
 }
 
-static void on_complaint(void *owner, uint64_t member, const char *why)
+static void on_link_error(void *owner, uint64_t member, const char *why)
 {
     (void)owner;
     LOG_WARNF("closed a connection from a member", log_id("member", member), log_text("why", why));
@@ -116,7 +116,7 @@ static struct peer_options peer_options_of(struct node *node)
                       .on_raft = on_raft,
                       .on_forward = node_on_forward,
                       .on_forward_refused = node_on_forward_refused,
-                      .on_complaint = on_complaint,
+                      .on_link_error = on_link_error,
                       .on_forward_query = node_on_forward_query,
                       .on_forward_query_result = node_on_forward_query_result,
                       .on_snapshot_chunk = node_on_snapshot_chunk,

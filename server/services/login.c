@@ -176,7 +176,7 @@ static void sign_wait_end(struct login *l)
     l->signee = NULL;
     if (!list_is_empty(&signee->logins))
         return;
-    map_remove(&services_of(l->call)->signees, signee->key);
+    map_remove(&services_of(l->call)->signing_users, signee->key);
     list_remove(&signee->link);
     free(signee);
 }
@@ -196,12 +196,12 @@ static void signatures_start(struct services *s)
 /* Finds or creates the user's queue. Returns NULL if out of memory. */
 static struct signee *signee_of(struct services *s, const char *name)
 {
-    uint64_t key = map_key_of(&s->signees, slice_of_text(name));
-    struct signee *signee = map_get(&s->signees, key);
+    uint64_t key = map_key_of(&s->signing_users, slice_of_text(name));
+    struct signee *signee = map_get(&s->signing_users, key);
     if (signee)
         return signee;
     signee = malloc(sizeof *signee);
-    if (!signee || !map_put(&s->signees, key, signee)) {
+    if (!signee || !map_put(&s->signing_users, key, signee)) {
         free(signee);
         return NULL;
     }

@@ -59,7 +59,7 @@ static void row_count(struct snapshot_import *import, const struct kv_record *ro
 
 /* Computes the values that depend on all rows: the revision, and a checksum that serves as the
  * state hash. */
-static enum bolt_err rows_survey(struct snapshot_import *import)
+static enum bolt_err rows_scan(struct snapshot_import *import)
 {
     struct etcd_walk walk;
     for (const struct memtable_node *at = import->table_row; at; at = memtable_next(at)) {
@@ -104,7 +104,7 @@ static enum bolt_err revision_bump(struct snapshot_import *import)
 static enum bolt_err meta_build(struct snapshot_import *import)
 {
     struct store_state *state = &import->meta.state;
-    enum bolt_err err = rows_survey(import);
+    enum bolt_err err = rows_scan(import);
     if (err == BOLT_OK)
         err = revision_bump(import);
     if (err != BOLT_OK)

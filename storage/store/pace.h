@@ -20,7 +20,7 @@
 #include "base/io.h"
 
 enum {
-    STORE_PACE_HURRY = 1000,
+    STORE_PACE_URGENT = 1000,
     /* Costs in work units, measured for 256-byte puts in random order over a million keys. */
     STORE_PACE_KEY = 3,
     STORE_PACE_REV = 2,
@@ -29,7 +29,7 @@ enum {
 };
 
 struct store_pace {
-    _Atomic uint32_t demand; /* permille; no pauses from STORE_PACE_HURRY up */
+    _Atomic uint32_t demand; /* permille; no pauses from STORE_PACE_URGENT up */
     _Atomic uint32_t done;   /* permille of the flush's work; 0 before it starts */
     uint64_t work;           /* done so far */
     uint64_t total;          /* expected total work; 0: never pause */

@@ -105,7 +105,7 @@ static void on_forward_refused(void *owner, uint64_t member,
     ASSERT(refused->why >= PEER_REFUSED_NOT_LEADER && refused->why <= PEER_REFUSED_LEVEL);
 }
 
-static void on_complaint(void *owner, uint64_t member, const char *why)
+static void on_link_error(void *owner, uint64_t member, const char *why)
 {
     (void)owner, (void)member;
     ASSERT(why[0] != '\0');
@@ -238,7 +238,7 @@ static void node_create(uint8_t start)
             .on_formation = on_formation,
             .on_forward = on_forward,
             .on_forward_refused = on_forward_refused,
-            .on_complaint = on_complaint,
+            .on_link_error = on_link_error,
             .on_forward_query = on_forward_query,
             .on_forward_query_result = on_forward_query_result,
             .on_join = on_join,

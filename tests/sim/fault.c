@@ -77,11 +77,11 @@ static void begin_isolate(struct planned *p)
 
 static void begin_one_way(struct planned *p)
 {
-    bool is_deaf = prng_below(&p->rng, 2) == 0;
+    bool is_unresponsive = prng_below(&p->rng, 2) == 0;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
         for (uint32_t b = 0; b < fault_node_count(p); b++) {
             if (fault_targets(p, a) && !fault_targets(p, b))
-                fault_block(p, is_deaf ? b : a, is_deaf ? a : b);
+                fault_block(p, is_unresponsive ? b : a, is_unresponsive ? a : b);
         }
     }
 }

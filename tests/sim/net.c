@@ -247,7 +247,7 @@ static void listener_free(struct sim_listener *l, bool kernel_lives)
         struct sim_sock *s = LIST_ENTRY(node, struct sim_sock, backlog);
         if (kernel_lives)
             sim_sock_send_reset(s);
-        sim_sock_vanish(s);
+        sim_sock_drop_silently(s);
     }
     if (l->accept)
         l->accept->sock = NULL;
@@ -460,7 +460,7 @@ void sim_net_op_forget(struct sim_op *op)
         event_cancel(&c->net->sim->events, &c->syn);
         if (c->phase == CONN_ANSWERED)
             sim_sock_send_reset(&c->ends[0]);
-        sim_sock_vanish(&c->ends[0]);
+        sim_sock_drop_silently(&c->ends[0]);
     }
 }
 
@@ -480,7 +480,7 @@ static void conn_lose_proc(struct sim_conn *c, struct sim_proc *p, bool kernel_l
         if (kernel_lives)
             sim_sock_close(&c->ends[i]);
         else
-            sim_sock_vanish(&c->ends[i]);
+            sim_sock_drop_silently(&c->ends[i]);
         if (is_last)
             return; /* the connection is freed with its second end */
     }

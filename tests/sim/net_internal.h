@@ -97,7 +97,7 @@ void sim_sock_break(struct sim_sock *s, int error);
 void sim_sock_on_reset(void *owner);
 void sim_sock_send_reset(struct sim_sock *from); /* to the other end */
 void sim_sock_close(struct sim_sock *s);
-void sim_sock_vanish(struct sim_sock *s);
+void sim_sock_drop_silently(struct sim_sock *s);
 void sim_sock_detach(struct sim_sock *s);
 
 #endif

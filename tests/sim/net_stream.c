@@ -150,8 +150,8 @@ void sim_flow_arrive(void *owner)
         event_set(&net->sim->events, &w->arrival, l->clogged_until_us);
         return;
     }
-    bool is_deaf = !net->sim->hosts[to->host].has_power;
-    if (is_deaf || !sim_link_passes(net, from->host, to->host) ||
+    bool is_unresponsive = !net->sim->hosts[to->host].has_power;
+    if (is_unresponsive || !sim_link_passes(net, from->host, to->host) ||
         (!to->is_open && !sim_link_passes(net, to->host, from->host))) {
         flow_retry(w);
         return;
@@ -274,7 +274,7 @@ void sim_sock_close(struct sim_sock *s)
     sim_conn_free_if_done(s->conn);
 }
 
-void sim_sock_vanish(struct sim_sock *s)
+void sim_sock_drop_silently(struct sim_sock *s)
 {
     sim_sock_detach(s);
     s->is_open = false;

@@ -57,7 +57,7 @@ int64_t kv_model_revision(const struct kv_model *m)
 static struct kv_revision revision_draw(struct kv_model *m, struct slice key)
 {
     struct kv_revision next = { .main = kv_model_revision(m) + 1 };
-    if (m->change_count == 0 || m->revision_is_whole || prng_below(&m->prng, 4) > 0)
+    if (m->change_count == 0 || m->revision_is_complete || prng_below(&m->prng, 4) > 0)
         return next;
     const struct kv_record *last = &m->changes[m->change_count - 1];
     const struct kv_record *same = kv_model_get(m, key, INT64_MAX);
@@ -86,13 +86,13 @@ struct kv_record *kv_model_change(struct kv_model *m)
         r->lease = (int64_t)prng_below(&m->prng, 3);
     }
     m->change_count++;
-    m->revision_is_whole = false;
+    m->revision_is_complete = false;
     return r;
 }
 
 void kv_model_end_revision(struct kv_model *m)
 {
-    m->revision_is_whole = true;
+    m->revision_is_complete = true;
 }
 
 const struct kv_record *kv_model_get(const struct kv_model *m, struct slice key, int64_t revision)

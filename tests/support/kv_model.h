@@ -12,7 +12,7 @@ struct kv_model {
     struct slice keys[KV_MODEL_KEYS];               /* ascending */
     struct kv_record changes[KV_MODEL_CHANGES_MAX]; /* by ascending revision; values are owned */
     size_t change_count;
-    bool revision_is_whole;
+    bool revision_is_complete;
     struct prng prng;
 };
 

@@ -97,7 +97,7 @@ static bool on_formation(void *owner, uint64_t member, struct slice formation)
     return !n->refuse_messages;
 }
 
-static void on_complaint(void *owner, uint64_t member, const char *why)
+static void on_link_error(void *owner, uint64_t member, const char *why)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
@@ -261,7 +261,7 @@ void peer_rig_open(struct peer_rig *rig)
                       .initial_cluster_hash = slice_of_text("12345678"),
                       .server_version = slice_of_text("0.1.0") },
             .handlers = { n, on_hello, on_refused, on_link, on_process_dead, on_raft, on_formation,
-                          on_forward, on_forward_refused, on_complaint, on_forward_query,
+                          on_forward, on_forward_refused, on_link_error, on_forward_query,
                           on_forward_query_result, on_join, on_rpc_request, on_rpc_response,
                           on_snapshot_chunk, on_snapshot_ack, on_lease_rpc, on_lease_response },
             .members_max = 4,

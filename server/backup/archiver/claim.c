@@ -140,7 +140,7 @@ static bool claim_put(struct repository *r, const struct timeline_id *timeline,
            error_set(error, "%s", repository_error(r));
 }
 
-static bool claim_stands(const struct claim *claim, const char *instead_of)
+static bool claim_is_valid(const struct claim *claim, const char *instead_of)
 {
     return claim->number > 0 && (instead_of[0] == '\0' || strcmp(claim->name, instead_of) != 0);
 }
@@ -161,7 +161,7 @@ bool claim_check(struct repository *r, const struct timeline_id *timeline, uint6
     uint32_t number;
     if (!claims_scan(r, timeline, CLAIMS_ALL, &claim, &number, error))
         return false;
-    if (!claim_stands(&claim, instead_of))
+    if (!claim_is_valid(&claim, instead_of))
         return number_check(timeline, number, error);
     if (claim.standby_id != standby_id)
         claim_explain(&claim, false, error);
@@ -176,7 +176,7 @@ bool claim_take(struct repository *r, const struct timeline_id *timeline, const 
         uint32_t number;
         if (!claims_scan(r, timeline, CLAIMS_ALL, ret_claim, &number, error))
             return false;
-        if (claim_stands(ret_claim, instead_of))
+        if (claim_is_valid(ret_claim, instead_of))
             return true;
         if (!number_check(timeline, number, error))
             return false;
@@ -204,8 +204,8 @@ static bool is_rival(uint64_t first_term, const struct claim *ours)
 
 /* The number is chosen before the search for a rival, so of two clusters that race, one either
  * finds the other's claim or fails to put its own. */
-static bool claim_secure(struct repository *r, const struct timeline_id *timeline,
-                         const struct claim *ours, struct error *error)
+static bool claim_acquire(struct repository *r, const struct timeline_id *timeline,
+                          const struct claim *ours, struct error *error)
 {
     for (bool is_put = false; !is_put;) {
         struct claim newest, running, next = *ours;
@@ -239,5 +239,5 @@ bool claim_confirm(struct repository *r, const struct timeline_id *timeline,
     if (!timelines_find_successor(r, timeline, &successor, &has_one, error))
         return false;
     *ret_is_preempted = has_one && is_rival(successor.first_term, ours);
-    return *ret_is_preempted || claim_secure(r, timeline, ours, error);
+    return *ret_is_preempted || claim_acquire(r, timeline, ours, error);
 }

@@ -513,7 +513,7 @@ static void run_turn(struct archive *a, uint64_t now_ms)
     }
     if (!begin_is_known(a) || !is_due(a, now_ms))
         return;
-    switch (log_reader_lend(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &s->batch)) {
+    switch (log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &s->batch)) {
     case LOG_READER_BATCH:
         batch_cut(s);
         s->segment = (struct segment){
@@ -582,7 +582,7 @@ static void compare_turn(struct archive *a)
             on_divergence(a);
         return;
     }
-    enum log_reader_outcome outcome = log_reader_lend(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &batch);
+    enum log_reader_outcome outcome = log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &batch);
     if (outcome == LOG_READER_GONE)
         on_gap(a);
     if (outcome != LOG_READER_BATCH)

@@ -28,7 +28,7 @@ enum backfill_step backfill_prepare(struct backfill *backfill, struct node *node
     backfill->end = *end;
     if (is_wanted && !backfill->log)
         backfill->log = log_reader_open(node, end->last.index + 1);
-    switch (backfill->log ? log_reader_lend(backfill->log, SEGMENT_BYTES_MAX, &backfill->batch)
+    switch (backfill->log ? log_reader_borrow(backfill->log, SEGMENT_BYTES_MAX, &backfill->batch)
                           : LOG_READER_GONE) {
     case LOG_READER_BATCH:
         return BACKFILL_READY;

@@ -44,8 +44,8 @@ struct claim_dry_run {
     bool is_requested; /* its job has not started */
     bool is_running;
     char instead_of[CLAIM_NAME_BYTES];
-    struct raft_pos applied; /* the entry whose timeline is checked */
-    struct error obstacle;   /* the last result */
+    struct raft_pos applied;  /* the entry whose timeline is checked */
+    struct error check_error; /* the last result */
 };
 
 struct standby {

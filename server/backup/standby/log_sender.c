@@ -190,7 +190,7 @@ static void query_turn(struct query *q, uint64_t now_ms)
     }
     if (q->log && q->log_sender->packing)
         return;
-    switch (q->log ? log_reader_lend(q->log, LOG_SENDER_SEGMENT_BYTES_MAX, &q->batch)
+    switch (q->log ? log_reader_borrow(q->log, LOG_SENDER_SEGMENT_BYTES_MAX, &q->batch)
                    : LOG_READER_LATER) {
     case LOG_READER_BATCH:
         pack_begin(q);

@@ -18,7 +18,7 @@ bool promotion_request(const struct role_config *config, const char *url,
     query->zone = "";
     for (; query->peer_url_count < self->peer.count; query->peer_url_count++)
         query->peer_urls[query->peer_url_count] = self->peer.urls[query->peer_url_count];
-    return config->ask(url, config->filter, query, TIMEOUT_MS, ret_response, &error);
+    return config->send_request(url, config->filter, query, TIMEOUT_MS, ret_response, &error);
 }
 
 /* A timeline and a position identify the data (lineage.h). */

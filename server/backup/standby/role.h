@@ -35,7 +35,7 @@ struct role_config {
     const char *name;
     const struct membership *group; /* the standbys that form a cluster together */
     struct wire_filter *filter;     /* for their URLs */
-    promotion_request_fn *ask;
+    promotion_request_fn *send_request;
     uint64_t election_timeout_ms;
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
     archive_open_fn *open;

@@ -225,7 +225,7 @@ static void dry_run_done(struct repository_job *job, bool ok)
 {
     struct standby *s = job->options.owner;
     s->dry_run.is_running = false;
-    error_set(&s->dry_run.obstacle, "%s", ok ? "" : s->job.error.message);
+    error_set(&s->dry_run.check_error, "%s", ok ? "" : s->job.error.message);
 }
 
 static void dry_run_begin(struct standby *s)

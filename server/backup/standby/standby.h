@@ -8,7 +8,7 @@
  *
  * Owner:    the role driver (role_driver.h), which also sets its lifetime.
  * Thread:   the loop's. The repository is used only in jobs.
- * Bounds:   memory: one segment per source, twice while it is read.
+ * Bounds:   memory: one segment per source, and two while one is being read.
  * Errors:   failed operations are retried, and reported by standby_status. */
 #ifndef SERVER_BACKUP_STANDBY_STANDBY_H
 #define SERVER_BACKUP_STANDBY_STANDBY_H
@@ -28,7 +28,7 @@ struct standby_status {
     const char *last_error;    /* why it cannot follow the archive; "": it can */
     const char *refusal;       /* why its last promotion was abandoned; "": it was not */
     bool is_checking;          /* standby_check_claim has no result yet */
-    const char *obstacle;      /* the last result of that check; "": no obstacle */
+    const char *check_error;   /* the last result of that check; "": it passed */
 };
 struct standby_status standby_status(const struct standby *s);
 
@@ -36,13 +36,13 @@ struct standby_status standby_status(const struct standby *s);
  * result. */
 void standby_check_claim(struct standby *s, const char *instead_of);
 
-/* Whether the standby has applied the log up to `fence`, the position at which a switchover stopped
- * writes, and they are still stopped. The term only identifies the cluster (era.h). */
+/* Whether the standby has applied the log up to `fence`, where a switchover stopped writes, and
+ * writes are still stopped. fence.term only serves to check that it is the same cluster (era.h). */
 bool standby_has_fence(const struct standby *s, struct raft_pos fence);
 
 struct standby_promotion {
     struct raft_pos fence; /* of a switchover, which the standby must reach; zero: none */
-    /* Otherwise revisions are bumped by 1,000,000,000, since clients may have seen lost ones. */
+    /* If false, the revision jumps by 10^9, because clients may have seen lost revisions. */
     bool keeps_revisions;
     /* Do not wait for an unreachable archive; entries that only it has are lost. */
     bool without_archive;
@@ -52,13 +52,12 @@ struct standby_promotion {
 };
 
 /* Reads the rest of the archive, and restarts the process to form a cluster with the rest of the
- * group. If another standby was promoted first (claim.h), this one keeps following. A standby whose
- * state differs from the cluster's refuses. */
+ * group. If another standby was promoted first (claim.h), this one keeps following. Fails if the
+ * standby has diverged from the cluster. */
 void standby_promote(struct standby *s, const struct standby_promotion *promotion);
 
-/* Withdraws a pending promotion. After a result of true, only a new promotion can make this standby
- * a cluster. False proves nothing: none was pending, it is too late, or a job is running (try
- * again). */
+/* Cancels a pending promotion. Returns true if it is certain not to take place. Returns false if
+ * none was pending, if it is too late, or if a job is running (try again). */
 bool standby_cancel_promotion(struct standby *s) MUST_USE;
 
 #endif

@@ -25,7 +25,7 @@ struct standby_status standby_status(const struct standby *s)
                        ? STANDBY_DIFFERS_TEXT
                        : s->promotion.refusal.message,
         .is_checking = s->dry_run.is_requested || s->dry_run.is_running,
-        .obstacle = s->dry_run.obstacle.message,
+        .check_error = s->dry_run.check_error.message,
     };
 }
 

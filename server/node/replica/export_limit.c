@@ -2,7 +2,7 @@
 
 enum {
     GROWTH_BYTES_MIN = 1 << 20, /* so that a full but idle store can still be backed up */
-    TIGHT_PERCENT = 90,
+    LOW_SPACE_PERCENT = 90,
 };
 
 void export_limit_begin(struct export_limit *limit, const struct export_space *space)
@@ -18,11 +18,11 @@ void export_limit_begin(struct export_limit *limit, const struct export_space *s
         limit->used_bytes_max = bytes_max;
 }
 
-static bool is_tight(const struct export_space *space)
+static bool is_low_on_space(const struct export_space *space)
 {
     return space->has_alarm || space->disk_space_bytes == 0 ||
            (space->quota_bytes > 0 &&
-            space->used_bytes >= space->quota_bytes / 100 * TIGHT_PERCENT);
+            space->used_bytes >= space->quota_bytes / 100 * LOW_SPACE_PERCENT);
 }
 
 enum export_pressure export_limit_check(struct export_limit *limit,
@@ -30,7 +30,7 @@ enum export_pressure export_limit_check(struct export_limit *limit,
 {
     bool is_pending = space->compacted_revision < space->compact_revision;
     limit->delayed_revision = space->compact_revision;
-    if (space->used_bytes > limit->used_bytes_max || (is_pending && is_tight(space)))
+    if (space->used_bytes > limit->used_bytes_max || (is_pending && is_low_on_space(space)))
         return EXPORT_PRESSURE_SPACE;
     return is_pending && space->is_awaited ? EXPORT_PRESSURE_REQUEST : EXPORT_PRESSURE_NONE;
 }

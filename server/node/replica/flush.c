@@ -556,7 +556,7 @@ static void flush_begin(struct node *node)
 /* Handles a journal that is low on space although everything possible has been flushed, because
  * uncommitted entries or the hard states of many elections pin old segments. Rewrites the tail so
  * that those segments can be freed. */
-static void relieve_journal(struct node *node)
+static void reclaim_journal_space(struct node *node)
 {
     struct journal_usage usage = journal_usage(node->journal);
     if (usage.free_bytes >= node->options.journal_segment_bytes * 2 || usage.segments_in_use < 3)
@@ -581,7 +581,7 @@ void node_flush_if_due(struct node *node)
     uint64_t applied = machine_state(node->machine)->applied.index;
     uint64_t unflushed = applied - store_published(node->store)->applied.index;
     if (unflushed == 0)
-        relieve_journal(node);
+        reclaim_journal_space(node);
     if (!memory_is_due(node, unflushed) && !memory_is_old(node) && !pending_is_due(node) &&
         !compaction_is_due(node) && list_is_empty(&node->flush->reclaims) &&
         !node_modules_want_flush(node))

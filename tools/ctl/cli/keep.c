@@ -32,7 +32,7 @@ static bool stops_before(int stop_fd, uint64_t deadline_ms)
 
 /* Sends one renewal and waits up to --command-timeout for the response. Returns NULL and sets
  * *error on failure. */
-static ProtobufCMessage *keeper_renew(struct keeper *k, struct client_error *error)
+static ProtobufCMessage *keep_alive_renew(struct keeper *k, struct client_error *error)
 {
     ProtobufCMessage *response = NULL;
     Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
@@ -61,7 +61,7 @@ enum ctl_keep_end ctl_lease_keep(const struct ctl *ctl, int64_t id, int stop_fd,
         return CTL_KEEP_FAILED;
     k.lost_ms = clock_now_ms() + (uint64_t)FIRST_TTL_S * 1000;
     for (;;) {
-        ProtobufCMessage *message = keeper_renew(&k, &why);
+        ProtobufCMessage *message = keep_alive_renew(&k, &why);
         uint64_t next_ms = clock_now_ms() + RETRY_MS;
         if (message != NULL) {
             const Etcdserverpb__LeaseKeepAliveResponse *r = (const void *)message;

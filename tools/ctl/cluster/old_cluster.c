@@ -23,10 +23,10 @@ Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl,
 static struct ctl_probes source_probe(const struct ctl *ctl,
                                       const Etcdserverpb__MemberListResponse *list)
 {
-    static struct ctl impatient; /* large */
+    static struct ctl short_timeout; /* large */
     static const Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    impatient = *ctl;
-    struct flag_value *timeout = ctl_flag_override(&impatient.args, &ctl_command_timeout_flag);
+    short_timeout = *ctl;
+    struct flag_value *timeout = ctl_flag_override(&short_timeout.args, &ctl_command_timeout_flag);
     timeout->ms = timeout->ms > SOURCE_MS_MAX ? SOURCE_MS_MAX : timeout->ms;
     const struct ctl_probe shape = { .method = &client_maintenance_status,
                                      .request = &status.base };
@@ -36,7 +36,7 @@ static struct ctl_probes source_probe(const struct ctl *ctl,
         for (size_t k = 0; k < list->members[i]->n_clienturls && count < CTL_ENDPOINT_COUNT_MAX;
              k++)
             urls[count++] = slice_of_text(list->members[i]->clienturls[k]);
-    return ctl_probes_run(&impatient, urls, count, &shape);
+    return ctl_probes_run(&short_timeout, urls, count, &shape);
 }
 
 bool old_cluster_is_gone(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,

@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "rpc/loop/loop.h"
-#include "server/daemon/survey.h"
+#include "server/daemon/data_dir_info.h"
 #include "storage/disk/keyring_owner.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
@@ -28,7 +28,7 @@ static bool loop_make(struct loop **ret_loop, struct ctl_error *ret_error)
            ctl_fail(ret_error, CTL_EXIT_IO, "%s: %s", loop_strerror(err), error.message);
 }
 
-static void print_survey(const struct survey *s)
+static void print_data_dir(const struct data_dir_info *s)
 {
     printf("%s\n", s->dir);
     if (error_is_set(&s->why)) {
@@ -53,7 +53,7 @@ static void print_time(const char *what, uint64_t unix_ms)
         printf("%s%s\n", what, text);
 }
 
-static void print_plan(const struct survey *best, size_t usable)
+static void print_plan(const struct data_dir_info *best, size_t usable)
 {
     uint32_t voters = 0;
     for (uint32_t i = 0; i < best->members.member_count; i++)
@@ -85,7 +85,7 @@ static void print_plan(const struct survey *best, size_t usable)
            best->dir, best->dir);
 }
 
-static bool plan_choose(const struct survey *all, size_t count, struct ctl_error *ret_error)
+static bool plan_choose(const struct data_dir_info *all, size_t count, struct ctl_error *ret_error)
 {
     size_t usable = 0;
     bool is_mixed;
@@ -97,7 +97,7 @@ static bool plan_choose(const struct survey *all, size_t count, struct ctl_error
                 all[i].dir);
         usable += !error_is_set(&all[i].why);
     }
-    const struct survey *best = survey_best(all, count, &is_mixed);
+    const struct data_dir_info *best = data_dir_info_best(all, count, &is_mixed);
     if (!best)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         is_mixed ? "these directories belong to different clusters"
@@ -119,18 +119,18 @@ static enum ctl_exit recover_plan_run(struct ctl *ctl)
     struct error detail;
     if (key[0] != '\0' && !keyring_owner_read(key, &owner, &detail))
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", detail.message);
-    struct survey *all = calloc(count, sizeof *all);
+    struct data_dir_info *all = calloc(count, sizeof *all);
     if (!all || !loop_make(&loop, &error)) {
         free(all);
         return ctl_report(ctl, &error);
     }
     for (size_t i = 0; i < count; i++) {
-        survey_take(&all[i], loop_io(loop), ctl_argument(ctl, i), &owner);
-        print_survey(&all[i]);
+        data_dir_inspect(&all[i], loop_io(loop), ctl_argument(ctl, i), &owner);
+        print_data_dir(&all[i]);
     }
     bool ok = plan_choose(all, count, &error);
     for (size_t i = 0; i < count; i++)
-        survey_done(&all[i]);
+        data_dir_info_done(&all[i]);
     free(all);
     loop_close(loop);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);

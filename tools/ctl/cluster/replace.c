@@ -1,6 +1,6 @@
 /* member replace: replaces a member with a new one. At a different address this is a single step,
- * and the old member keeps its vote until then. At the same address, the old member must be removed
- * first. */
+ * and the old member votes until the new one has caught up. At the same address, the old member
+ * must be removed first. */
 #include <inttypes.h>
 #include <string.h>
 

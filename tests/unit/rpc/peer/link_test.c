@@ -400,7 +400,7 @@ Test(peer_link, a_member_is_redialled_until_it_starts)
     cr_assert_eq(a->deaths, 0, "it was never up");
     peer_rig_node_open(b, 2);
     peer_rig_add(b, a);
-    peer_net_hurry(a->net, b->id);
+    peer_net_redial_now(a->net, b->id);
     peer_rig_run(&rig, a_is_up);
     peer_rig_close(&rig);
 }

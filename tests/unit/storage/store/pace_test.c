@@ -57,7 +57,7 @@ Test(store_pace, unhurried_flush_pauses_regularly)
 Test(store_pace, hurried_flush_never_pauses)
 {
     struct store_pace p = { 0 };
-    demand_set(&p, STORE_PACE_HURRY);
+    demand_set(&p, STORE_PACE_URGENT);
     store_pace_begin(&p, 2000 * ROW);
     cr_assert_eq(pauses_of(&p, 2000), 0);
 }
@@ -91,7 +91,7 @@ Test(store_pace, work_outside_a_flush_never_pauses)
 Test(store_pace, expects_as_many_steps_as_the_previous_flush)
 {
     enum { ROWS = 80, STEPS = 10 }; /* half of the work each */
-    struct store_pace p = { .demand = STORE_PACE_HURRY };
+    struct store_pace p = { .demand = STORE_PACE_URGENT };
     store_pace_begin(&p, (uint64_t)ROWS * ROW);
     cr_assert_eq(pauses_of(&p, ROWS), 0);
     cr_assert_eq(pauses_of_steps(&p, STEPS), 0,
@@ -111,7 +111,7 @@ Test(store_pace, expects_as_many_steps_as_the_previous_flush)
 /* The loop uses this to pace proposals. */
 Test(store_pace, reports_its_progress)
 {
-    struct store_pace p = { .demand = STORE_PACE_HURRY };
+    struct store_pace p = { .demand = STORE_PACE_URGENT };
     store_pace_begin(&p, 20 * ROW);
     pauses_of(&p, 5);
     cr_assert_eq(atomic_load(&p.done), 200, "as of the fourth row");

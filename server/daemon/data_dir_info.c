@@ -1,4 +1,4 @@
-#include "server/daemon/survey.h"
+#include "server/daemon/data_dir_info.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -18,21 +18,21 @@ enum {
     ENTRIES_SCANNED = 1000, /* to find the newest keys */
 };
 
-static void refuse(struct survey *s, const char *what, const char *why)
+static void refuse(struct data_dir_info *s, const char *what, const char *why)
 {
     error_set(&s->why, "%s%s%s", what, why[0] ? ": " : "", why);
 }
 
 /* ---- the log ---- */
 
-static void note_key(struct survey *s, ProtobufCBinaryData key)
+static void note_key(struct data_dir_info *s, ProtobufCBinaryData key)
 {
-    if (s->key_count < SURVEY_KEYS_MAX &&
+    if (s->key_count < DATA_DIR_INFO_KEYS_MAX &&
         arena_copy(&s->arena, slice_of(key.data, key.len), &s->keys[s->key_count]))
         s->key_count++;
 }
 
-static void note_command(struct survey *s, struct slice payload)
+static void note_command(struct data_dir_info *s, struct slice payload)
 {
     ProtobufCMessage *message;
     if (pb_arena_decode(&s->arena, &holdfastpb__command__descriptor, payload, PB_LOG_DEPTH_MAX,
@@ -50,11 +50,11 @@ static void note_command(struct survey *s, struct slice payload)
                 note_key(s, command->txn->success[i]->request_put->key);
 }
 
-static void note_entries(struct survey *s, const struct journal_recovery *recovery)
+static void note_entries(struct data_dir_info *s, const struct journal_recovery *recovery)
 {
     size_t first =
         recovery->entry_count > ENTRIES_SCANNED ? recovery->entry_count - ENTRIES_SCANNED : 0;
-    for (size_t i = recovery->entry_count; i-- > first && s->key_count < SURVEY_KEYS_MAX;) {
+    for (size_t i = recovery->entry_count; i-- > first && s->key_count < DATA_DIR_INFO_KEYS_MAX;) {
         struct entry_header header;
         struct slice payload;
         size_t size;
@@ -67,8 +67,8 @@ static void note_entries(struct survey *s, const struct journal_recovery *recove
     }
 }
 
-static void read_journal(struct survey *s, struct io *io, int fd, const struct identity *identity,
-                         const struct cipher_keys *keys)
+static void read_journal(struct data_dir_info *s, struct io *io, int fd,
+                         const struct identity *identity, const struct cipher_keys *keys)
 {
     struct journal_options options = {
         .io = io,
@@ -97,7 +97,7 @@ static void read_journal(struct survey *s, struct io *io, int fd, const struct i
 
 /* ---- store, keys and identity ---- */
 
-static void read_store(struct survey *s)
+static void read_store(struct data_dir_info *s)
 {
     struct store_state state;
     char path[4096];
@@ -119,8 +119,9 @@ static void read_store(struct survey *s)
 }
 
 /* Returns false if the directory is encrypted and its keys cannot be read. */
-static bool read_keys(struct survey *s, struct io *io, int fd, const struct keyring_owner *owner,
-                      uint32_t keys_id, struct cipher_keys *ret_keys)
+static bool read_keys(struct data_dir_info *s, struct io *io, int fd,
+                      const struct keyring_owner *owner, uint32_t keys_id,
+                      struct cipher_keys *ret_keys)
 {
     bool is_outdated;
     enum keyring_err err = keyring_load(io, fd, owner, ret_keys, &is_outdated);
@@ -133,8 +134,8 @@ static bool read_keys(struct survey *s, struct io *io, int fd, const struct keyr
     return false;
 }
 
-static void read_directory(struct survey *s, struct io *io, int fd, struct identity *identity,
-                           const struct keyring_owner *owner)
+static void read_directory(struct data_dir_info *s, struct io *io, int fd,
+                           struct identity *identity, const struct keyring_owner *owner)
 {
     struct cipher_keys keys = { 0 };
     struct repair_mark mark;
@@ -156,11 +157,11 @@ static void read_directory(struct survey *s, struct io *io, int fd, struct ident
         read_journal(s, io, fd, identity, &keys);
 }
 
-void survey_take(struct survey *s, struct io *io, const char *dir,
-                 const struct keyring_owner *owner)
+void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
+                      const struct keyring_owner *owner)
 {
     static struct identity identity; /* 64 KiB */
-    *s = (struct survey){ .dir = dir };
+    *s = (struct data_dir_info){ .dir = dir };
     membership_init(&s->members);
     arena_init(&s->arena, ARENA_BYTES_MAX);
     int fd = io->ops->dir_open(io, AT_FDCWD, dir, 0);
@@ -180,18 +181,19 @@ void survey_take(struct survey *s, struct io *io, const char *dir,
     io->ops->file_close(io, fd);
 }
 
-void survey_done(struct survey *s)
+void data_dir_info_done(struct data_dir_info *s)
 {
     membership_done(&s->members);
     arena_done(&s->arena);
 }
 
-const struct survey *survey_best(const struct survey *all, size_t count, bool *ret_mixed)
+const struct data_dir_info *data_dir_info_best(const struct data_dir_info *all, size_t count,
+                                               bool *ret_mixed)
 {
-    const struct survey *best = NULL;
+    const struct data_dir_info *best = NULL;
     *ret_mixed = false;
     for (size_t i = 0; i < count; i++) {
-        const struct survey *s = &all[i];
+        const struct data_dir_info *s = &all[i];
         if (error_is_set(&s->why))
             continue;
         if (best && s->cluster_id != best->cluster_id) {

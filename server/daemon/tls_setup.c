@@ -1,4 +1,4 @@
-#include "server/daemon/secure.h"
+#include "server/daemon/tls_setup.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -145,14 +145,15 @@ static struct side side_of_members(const struct options *o)
                           .is_members = true };
 }
 
-enum exit_code secure_open_dialling(struct secure *s, const struct options *o, struct error *error)
+enum exit_code tls_setup_open_dialling(struct tls_setup *s, const struct options *o,
+                                       struct error *error)
 {
     const struct side members = side_of_members(o);
     return open_side(&members, NULL, o, &s->member_self, &s->members, error);
 }
 
-enum exit_code secure_open(struct secure *s, struct io *io, const struct options *o,
-                           struct error *error)
+enum exit_code tls_setup_open(struct tls_setup *s, struct io *io, const struct options *o,
+                              struct error *error)
 {
     const struct side clients = { .name = "clients",
                                   .prefix = "",
@@ -166,12 +167,11 @@ enum exit_code secure_open(struct secure *s, struct io *io, const struct options
     if (code == EXIT_CODE_OK && !s->clients && url_with_tls(&o->listen_metrics_urls))
         code = refuse(error, &clients, "required for the https URL of --listen-metrics-urls");
     if (code == EXIT_CODE_OK && !s->clients && url_with_tls(&o->listen_http_urls))
-        code =
-            refuse(error, &clients, "required for the https URL of --listen-client-http-urls");
+        code = refuse(error, &clients, "required for the https URL of --listen-client-http-urls");
     return code;
 }
 
-void secure_close(struct secure *s)
+void tls_setup_close(struct tls_setup *s)
 {
     tls_close(s->clients);
     tls_close(s->members);

@@ -1,27 +1,27 @@
-/* secure.h: sets up a member's TLS from its flags: one filter for clients and one for peers.
+/* tls_setup.h: sets up a member's TLS from its flags: one filter for clients and one for peers.
  *
  * Owner:  the daemon, which closes it after the last connection.
  * Errors: an exit code, with a one-line message for the operator in `error`. */
-#ifndef SERVER_DAEMON_SECURE_H
-#define SERVER_DAEMON_SECURE_H
+#ifndef SERVER_DAEMON_TLS_SETUP_H
+#define SERVER_DAEMON_TLS_SETUP_H
 
 #include "base/error.h"
 #include "rpc/wire/tls_self.h"
 #include "server/daemon/options.h"
 #include "server/node/exit_code.h"
 
-struct secure {
+struct tls_setup {
     struct tls *clients; /* NULL: no certificate is set, and no URL uses TLS */
     struct tls *members;
     struct tls_self client_self; /* for --auto-tls */
     struct tls_self member_self; /* for --peer-auto-tls */
 };
 
-enum exit_code secure_open(struct secure *s, struct io *io, const struct options *options,
-                           struct error *error);
+enum exit_code tls_setup_open(struct tls_setup *s, struct io *io, const struct options *options,
+                              struct error *error);
 /* Opens only s->members, for a process that dials peers before it has joined the cluster. */
-enum exit_code secure_open_dialling(struct secure *s, const struct options *options,
-                                    struct error *error);
-void secure_close(struct secure *s);
+enum exit_code tls_setup_open_dialling(struct tls_setup *s, const struct options *options,
+                                       struct error *error);
+void tls_setup_close(struct tls_setup *s);
 
 #endif

@@ -1,0 +1,41 @@
+/* data_dir_info.h: inspects offline data directories, and picks the best one to recover from after
+ * a loss of quorum. Does not modify them.
+ *
+ * Thread:   any; blocking. A survey's strings live in its arena until data_dir_info_done. */
+#ifndef SERVER_DAEMON_DATA_DIR_INFO_H
+#define SERVER_DAEMON_DATA_DIR_INFO_H
+
+#include "base/error.h"
+#include "base/io.h"
+#include "server/members/membership.h"
+#include "storage/disk/keyring.h"
+
+enum { DATA_DIR_INFO_KEYS_MAX = 5 };
+
+struct data_dir_info {
+    const char *dir;
+    struct error why;     /* why the directory is unusable; unset if it is usable */
+    bool is_inaccessible; /* locked, or its key is missing: it could still be the best */
+    uint64_t cluster_id;
+    uint64_t member_id;
+    struct raft_pos last; /* of the log */
+    uint64_t commit;      /* known to be committed; a lower bound */
+    int64_t revision;     /* in the store; the log may contain newer ones */
+    uint64_t last_ms;     /* Unix time of the last entry; 0: the journal has none */
+    struct slice keys[DATA_DIR_INFO_KEYS_MAX]; /* most recently written, newest first */
+    size_t key_count;
+    struct membership members; /* in the store; empty if it was never flushed */
+    struct arena arena;
+};
+
+/* `owner` holds the keys for encrypted directories, and may be empty. */
+void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
+                      const struct keyring_owner *owner);
+void data_dir_info_done(struct data_dir_info *s);
+
+/* Returns the survey with the most up-to-date log, as an election would decide. Returns NULL if
+ * none is usable, or if they belong to different clusters (*ret_mixed). */
+const struct data_dir_info *data_dir_info_best(const struct data_dir_info *all, size_t count,
+                                               bool *ret_mixed);
+
+#endif
