@@ -10,7 +10,8 @@ bool services_open(struct services *s, const struct api_options *options)
     list_init(&s->health_watches);
     list_init(&s->health_watches_due);
     list_init(&s->signature_waits);
-    map_init(&s->signees, hash_seed_random(options->io), SIZE_MAX); /* each has an open call */
+    map_init(&s->signing_users, hash_seed_random(options->io),
+             SIZE_MAX); /* each has an open call */
     bool has_api = api_open(&s->api, options);
     bool has_watches =
         watches_open(&s->watches, &(struct watches_options){
@@ -38,7 +39,7 @@ static void services_free(void *self)
     ASSERT(s->lease_checks_running + s->lease_check_wait_count + s->snapshot_count == 0);
     watches_close(&s->watches);
     service_reflection_free(s->reflection);
-    map_done(&s->signees);
+    map_done(&s->signing_users);
     api_close(&s->api);
 }
 

@@ -35,7 +35,7 @@ struct services {
     uint32_t signatures_running; /* of JWTs; at most SERVICE_SIGNATURES_MAX */
     struct watches watches;
     struct list signature_waits; /* struct signee (login.c), in round-robin order */
-    struct map signees;          /* the same, by name */
+    struct map signing_users;    /* the same, by name */
     uint64_t passwords_refused;
     uint64_t logins_failed;
     uint64_t logins_refused; /* by a rate limit */

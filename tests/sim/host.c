@@ -496,8 +496,9 @@ static struct sim_host *host_at(struct sim *sim, const char *url)
 
 /* Delivers a join query: from one standby to another during a promotion, or to a member to confirm
  * the standby's position. */
-static bool ask(const char *url, struct wire_filter *filter, const struct peer_join_query *query,
-                uint32_t timeout_ms, struct peer_join_response *ret_answer, struct error *error)
+static bool send_promotion_request(const char *url, struct wire_filter *filter,
+                                   const struct peer_join_query *query, uint32_t timeout_ms,
+                                   struct peer_join_response *ret_answer, struct error *error)
 {
     const struct sim_proc *caller = sim_proc_current();
     struct sim_host *h = host_at(caller->host->sim, url);
@@ -536,7 +537,7 @@ bool sim_host_start(struct sim_host *h)
         .sizes = h->sim->options.is_plain ? sizes_default() : sizes_small(h),
         .disk_space = h->disk_space_bytes != 0 ? disk_space : NULL,
         .open_repository = fake_repository_open,
-        .ask = ask,
+        .send_request = send_promotion_request,
         .on_fatal = on_fatal,
         .on_serving = on_serving,
         .owner = h,
