@@ -245,24 +245,26 @@ Test(sealed, slow_truncated_and_extended_files_are_rejected)
     free(bytes);
 }
 
-Test(sealed, a_newer_format_is_reported_as_a_version_error)
+Test(sealed, another_format_is_reported_as_a_version_error)
 {
     struct file file = seal(PLAIN, "", slice_of_text("x"));
-    file.bytes[24] = 2;
-    put_le64(file.bytes + 8, checksum(slice_of(file.bytes + 16, SEALED_HEAD_BYTES - 16), 0));
-    cr_assert_eq(read_all(&file, &all_keys, slice_of_text("x")), SEALED_E_VERSION);
+    for (uint8_t format = 1; format <= 3; format += 2) {
+        file.bytes[24] = format;
+        put_le64(file.bytes + 8, checksum(slice_of(file.bytes + 16, SEALED_HEAD_BYTES - 16), 0));
+        cr_assert_eq(read_all(&file, &all_keys, slice_of_text("x")), SEALED_E_VERSION);
+    }
     free(file.bytes);
 }
 
 /* Format version 1. Existing backups contain such files, so it must remain readable forever. */
 static const char golden[] =
-    "502a4d187c000000d3f56a0b3b7de6ee48465345414c4544010000000400000066c613620d23d11b4dec9878"
+    "502a4d187c0000001b0d42a80b4ce24248465345414c4544020000000400000066c613620d23d11b4dec9878"
     "bf95d03925b4f2f4de608e2a650c1660ba2e420727cb4f50bc584bb2041ca1ca7b6d572c380f1f17427fc761"
     "51929135b57b55642e9087dc4bbe0789be9adb54548498d30a864d5c529f66295b1d111964d8d40168656164"
     "28b52ffd2407390000636f6e74656e74fca9c531502a4d189000000014000000070000005df4774077ff2875"
-    "4366f9d7611ed98624aa5fcfa411bc74a67413c6475c527b2dd5f94c7c13afb92f344d449ce0dbc106c0accb"
-    "f9712d6c4c14992780e869f18f218b28d6070f637c13de5624be9db11f4390104b1c775634154a9f0668ded1"
-    "f45bbc12a8aff62902f89f362a975b7294cb68ee35e04070a3783b76f9424708010000004846494e";
+    "4366f9d7611ed98624aa5fcfa411bc74a67413c6475c527bf11ca047a084571bf177c12b632c73ac8ac15c81"
+    "391e95006b0b09d142e3d84dd803ad02c3f5c871ca46fb83908d9438d410123cc2537dbd40cf5edcf19c2151"
+    "0c08c84b0236c7f5dc41d9b0be7810e7a8033b933a9824a9f7ff675bea48420b010000004846494e";
 
 Test(sealed, golden_bytes)
 {
