@@ -199,6 +199,16 @@ def test_rolling_restart_waits_for_the_restart(trio):
     assert not is_shown("is in maintenance")
 
 
+def test_recover_plan_forces_nothing_while_a_quorum_of_directories_is_usable(trio):
+    put(trio, "first", "1")
+    for node in trio.nodes:
+        wait_until(lambda: get(node, "first") == "1")
+    for node in trio.nodes:
+        node.stop()
+    plan = ctl(trio, "recover", "plan", *(node.data_dir for node in trio.nodes[:2]))
+    assert "which is a quorum" in plan and "--force-new-cluster" not in plan
+
+
 def test_recover_plan_selects_the_newest_data_directory(trio):
     put(trio, "first", "1")
     trio.nodes[1].stop()
@@ -210,7 +220,7 @@ def test_recover_plan_selects_the_newest_data_directory(trio):
     trio.nodes[2].kill()
     dirs = [trio.nodes[1].data_dir, survivor.data_dir]
     both = ctl(trio, "recover", "plan", *dirs)
-    assert f"Recover from {survivor.data_dir}" in both and "which is a quorum" in both
+    assert f"Recover from {survivor.data_dir}" in both
     plan = ctl(trio, "recover", "plan", survivor.data_dir)
     assert '"last"' in plan and "--force-new-cluster" in plan
     trio.nodes = [survivor]
