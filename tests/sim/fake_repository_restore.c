@@ -33,7 +33,7 @@ static void message_add(void *owner, const char *text)
     snprintf(r->messages + size, sizeof r->messages - size, "%s%s", size > 0 ? " " : "", text);
 }
 
-static struct fake_repository_restored restore(struct sim *sim,
+static struct fake_repository_restored restore(struct sim *sim, const char *timeline,
                                                struct recovery_target recovery_target)
 {
     struct fake_repository_restored r = { .is_ok = false };
@@ -45,7 +45,7 @@ static struct fake_repository_restored restore(struct sim *sim,
     struct replay *replay;
     struct redo_result result;
     ASSERT(mkdir("restored", 0700) == 0);
-    if (catalog_open(&catalog, repository, "", "", &error) &&
+    if (catalog_open(&catalog, repository, "", timeline, &error) &&
         plan_make(&catalog, &recovery_target, &plan, &error))
         plan_warn(&catalog, &plan, message_add, &r);
     const struct replay_options options = {
@@ -75,15 +75,23 @@ static struct fake_repository_restored restore(struct sim *sim,
 struct fake_repository_restored fake_repository_restore(struct sim *sim)
 {
     static const char hint[] = "can be restored: --revision ";
-    struct fake_repository_restored r =
-        restore(sim, (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST });
+    static const char timeline_hint[] = "can be restored: --timeline ";
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    struct fake_repository_restored r = restore(sim, "", latest);
     const char *hinted = strstr(r.messages, hint);
-    r.has_hint = hinted != NULL;
-    if (hinted) {
+    const char *timeline = strstr(r.messages, timeline_hint);
+    r.has_hint = hinted || timeline;
+    if (timeline) {
+        struct fake_repository_restored all =
+            restore(sim, timeline + sizeof timeline_hint - 1, latest);
+        if (!all.is_ok || all.index < fake_repository_index(sim))
+            sim_fail(sim, "archive: the suggested timeline does not restore everything: %s; %s",
+                     r.messages, all.messages);
+    } else if (hinted) {
         int64_t revision = strtoll(hinted + sizeof hint - 1, NULL, 10);
-        struct fake_repository_restored rest =
-            restore(sim, (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION,
-                                                   .revision = revision });
+        struct fake_repository_restored rest = restore(
+            sim, "",
+            (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION, .revision = revision });
         if (!rest.is_ok || rest.revision != revision)
             sim_fail(sim, "archive: the suggested revision cannot be restored: %s; but: %s",
                      r.messages, rest.messages);
@@ -95,10 +103,10 @@ struct fake_repository_restored fake_repository_restore(struct sim *sim)
 }
 
 /* Returns true if the message identifies the file. Only row files are listed in a manifest; any
- * other missing file shows up as a gap in the log or as a timeline without a manifest. */
+ * other missing file may show up as a gap in the log or as a timeline without a manifest. */
 static bool names(const char *messages, const char *name, bool is_removed)
 {
-    if (!is_removed || strstr(name, "/rows-"))
+    if (!is_removed || strstr(name, "/rows-") || strstr(messages, name))
         return strstr(messages, name);
     return strstr(messages, ".seg: the file is missing") ||
            (strstr(name, "/manifest") && strstr(messages, "has no manifest"));
@@ -128,7 +136,7 @@ void fake_repository_check(struct sim *sim)
     if (!sim->fake_repository)
         return;
     struct fake_repository_restored r =
-        restore(sim, (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST });
+        restore(sim, "", (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST });
     if (!r.is_ok || r.messages[0] != '\0')
         sim_fail(sim, "archive: restore failed: %s", r.messages);
     else if (r.index < fake_repository_index(sim))

@@ -440,9 +440,15 @@ static bool end_find(struct repository *r, const struct timeline_record *record,
     return err != STORED_FAILED;
 }
 
-static bool choice_refuse(const struct timeline_id *id, const struct timeline_record *rival,
-                          const char *reason, struct error *error)
+static bool choice_refuse(const struct timelines *t, const struct timeline_id *id,
+                          const struct timeline_record *rival, const char *reason,
+                          struct error *error)
 {
+    if (!item_find(t, id))
+        return error_set(error,
+                         "%s is missing or damaged, so its timeline may not be current: %s %s. If "
+                         "that one was never used, everything can be restored: --timeline %s",
+                         path_timeline_object(id).text, rival->id.name, reason, id->name);
     return error_set(error,
                      "timeline %s would be current, but %s %s and may belong to another archive of "
                      "this cluster: remove the directories that were copied from another "
@@ -465,7 +471,7 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
             timelines_is_superseded(t, &record->id))
             continue;
         if (strcmp(record->id.name, id->name) > 0)
-            return choice_refuse(id, record, "began later", error);
+            return choice_refuse(t, id, record, "began later", error);
         if (!end_find(r, record, &end, error))
             return false;
         if (position_is_newer(end, rival_end)) {
@@ -478,7 +484,7 @@ bool timelines_check_choice(const struct timelines *t, struct repository *r,
     if (!end_find(r, &chosen.record, &end, error))
         return false;
     return !position_is_newer(rival_end, end) ||
-           choice_refuse(id, rival, "has later changes", error);
+           choice_refuse(t, id, rival, "has later changes", error);
 }
 
 /* A continuation gets content only after the replication slot names it. Until then its record is
